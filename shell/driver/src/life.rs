@@ -55,6 +55,8 @@ impl Life {
         task: impl Future<Output = ()> + Send + 'static,
     ) {
         let life = self.clone();
+        // Without the box, the block below would have room for the task twice.
+        let task = Box::pin(task);
         platform.spawn(async move {
             let Self { phase, alive } = life;
             tokio::select! {
