@@ -63,7 +63,11 @@ struct Latest {
     sequence: u64,
     salt: u64,
     ending: Ending,
-    bytes: Bytes,
+    /// The length of the file.
+    len: u64,
+    /// The batches that no durable mark covers. They are a copy, so that the next file can be read
+    /// into the memory of this one.
+    unproven: Bytes,
 }
 
 impl Replay {
@@ -159,7 +163,11 @@ impl Replay {
         log.segments.push_back(Segment { path: path.clone(), base: header.head.last.index });
         let ending = segment::read(bytes, header.salt, |at, batch| log.take(path, at, batch))?;
         let (sequence, salt) = (header.sequence, header.salt);
-        log.latest = Latest { path: path.clone(), sequence, salt, ending, bytes: bytes.clone() };
+        let offset = |at: u64| usize::try_from(at).unwrap_or(usize::MAX);
+        // There are none in a corrupt segment, which is refused later.
+        let unproven = bytes.get(offset(ending.durable)..offset(ending.end)).unwrap_or_default();
+        let (len, unproven) = (bytes.len() as u64, Bytes::copy_from_slice(unproven));
+        log.latest = Latest { path: path.clone(), sequence, salt, ending, len, unproven };
         self.log = Some(log);
         Ok(())
     }
@@ -191,7 +199,14 @@ impl Log {
             base: header.head.last,
             entries: Vec::new(),
             segments: VecDeque::new(),
-            latest: Latest { path: path.clone(), sequence, salt, ending, bytes: Bytes::new() },
+            latest: Latest {
+                path: path.clone(),
+                sequence,
+                salt,
+                ending,
+                len: 0,
+                unproven: Bytes::new(),
+            },
         }
     }
 
@@ -284,14 +299,13 @@ impl Log {
     }
 
     fn finish(self, leftovers: Vec<Arc<str>>) -> Result<Recovered, Refusal> {
-        let Latest { path, sequence, salt, ending, bytes } = self.latest;
+        let Latest { path, sequence, salt, ending, len, unproven } = self.latest;
         if ending.is_corrupt() {
             return Err(corrupt(&path, ending.end, ending.durable));
         }
         let file = String::from(path.rsplit('/').next().unwrap_or(&path));
-        let Ending { end, durable, written, chain } = ending;
+        let Ending { end, written, chain, .. } = ending;
         let tail = (written > end).then(|| TornTail { file, at: end, cut: written - end });
-        let offset = |at: u64| usize::try_from(at).unwrap_or(usize::MAX).min(bytes.len());
         let position = Position {
             head: self.head.clone(),
             segments: self.segments,
@@ -301,8 +315,8 @@ impl Log {
             end,
             chain,
             written,
-            len: bytes.len() as u64,
-            unproven: bytes.slice(offset(durable)..offset(end)),
+            len,
+            unproven,
         };
         Ok(Recovered {
             owner: self.owner,
