@@ -179,3 +179,25 @@ fn a_member_behind_the_compaction_point_gets_a_snapshot() {
     assert_eq!(cluster.get_quorum(2, "/after").ok().at("/node/value"), "it came");
     assert_eq!(again.at("/node/nodes").as_array().map(Vec::len), Some(CLIENTS + 3));
 }
+
+#[test]
+fn a_member_starts_from_a_snapshot_that_was_written_in_pieces() {
+    let mut cluster = Cluster::new(1).with_flags(&["-snapshot-count", "50"]);
+    cluster.start_all();
+    cluster.await_ready();
+    for key in 10..80 {
+        cluster.put(0, &format!("/d{}/{key}", key % 7), &key.to_string().repeat(10_000));
+    }
+    wait_until("a snapshot is saved", || cluster.process(0).log().contains("saved a snapshot"));
+    let metrics = cluster.client.get(&cluster.url(0, "/metrics")).expect("answered").body;
+    let count = |line: &str| {
+        line.strip_prefix("etcd_snap_fsync_duration_seconds_count ")?.parse::<u32>().ok()
+    };
+    assert!(metrics.lines().find_map(count) > Some(4), "each piece is synced: {metrics}");
+    let before = cluster.await_equal("/");
+    cluster.kill(0);
+    cluster.start(0);
+    cluster.await_ready();
+    assert!(cluster.await_equal("/").body == before.body);
+    assert!(!cluster.process(0).log().contains("missing or damaged"));
+}

@@ -38,6 +38,7 @@ mod write;
 use alloc::vec::Vec;
 
 pub use change::Change;
+pub(crate) use encode::Encoder;
 pub use encode::{Damaged, Records, Unfit};
 pub use error::Error;
 pub use hash::KvHash;

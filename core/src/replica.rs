@@ -316,6 +316,7 @@ impl Replica {
         // The file with root's new password has a checksum, so its hash cannot be hidden.
         let reads = matches!(self.new_root, NewRoot::Reading(_));
         let waits = reads || self.raft.is_installing() || self.api.has_early_writes();
+        let waits = waits || self.snapshots.holds_old_state();
         self.exit.is_none() && !waits && !self.state.keys.as_image().has_garbage()
     }
 

@@ -28,6 +28,7 @@ pub use apply::{Applied, Command, Expiry, Verb};
 pub use error::{Code, Error};
 pub use event::{Action, Event, NodeView};
 pub use history::History;
+pub(crate) use image::Encoder;
 pub use image::{Difference, Image, LeaderClock};
 pub use stats::{Stats, Tally};
 pub use watch::{Begun, Watch, WatchHub};

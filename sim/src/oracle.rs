@@ -38,7 +38,7 @@ use std::collections::BTreeSet;
 use quorate_core::base::id::{CallId, LogId, MemberId};
 use quorate_core::base::note::Note;
 use quorate_core::cluster::identity::Introduction;
-use quorate_core::interface::{Exit, Stamp, View};
+use quorate_core::interface::{Exit, Stamp, Task, View};
 use quorate_core::raft::{Body, Message};
 use quorate_core::store;
 use quorate_core::store::{Command, Watch};
@@ -210,11 +210,21 @@ impl Oracles {
         }
     }
 
-    /// A member begins to dump its store for a snapshot.
+    /// A member asks for a computation. With that, it may begin to dump its store for a snapshot.
     ///
     /// # Errors
     /// The promise that is broken.
-    pub fn dumps<M: Machine>(&mut self, node: usize, machine: &M) -> Result<(), Violation> {
+    pub fn computes<M: Machine>(
+        &mut self,
+        node: usize,
+        machine: &M,
+        task: &Task,
+    ) -> Result<(), Violation> {
+        match task {
+            Task::Encode(_) => {}
+            Task::EncodePiece { rest, .. } if rest.is_whole() => {}
+            _ => return Ok(()),
+        }
         let applied = machine.standing().map_or(0, |now| now.applied);
         self.state.dumps(node, applied, machine)
     }

@@ -50,6 +50,14 @@ impl Default for Bounds {
     }
 }
 
+impl Bounds {
+    /// Bytes of a snapshot that are encoded and synced at a time. A write to the log may have to wait
+    /// for one such piece.
+    pub(crate) const fn snapshot_piece(&self) -> u64 {
+        self.small_snapshot.saturating_mul(4)
+    }
+}
+
 /// The bounds that a member has reached since its start.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Reached {

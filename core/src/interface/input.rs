@@ -16,6 +16,7 @@ use crate::database;
 use crate::keyspace::{self, KvHash};
 use crate::raft::Message;
 use crate::storage::dump::Dump;
+use crate::storage::snap::Piece;
 
 /// Something that happened.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -132,6 +133,8 @@ pub enum Computed {
     HashedKeys(Result<KvHash, keyspace::Error>),
     /// The prefixes whose keys take the most memory, each with their approximate size in bytes.
     Largest(Vec<(String, u64)>),
+    /// The next piece of a snapshot file.
+    Piece(Piece),
     /// The database of a snapshot. No node asks for it.
     #[serde(skip)]
     LaidOut(database::File),

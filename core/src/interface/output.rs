@@ -21,6 +21,7 @@ use crate::database;
 use crate::keyspace;
 use crate::raft::Message;
 use crate::storage::dump::Dump;
+use crate::storage::snap::Pieces;
 use crate::store;
 
 /// An action for the driver. The driver carries out outputs in the order in which they were pushed.
@@ -86,6 +87,13 @@ pub enum Task {
     Encode(Dump),
     /// Read such bytes: [`Dump::decode`].
     Decode(Bytes),
+    /// Encode the next piece of a snapshot file: [`Pieces::encode`].
+    EncodePiece {
+        /// What is left of the file.
+        rest: Pieces,
+        /// About how many bytes the piece has.
+        bytes: usize,
+    },
     /// Hash a password: [`password::hash`].
     HashPassword {
         /// The password.
@@ -133,6 +141,7 @@ impl Task {
         match self {
             Self::Encode(dump) => super::Computed::Encoded(dump.encode()),
             Self::Decode(bytes) => super::Computed::Decoded(Dump::decode(&bytes)),
+            Self::EncodePiece { rest, bytes } => super::Computed::Piece(rest.encode(bytes)),
             Self::HashPassword { password, salt } => {
                 super::Computed::Hashed(password::hash(&password, salt))
             }

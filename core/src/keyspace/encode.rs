@@ -47,33 +47,8 @@ const GREATEST_REVISION: u64 = 1 << 62;
 impl Image {
     /// The keyspace as bytes.
     pub fn encode(&self) -> Vec<u8> {
-        self.encode_with(None)
-    }
-
-    /// The keyspace as bytes, with other keys and values.
-    pub(crate) fn encode_with(&self, hide: Option<&dyn Hide>) -> Vec<u8> {
-        let state = self.state();
-        let mut out = Vec::with_capacity(usize::try_from(state.bytes / 2).unwrap_or(0));
-        out.push(VERSION);
-        number(&mut out, state.revision.cast_unsigned());
-        number(&mut out, state.compacted.saturating_add(1).cast_unsigned());
-        number(&mut out, state.history.len_since(state.compacted));
-        match hide {
-            None => keys(&mut out, state, state.keys.iter().map(|last| (last.key(), last)), None),
-            Some(hide) => {
-                let mut all: Vec<_> =
-                    state.keys.iter().map(|last| (hide.key(last.key()), last)).collect();
-                all.sort_unstable_by(|one, other| one.0.cmp(&other.0));
-                let all = all.iter().map(|(key, last)| (&**key, *last));
-                keys(&mut out, state, all, Some(hide));
-            }
-        }
-        number(&mut out, state.leases.live() as u64);
-        for lease in self.leases() {
-            for part in [lease.id(), lease.granted_ttl(), lease.remaining_ttl()] {
-                signed(&mut out, part);
-            }
-        }
+        let mut out = Vec::with_capacity(usize::try_from(self.state().bytes / 2).unwrap_or(0));
+        Encoder::default().write(self, None, usize::MAX, &mut out);
         out
     }
 
@@ -86,16 +61,66 @@ impl Image {
     }
 }
 
-/// Writes the keys, each with its last record.
+/// Writes one image, at once or in pieces.
+#[derive(Clone, Default)]
+pub(crate) struct Encoder {
+    /// The last record of the key with which the last piece has ended.
+    last: Option<Record>,
+}
+
+impl Encoder {
+    /// Appends whole keys to `out`, until that has `enough` bytes. Returns true once all is written.
+    /// Hidden keys have another order, so they are written at once.
+    pub(crate) fn write(
+        &mut self,
+        image: &Image,
+        hide: Option<&dyn Hide>,
+        enough: usize,
+        out: &mut Vec<u8>,
+    ) -> bool {
+        let state = image.state();
+        if self.last.is_none() {
+            out.push(VERSION);
+            number(out, state.revision.cast_unsigned());
+            number(out, state.compacted.saturating_add(1).cast_unsigned());
+            number(out, state.history.len_since(state.compacted));
+        }
+        let rest = state.keys.after(self.last.as_ref());
+        if let Some(hide) = hide {
+            let mut all: Vec<_> = rest.map(|last| (hide.key(last.key()), last)).collect();
+            all.sort_unstable_by(|one, other| one.0.cmp(&other.0));
+            let all = all.iter().map(|(key, last)| (&**key, *last));
+            keys(out, state, b"", all, Some(hide), usize::MAX);
+        } else {
+            let before = self.last.as_ref().map_or(&[][..], |last| last.key());
+            let rest = rest.map(|last| (last.key(), last));
+            if let Some(last) = keys(out, state, before, rest, None, enough) {
+                self.last = Some(last.clone());
+                return false;
+            }
+        }
+        number(out, state.leases.live() as u64);
+        for lease in image.leases() {
+            for part in [lease.id(), lease.granted_ttl(), lease.remaining_ttl()] {
+                signed(out, part);
+            }
+        }
+        true
+    }
+}
+
+/// Writes the keys, each with its last record. Once `out` has `enough` bytes, pauses and returns the
+/// record of the last key.
 fn keys<'a>(
     out: &mut Vec<u8>,
     state: &'a State,
+    mut key_before: &'a [u8],
     all: impl Iterator<Item = (&'a [u8], &'a Record)>,
     hide: Option<&dyn Hide>,
-) {
+    enough: usize,
+) -> Option<&'a Record> {
     let shown = |value: &'a [u8]| hide.map_or(Cow::Borrowed(value), |hide| hide.value(value));
     let before_first = state.history.position_of(state.compacted) - 1;
-    let mut key_before: &[u8] = b"";
     let mut changes: Vec<&Record> = Vec::new();
     for (key, latest) in all {
         let mut older = Some(latest);
@@ -136,9 +161,13 @@ fn keys<'a>(
                 number(out, 0);
             }
         }
+        if out.len() >= enough {
+            return Some(latest);
+        }
     }
     number(out, 0);
     number(out, 0);
+    None
 }
 
 fn old_record(out: &mut Vec<u8>, numbers: &Numbers, lease: i64, value: &[u8]) {

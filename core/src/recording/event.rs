@@ -66,6 +66,9 @@ pub(super) fn covered(input: &Input, veil: &Veil) -> Option<Input> {
             let zeros = alloc::vec![0; bytes.len()].into();
             Input::Computed { call: *call, result: Computed::Encoded(zeros) }
         }
+        Input::Computed { call, result: Computed::Piece(piece) } => {
+            Input::Computed { call: *call, result: Computed::Piece(piece.blank()) }
+        }
         Input::Computed { call, result: Computed::Decoded(Ok(dump)) } => {
             let dump = Dump::decode(&dump.encode_covered(veil));
             Input::Computed { call: *call, result: Computed::Decoded(dump) }

@@ -92,7 +92,10 @@ const fn is_large(input: &Input) -> bool {
     matches!(
         input,
         Input::Peer { message: Message { body: Body::Snapshot(_), .. }, .. }
-            | Input::Computed { result: Computed::Encoded(_) | Computed::Decoded(_), .. }
+            | Input::Computed {
+                result: Computed::Encoded(_) | Computed::Piece(_) | Computed::Decoded(_),
+                ..
+            }
     )
 }
 

@@ -4,8 +4,9 @@
 //! A snapshot holds all keys. So that it costs less than the writes before it, the log must first grow
 //! as large as the last one, unless that was small. In memory, the log is compacted apart from that.
 //!
-//! One job runs at a time. Encoding and decoding run outside the loop, and files are written piece
-//! by piece. A snapshot counts only once its mark is in the log.
+//! One job runs at a time. Encoding and decoding run outside the loop. A large state is encoded and
+//! synced piece by piece, and the log has the disk in between. A snapshot counts
+//! only once its mark is in the log.
 
 use alloc::boxed::Box;
 use alloc::string::String;
@@ -20,7 +21,7 @@ use crate::base::time::Instant;
 use crate::interface::{Computed, Effects, Output, Task};
 use crate::raft::{ConfState, Entry, Log, Snapshot};
 use crate::storage::dump::Dump;
-use crate::storage::snap::{SaveEvent, Saver, Shelf};
+use crate::storage::snap::{Pieces, SaveEvent, Saver, Shelf};
 use crate::storage::wal::Mark;
 
 /// The most applied entries that stay in memory for followers that catch up from an earlier snapshot.
@@ -61,6 +62,10 @@ enum Job {
     Decoding { call: CallId, snapshot: Box<Snapshot> },
     /// A file is being written, with this member's state or with the state that replaces it.
     Saving { saver: Saver, replaces: Option<Box<(Snapshot, Dump)>> },
+    /// The next piece of a file is being encoded. The file has `written` bytes.
+    EncodingPiece { call: CallId, saver: Saver, written: u64 },
+    /// A piece is being written, and more follow.
+    SavingPiece { saver: Saver, rest: Pieces, written: u64 },
     /// The mark is on its way to the disk.
     Marking { ticket: Ticket, last: LogId },
 }
@@ -72,6 +77,11 @@ impl Snapshots {
         let due = last.saturating_add(count);
         let (grown, covered, compacts_at, job) = ((0, last), 0, due, Job::Idle);
         Self { shelf, grown, covered, size, due, compacts_at, uncompacted: 0, job }
+    }
+
+    /// Whether the job holds a state that is lost if it is serialized.
+    pub(super) const fn holds_old_state(&self) -> bool {
+        matches!(self.job, Job::SavingPiece { .. })
     }
 
     /// Counts the entries up to `applied`. Returns their bytes since the last snapshot.
@@ -116,11 +126,27 @@ impl Replica {
             if planted!(ApplyTwice) {
                 last = self.raft.log().get(index - 1).map_or(last, Entry::id);
             }
-            let conf = self.raft.conf().into();
+            let (conf, dump) = (self.raft.conf().into(), self.state.dump());
+            let large = dump.bytes().max(self.snapshots.size) > self.config.bounds.snapshot_piece();
+            // A follower gets its snapshot in one message.
+            if large && !self.raft.wants_snapshot() {
+                let pieces = Pieces::new(self.owner, last, conf, dump);
+                return self.encode_piece(Saver::create(last, fx.script), pieces, 0, fx);
+            }
             let call = fx.call();
-            fx.out.push(Output::Compute { call, task: Task::Encode(self.state.dump()) });
+            fx.out.push(Output::Compute { call, task: Task::Encode(dump) });
             self.snapshots.job = Job::Encoding { call, last, conf, save };
         }
+    }
+
+    /// Asks for the next piece of a file that has `written` bytes.
+    fn encode_piece(&mut self, saver: Saver, rest: Pieces, written: u64, fx: &mut Effects<'_>) {
+        let urgent = self.raft.wants_snapshot() || self.raft.is_installing();
+        let usual = self.config.bounds.snapshot_piece();
+        let bytes = piece_bytes(usual, written, self.snapshots.grown.0, urgent);
+        let (call, bytes) = (fx.call(), usize::try_from(bytes).unwrap_or(usize::MAX));
+        fx.out.push(Output::Compute { call, task: Task::EncodePiece { rest, bytes } });
+        self.snapshots.job = Job::EncodingPiece { call, saver, written };
     }
 
     /// Handles the result of encoding or decoding.
@@ -155,6 +181,19 @@ impl Replica {
                     self.snapshots.job = Job::Saving { saver, replaces: None };
                 }
             }
+            (Job::EncodingPiece { call: asked, mut saver, written }, Computed::Piece(piece))
+                if asked == call =>
+            {
+                saver.write(&piece, fx.script);
+                let written = written + piece.len();
+                self.snapshots.job = match piece.rest {
+                    Some(rest) => Job::SavingPiece { saver, rest, written },
+                    None => {
+                        self.snapshots.size = written;
+                        Job::Saving { saver, replaces: None }
+                    }
+                };
+            }
             (Job::Decoding { call: asked, snapshot }, Computed::Decoded(dump)) if asked == call => {
                 match dump {
                     Ok(dump) => {
@@ -172,8 +211,18 @@ impl Replica {
 
     /// Handles the result of a disk operation that was not the log's.
     pub(super) fn snapshot_written(&mut self, now: Instant, done: &Done, fx: &mut Effects<'_>) {
-        let Job::Saving { saver, .. } = &mut self.snapshots.job else { return };
+        let (Job::Saving { saver, .. } | Job::SavingPiece { saver, .. }) = &mut self.snapshots.job
+        else {
+            return;
+        };
         match saver.handle(done, fx.script) {
+            SaveEvent::Progress if saver.wants_piece() => {
+                let job = core::mem::take(&mut self.snapshots.job);
+                let Job::SavingPiece { saver, rest, written } = job else {
+                    unreachable!("more pieces follow")
+                };
+                self.encode_piece(saver, rest, written, fx);
+            }
             SaveEvent::Saved(last) => {
                 let job = core::mem::take(&mut self.snapshots.job);
                 let Job::Saving { replaces, .. } = job else { unreachable!("it was saving") };
@@ -277,6 +326,15 @@ impl Replica {
     }
 }
 
+/// The size of the next piece of a file that has `written` bytes, while the log has `grown`.
+///
+/// The file grows at least twice as fast as the log, so that it is complete before the next is due. If
+/// another job waits, which is `urgent`, each piece doubles the file.
+fn piece_bytes(usual: u64, written: u64, grown: u64, urgent: bool) -> u64 {
+    let behind = grown.saturating_mul(2).saturating_sub(written);
+    usual.max(behind).max(if urgent { written } else { 0 })
+}
+
 /// The last entry that can be compacted: `from`, or a later one if the entries after it, up to
 /// `last`, are longer than `most` bytes.
 fn far_enough(log: &Log, from: u64, last: u64, most: usize) -> u64 {
@@ -307,6 +365,13 @@ mod tests {
         assert_eq!(far_enough(&log(100, 10), 40, 90, 1000), 40);
         assert_eq!(far_enough(&log(100, 100), 40, 90, 3200), 90 - 32);
         assert_eq!(far_enough(&log(10, 101), 0, 10, 100), 10);
+    }
+
+    #[test]
+    fn pieces_grow_if_the_log_is_faster_or_another_job_waits() {
+        assert_eq!(piece_bytes(100, 5000, 2000, false), 100);
+        assert_eq!(piece_bytes(100, 5000, 3000, false), 1000);
+        assert_eq!(piece_bytes(100, 5000, 2000, true), 5000);
     }
 
     #[test]

@@ -5,12 +5,14 @@
 //! the length of the name (1 byte), the name, the length of the content (8 bytes, little-endian), and
 //! the content.
 
+mod section;
+
 use alloc::format;
 use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 use core::ops::RangeInclusive;
 
-use bytes::{BufMut as _, Bytes};
+use bytes::Bytes;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::wal::cursor::Cursor;
@@ -20,6 +22,7 @@ use crate::entry::veil::Veil;
 use crate::keyspace;
 use crate::store;
 use crate::users;
+pub(super) use section::Section;
 
 /// The first byte of a dump with sections. That of JSON is a brace.
 const SECTIONS: u8 = 1;
@@ -74,23 +77,28 @@ impl Dump {
 
     fn encode_with(&self, veil: Option<&Veil>) -> Bytes {
         let hide = veil.map(|veil| veil as &dyn Hide);
-        let store = self.store.encode_with(hide);
-        let Some(V3 { keys, users, alarms }) = &self.v3 else { return store };
-        let (keys, users) = (keys.encode_with(hide), users.encode_with(hide));
-        let alarms = alarms.encode();
-        let sections: [(&str, &[u8]); 4] =
-            [("store", &store), ("keys", &keys), ("users", &users), ("alarms", &alarms)];
-        let len: usize =
-            sections.iter().map(|(name, content)| 9 + name.len() + content.len()).sum();
-        let mut out = Vec::with_capacity(1 + len);
-        out.put_u8(SECTIONS);
-        for (name, content) in sections {
-            out.put_u8(u8::try_from(name.len()).unwrap_or_default());
-            out.put_slice(name.as_bytes());
-            out.put_u64_le(content.len() as u64);
-            out.put_slice(content);
+        let mut out = Vec::with_capacity(usize::try_from(self.bytes()).unwrap_or(0));
+        let mut next = Some(Section::default());
+        while let Some(mut section) = next {
+            let start = out.len();
+            out.extend(section.head(self, 0));
+            let content = out.len();
+            section.write(self, hide, usize::MAX, &mut out);
+            let head = section.head(self, (out.len() - content) as u64);
+            out[start..content].copy_from_slice(&head);
+            next = section.next(self);
         }
         out.into()
+    }
+
+    /// About how many bytes of memory the keys of both APIs take.
+    pub(crate) fn bytes(&self) -> u64 {
+        self.store.bytes() + self.v3.as_ref().map_or(0, |v3| v3.keys.bytes())
+    }
+
+    /// The version of the format in which it is written.
+    pub(super) fn version(&self) -> u32 {
+        version(&Section::default().head(self, 0))
     }
 
     /// Reads a dump, of this program or of etcd.

@@ -11,6 +11,7 @@
 //! earlier releases, which read only version 1, say why they cannot read a file.
 
 mod choose;
+mod pieces;
 mod saver;
 mod shelf;
 
@@ -30,6 +31,7 @@ use crate::base::id::{ClusterId, LogId, MemberId, Owner};
 use crate::raft::{ConfState, Snapshot};
 
 pub use choose::{Choice, choose};
+pub use pieces::{Piece, Pieces};
 pub use saver::{SaveEvent, Saver};
 pub use shelf::{Candidate, Shelf, candidates, oldest_needed};
 
@@ -106,29 +108,36 @@ fn is_intact(file: &[u8], version: u32) -> bool {
 
 /// The bytes before the data, and the CRC after it.
 fn frame(owner: Owner, snapshot: &Snapshot) -> (Bytes, [u8; CRC]) {
-    let ConfState { voters, learners } = &snapshot.conf;
+    let Snapshot { last, conf, data } = snapshot;
+    let head = head(owner, *last, conf, dump::version(data), data.len() as u64);
+    let mut hasher = crc32fast::Hasher::new();
+    hasher.update(&head);
+    hasher.update(data);
+    (head.into(), hasher.finalize().to_le_bytes())
+}
+
+/// The bytes before data of `len` bytes.
+fn head(owner: Owner, last: LogId, conf: &ConfState, version: u32, len: u64) -> Vec<u8> {
+    let ConfState { voters, learners } = conf;
     let mut head = Vec::with_capacity(72 + (voters.len() + learners.len()) * 8);
     head.put_slice(&MAGIC);
-    head.put_u32_le(dump::version(&snapshot.data));
+    head.put_u32_le(version);
     head.put_u32_le(0);
     for number in [
         owner.member.0,
         owner.cluster.0,
-        snapshot.last.term,
-        snapshot.last.index,
+        last.term,
+        last.index,
         voters.len() as u64,
         learners.len() as u64,
-        snapshot.data.len() as u64,
+        len,
     ] {
         head.put_u64_le(number);
     }
     for member in voters.iter().chain(learners) {
         head.put_u64_le(member.0);
     }
-    let mut hasher = crc32fast::Hasher::new();
-    hasher.update(&head);
-    hasher.update(&snapshot.data);
-    (head.into(), hasher.finalize().to_le_bytes())
+    head
 }
 
 fn fields(file: &Bytes, content: &[u8]) -> Option<(Owner, Snapshot)> {

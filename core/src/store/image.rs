@@ -15,11 +15,11 @@ use core::fmt;
 use bytes::Bytes;
 
 pub use difference::Difference;
+pub(crate) use encode::Encoder;
 
 use super::stats::Reads;
 use super::tree::{Missed, NODE, Node, Tree, Visitor, weight};
 use super::{Action, Code, Error, Event, History, NodeView, Stats, path};
-use crate::base::hide::Hide;
 
 /// How many levels of directories a recursive read lists. Deeper levels are left out, because the
 /// nested answer is built, written and dropped by recursive code.
@@ -202,12 +202,9 @@ impl Image {
     /// if there is one, is a member `Quorate` at the top, which etcd ignores too. So is the leader's
     /// clock, in a member `QuorateClock`: the time, a space and the distance.
     pub fn encode(&self) -> Bytes {
-        self.encode_with(None)
-    }
-
-    /// As [`encode`](Self::encode), with other keys and values.
-    pub(crate) fn encode_with(&self, hide: Option<&dyn Hide>) -> Bytes {
-        encode::encode(&self.0, hide)
+        let mut out = Vec::with_capacity(usize::try_from(self.bytes()).unwrap_or(0));
+        Encoder::default().write(self, None, usize::MAX, &mut out);
+        out.into()
     }
 
     /// Reads a dump, of this program or of etcd.

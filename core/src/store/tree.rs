@@ -19,7 +19,7 @@ use super::path;
 use crate::base::tree::{self, Entry};
 pub(crate) use node::{Content, Draft, Node};
 pub(crate) use subtree::Subtree;
-pub(crate) use walk::{Builder, Nodes, Visitor};
+pub(crate) use walk::{Builder, Nodes, Visitor, Walk};
 
 /// The memory that a node counts for besides its name and its value, in bytes. It takes less, but all
 /// members must count the same, also those of earlier releases.
@@ -206,12 +206,6 @@ impl Tree {
     /// the same time, it is the first in bytewise order.
     pub(crate) fn expired(&self, until: i64) -> Option<Arc<str>> {
         self.expiring.first().filter(|(time, _)| *time <= until).map(|(_, path)| path.clone())
-    }
-
-    /// How many files and directories there are below the root. Takes time in proportion to the
-    /// number of directories.
-    pub(crate) fn node_count(&self) -> usize {
-        self.directories.values().map(|children| children.len()).sum()
     }
 
     /// About how many bytes of memory everything below the root takes.

@@ -5,7 +5,7 @@
 
 use quorate_core::base::disk::{Done, Op};
 use quorate_core::base::note::Note;
-use quorate_core::interface::{self, Input, Output, Task};
+use quorate_core::interface::{self, Input, Output};
 
 use super::event::{Event, Process, Queued};
 use super::v3::Question;
@@ -153,8 +153,9 @@ impl<M: Machine> World<M> {
                     verdict =
                         verdict.and_then(|()| self.oracles.sent(host, &running.machine, message));
                 }
-                Output::Compute { task: Task::Encode(_), .. } => {
-                    verdict = verdict.and_then(|()| self.oracles.dumps(host, &running.machine));
+                Output::Compute { task, .. } => {
+                    verdict =
+                        verdict.and_then(|()| self.oracles.computes(host, &running.machine, task));
                 }
                 _ => {}
             }

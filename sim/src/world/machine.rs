@@ -9,7 +9,7 @@ use quorate_core::base::note::Note;
 use quorate_core::base::time::{Instant, Now};
 use quorate_core::base::timer::Timer;
 use quorate_core::cluster::json;
-use quorate_core::interface::{Input, Output, Task, View};
+use quorate_core::interface::{Input, Output, View};
 use quorate_core::raft::Message;
 use quorate_core::wire::members::{MEMBER_HEADER, STATE_HEADER};
 
@@ -146,8 +146,8 @@ impl State {
                 Output::Send(message) => {
                     verdict = verdict.and_then(|()| self.oracles.sent(host, node, message));
                 }
-                Output::Compute { task: Task::Encode(_), .. } => {
-                    verdict = verdict.and_then(|()| self.oracles.dumps(host, node));
+                Output::Compute { task, .. } => {
+                    verdict = verdict.and_then(|()| self.oracles.computes(host, node, task));
                 }
                 _ => {}
             }

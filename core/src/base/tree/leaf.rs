@@ -45,6 +45,11 @@ impl<E: Entry> Leaf<E> {
         self.entries.iter()
     }
 
+    /// The entries whose keys are greater than `key`.
+    pub(super) fn placed_after(&self, key: &[u8]) -> slice::Iter<'_, Placed<E>> {
+        self.entries[self.place(key).map_or_else(|at| at, |at| at + 1)..].iter()
+    }
+
     pub(super) fn get(&self, key: &[u8]) -> Option<&E> {
         let at = self.find(key).ok()?;
         self.entries.get(at).map(|(_, entry)| entry)

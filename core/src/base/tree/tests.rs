@@ -109,6 +109,8 @@ proptest! {
             prop_assert!(built.iter().eq(&items));
             for (from, end) in &ends {
                 prop_assert_eq!(tree.get(from).map(|item| item.1), map.get(from).copied());
+                let later = items.iter().filter(|item| item.0 > *from);
+                prop_assert!(tree.after(Some(&Item(*from, 0))).eq(later));
                 for to in [Bound::Unbounded, Bound::Included(&end[..]), Bound::Excluded(&end[..])] {
                     let span = Span { from, to };
                     let expected: Vec<&Item> =

@@ -42,6 +42,22 @@ impl<E: Entry> Tree<E> {
         Iter { leaf: [].iter(), open: Vec::from([slice::from_ref(&self.root).iter()]) }
     }
 
+    /// The entries that follow `last`, in order; all entries if there is no `last`.
+    pub(crate) fn after<'a>(&'a self, last: Option<&E>) -> Iter<'a, E> {
+        let Some(key) = last.map(E::key) else { return self.iter() };
+        let (mut node, mut open) = (&*self.root.node, Vec::new());
+        loop {
+            match node {
+                Node::Leaf(entries) => return Iter { leaf: entries.placed_after(key), open },
+                Node::Inner { bounds, parts } => {
+                    let at = bounds.partition_point(|bound| bound <= key);
+                    open.push(parts[at + 1..].iter());
+                    node = &parts[at].node;
+                }
+            }
+        }
+    }
+
     /// Visits the entries of a span, in order or `backwards`, until `visit` breaks. `enter` decides
     /// for each node whether its entries are worth a visit.
     pub(crate) fn walk<'a>(

@@ -5,14 +5,14 @@ use alloc::sync::Arc;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::{DIR, frame, path};
+use super::pieces::Write;
+use super::{DIR, Piece, frame, path};
 use crate::base::disk::{DiskError, Done, FileId, Op, Script, Ticket};
 use crate::base::id::{LogId, Owner};
 use crate::raft::Snapshot;
 
-/// Data is written in pieces of at most this many bytes, so that the disk can do other work in
-/// between.
-const PIECE: usize = 1 << 20;
+/// Data that is in memory as a whole is written with at most this many bytes at a time.
+const WRITE: usize = 1 << 20;
 
 /// Writes one snapshot file. Drop it once it has returned [`SaveEvent::Saved`] or
 /// [`SaveEvent::Failed`].
@@ -26,8 +26,14 @@ pub struct Saver {
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 enum Step {
-    /// Waits for the content to be durable.
-    Writing(FileId, Ticket),
+    /// Waits for the next piece.
+    Open(FileId),
+    /// Waits for what was written to be durable.
+    Writing {
+        file: FileId,
+        ticket: Ticket,
+        complete: bool,
+    },
     /// Waits for the name to be durable.
     Naming(Ticket),
     Over,
@@ -50,28 +56,52 @@ pub enum SaveEvent {
 impl Saver {
     /// Begins to write a snapshot. Its directory was made together with the log.
     pub fn start(owner: Owner, snapshot: &Snapshot, script: &mut Script) -> Self {
-        let id = snapshot.last;
+        let (head, crc) = frame(owner, snapshot);
+        let data = &snapshot.data;
+        let parts = (0..data.len())
+            .step_by(WRITE)
+            .map(|start| data.slice(start..data.len().min(start + WRITE)));
+        let mut end = 0;
+        let parts = [head].into_iter().chain(parts).chain([Bytes::copy_from_slice(&crc)]);
+        let writes = parts.map(|bytes| {
+            let at = end;
+            end += bytes.len() as u64;
+            Write { at, bytes }
+        });
+        let mut saver = Self::create(snapshot.last, script);
+        saver.write(&Piece { writes: writes.collect(), rest: None }, script);
+        saver
+    }
+
+    /// Creates the file of a snapshot that comes in pieces.
+    pub(crate) fn create(id: LogId, script: &mut Script) -> Self {
         let temporary: Arc<str> = path(id, "tmp").into();
         script.push(Op::Remove { path: temporary.clone() });
         let file = script.file();
         script.push(Op::Create { file, path: temporary.clone() });
-        let (head, crc) = frame(owner, snapshot);
-        let data = &snapshot.data;
-        let pieces = (0..data.len())
-            .step_by(PIECE)
-            .map(|start| data.slice(start..data.len().min(start + PIECE)));
-        let mut at = 0;
-        for bytes in [head].into_iter().chain(pieces).chain([Bytes::copy_from_slice(&crc)]) {
-            let len = bytes.len() as u64;
+        Self { id, temporary, path: path(id, "snap").into(), step: Step::Open(file) }
+    }
+
+    /// Whether all pieces so far are durable, and more must follow.
+    pub(crate) const fn wants_piece(&self) -> bool {
+        matches!(self.step, Step::Open(_))
+    }
+
+    /// Writes and syncs a piece. One sync at the end would hold up the log for all pieces together.
+    ///
+    /// # Panics
+    /// If the saver [wants](Self::wants_piece) none.
+    pub(crate) fn write(&mut self, piece: &Piece, script: &mut Script) {
+        let Step::Open(file) = self.step else { unreachable!("pieces come one at a time") };
+        for Write { at, bytes } in piece.writes.iter().cloned() {
             script.push(Op::Write { file, at, bytes });
-            at += len;
         }
         let ticket = script.ticket();
         script.push(match planted!(RenameBeforeSync) {
             false => Op::Sync { file, ticket },
             true => Op::SyncDir { path: DIR.into(), ticket },
         });
-        Self { id, temporary, path: path(id, "snap").into(), step: Step::Writing(file, ticket) }
+        self.step = Step::Writing { file, ticket, complete: piece.rest.is_none() };
     }
 
     /// The last entry that the snapshot covers.
@@ -82,7 +112,11 @@ impl Saver {
     /// Handles the result of a disk operation.
     pub fn handle(&mut self, done: &Done, script: &mut Script) -> SaveEvent {
         match (&self.step, &done.result) {
-            (Step::Writing(file, ticket), result) if *ticket == done.ticket => {
+            (Step::Writing { file, ticket, complete: false }, Ok(_)) if *ticket == done.ticket => {
+                self.step = Step::Open(*file);
+                SaveEvent::Progress
+            }
+            (Step::Writing { file, ticket, .. }, result) if *ticket == done.ticket => {
                 script.push(Op::Close { file: *file });
                 if let Err(error) = result {
                     return self.fail(error, script);

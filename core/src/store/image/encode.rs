@@ -3,14 +3,12 @@
 use alloc::borrow::Cow;
 use alloc::vec::Vec;
 
-use bytes::Bytes;
-
 use super::json::Writer;
-use super::{LeaderClock, State};
+use super::{Image, LeaderClock, State};
 use crate::base::hide::Hide;
 use crate::base::time::rfc3339::Rfc3339;
 use crate::store::history::{CAPACITY, slot};
-use crate::store::tree::{Node, Visitor};
+use crate::store::tree::{Node, Visitor, Walk};
 use crate::store::{Event, History, NodeView, Stats};
 
 /// How etcd writes the expiry of a node that has none.
@@ -20,23 +18,68 @@ const NEVER_TEXT: &str = "\"0001-01-01T00:00:00Z\"";
 /// The version of the dump's format, which etcd has never changed.
 const VERSION: u64 = 2;
 
-/// Rough sizes of an event and a node in the dump, in bytes. They avoid most reallocations.
-const EVENT_BYTES: usize = 256;
-const NODE_BYTES: usize = 192;
+/// Writes the dump of one image, at once or in pieces.
+#[derive(Clone, Default)]
+pub(crate) enum Encoder {
+    /// Nothing is written yet.
+    #[default]
+    Start,
+    /// It is in the tree.
+    Nodes(Walk),
+    /// It has written so many slots of the history.
+    Events(usize),
+}
 
-pub(super) fn encode(state: &State, hide: Option<&dyn Hide>) -> Bytes {
-    let events = (state.history.last() + 1 - state.history.start()) as usize;
-    let nodes = state.tree.node_count();
-    let about = events * EVENT_BYTES + nodes * NODE_BYTES + 4 * CAPACITY as usize;
-    let mut json = Writer(Vec::with_capacity(about));
-    json.raw(r#"{"Root":"#);
-    state.tree.walk(&mut Tree { json: &mut json, hide });
-    json.raw(r#","WatcherHub":{"EventHistory":"#);
-    history(&mut json, &state.history, hide);
+impl Encoder {
+    /// Appends whole nodes and events to `out`, until that has `enough` bytes. Returns true once the
+    /// dump is complete.
+    pub(crate) fn write(
+        &mut self,
+        image: &Image,
+        hide: Option<&dyn Hide>,
+        enough: usize,
+        out: &mut Vec<u8>,
+    ) -> bool {
+        let (state, json) = (image.state(), &mut Writer(out));
+        loop {
+            *self = match self {
+                Self::Start => {
+                    json.raw(r#"{"Root":"#);
+                    Self::Nodes(state.tree.begin_walk(&mut Tree { json, hide, enough }))
+                }
+                Self::Nodes(walk) => {
+                    if !state.tree.walk_on(walk, &mut Tree { json, hide, enough }) {
+                        return false;
+                    }
+                    json.raw(r#","WatcherHub":{"EventHistory":{"Queue":{"Events":["#);
+                    Self::Events(0)
+                }
+                Self::Events(written) => {
+                    for slot in state.history.slots().skip(*written) {
+                        json.raw(if *written > 0 { "," } else { "" });
+                        *written += 1;
+                        match slot {
+                            Some(kept) => event(json, kept, hide),
+                            None => json.raw("null"),
+                        }
+                        if slot.is_some() && json.0.len() >= enough {
+                            return false;
+                        }
+                    }
+                    after_events(json, state);
+                    return true;
+                }
+            };
+        }
+    }
+}
+
+fn after_events(json: &mut Writer, state: &State) {
+    end_of_history(json, &state.history);
     json.raw(r#"},"CurrentIndex":"#);
     json.number(state.index);
     json.raw(r#","Stats":"#);
-    stats(&mut json, &state.stats);
+    stats(json, &state.stats);
     json.raw(r#","CurrentVersion":"#);
     json.number(VERSION);
     if !state.identity.is_empty() {
@@ -49,18 +92,18 @@ pub(super) fn encode(state: &State, hide: Option<&dyn Hide>) -> Bytes {
         json.display(format_args!("{time} {distance}"));
     }
     json.raw("}");
-    Bytes::from(json.0)
 }
 
 /// Writes nodes nested, as they are in the tree.
-struct Tree<'a> {
-    json: &'a mut Writer,
+struct Tree<'a, 'out> {
+    json: &'a mut Writer<'out>,
     hide: Option<&'a dyn Hide>,
+    enough: usize,
 }
 
-impl Visitor for Tree<'_> {
+impl Visitor for Tree<'_, '_> {
     fn enter(&mut self, name: &str, path: &str, node: &Node, first: bool) {
-        let Self { json, hide } = self;
+        let Self { json, hide, .. } = self;
         if !first {
             json.raw(",");
         }
@@ -91,6 +134,10 @@ impl Visitor for Tree<'_> {
     fn leave(&mut self) {
         self.json.raw("}}");
     }
+
+    fn has_enough(&self) -> bool {
+        self.json.0.len() >= self.enough
+    }
 }
 
 fn shown_path<'a>(path: &'a str, hide: Option<&dyn Hide>) -> Cow<'a, str> {
@@ -101,18 +148,8 @@ fn shown_value<'a>(path: &str, value: &'a [u8], hide: Option<&dyn Hide>) -> Cow<
     hide.map_or(Cow::Borrowed(value), |hide| hide.value_at(path, value))
 }
 
-fn history(json: &mut Writer, history: &History, hide: Option<&dyn Hide>) {
+fn end_of_history(json: &mut Writer, history: &History) {
     let (start, end) = (history.start(), history.last() + 1);
-    json.raw(r#"{"Queue":{"Events":["#);
-    for (at, slot) in history.slots().enumerate() {
-        if at > 0 {
-            json.raw(",");
-        }
-        match slot {
-            Some(kept) => event(json, kept, hide),
-            None => json.raw("null"),
-        }
-    }
     json.raw(r#"],"Size":"#);
     json.number(end - start);
     json.raw(r#","Front":"#);

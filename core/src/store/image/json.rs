@@ -9,9 +9,9 @@ use core::fmt;
 use crate::base::{go_json, scan};
 
 /// Appends JSON text.
-pub(super) struct Writer(pub(super) Vec<u8>);
+pub(super) struct Writer<'a>(pub(super) &'a mut Vec<u8>);
 
-impl Writer {
+impl Writer<'_> {
     /// Appends text as it is.
     pub(super) fn raw(&mut self, text: &str) {
         self.0.extend_from_slice(text.as_bytes());
@@ -60,7 +60,7 @@ impl Writer {
     }
 }
 
-impl fmt::Write for Writer {
+impl fmt::Write for Writer<'_> {
     fn write_str(&mut self, text: &str) -> fmt::Result {
         self.raw(text);
         Ok(())

@@ -3,7 +3,7 @@
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::{Children, Content, Draft, Node, Tree, weight};
+use super::{Children, Content, DirectoryId, Draft, Node, Tree, weight};
 
 /// Visits every node of a tree, parents before children, and children in bytewise order.
 pub(crate) trait Visitor {
@@ -12,31 +12,69 @@ pub(crate) trait Visitor {
     fn enter(&mut self, name: &str, path: &str, node: &Node, first: bool);
     /// Called after the last child of a directory.
     fn leave(&mut self);
+    /// Whether [`Tree::walk_on`] pauses after the node that was just entered.
+    fn has_enough(&self) -> bool {
+        false
+    }
+}
+
+/// How far a walk has come. It borrows nothing, so the walk can go on in another task.
+#[derive(Clone)]
+pub(crate) struct Walk {
+    path: String,
+    /// The directories that were entered and not left, from the root down.
+    open: Vec<Level>,
+}
+
+/// A directory that is being walked.
+#[derive(Clone)]
+struct Level {
+    id: DirectoryId,
+    /// The length of its path.
+    length: usize,
+    /// The child after which the walk goes on.
+    last: Option<Node>,
 }
 
 impl Tree {
     /// Shows all nodes to `visitor`.
     pub(crate) fn walk(&self, visitor: &mut impl Visitor) {
-        let mut path = String::from("/");
-        visitor.enter("", &path, &self.root, true);
-        path.clear();
-        let root = self.root.directory().expect("the root is a directory");
-        let mut open = alloc::vec![(self.children(root).iter(), 0, true)];
-        while let Some((nodes, length, first)) = open.last_mut() {
-            path.truncate(*length);
-            let Some(node) = nodes.next() else {
+        let mut walk = self.begin_walk(visitor);
+        while !self.walk_on(&mut walk, visitor) {}
+    }
+
+    /// Shows the root to `visitor`.
+    pub(crate) fn begin_walk(&self, visitor: &mut impl Visitor) -> Walk {
+        visitor.enter("", "/", &self.root, true);
+        let id = self.root.directory().expect("the root is a directory");
+        Walk { path: String::new(), open: alloc::vec![Level { id, length: 0, last: None }] }
+    }
+
+    /// Goes on with a walk of this tree until `visitor` has enough. Returns true at the end.
+    pub(crate) fn walk_on(&self, walk: &mut Walk, visitor: &mut impl Visitor) -> bool {
+        let Walk { path, open } = walk;
+        while let Some(level) = open.last_mut() {
+            let mut first = level.last.is_none();
+            let stop = self.children(level.id).0.after(level.last.as_ref()).find(|node| {
+                let name = node.name();
+                path.truncate(level.length);
+                path.push('/');
+                path.push_str(name);
+                visitor.enter(name, path, node, core::mem::take(&mut first));
+                node.is_directory() || visitor.has_enough()
+            });
+            let Some(node) = stop else {
                 open.pop();
                 visitor.leave();
                 continue;
             };
-            let name = node.name();
-            path.push('/');
-            path.push_str(name);
-            visitor.enter(name, &path, node, core::mem::take(first));
-            if let Some(id) = node.directory() {
-                open.push((self.children(id).iter(), path.len(), true));
+            level.last = Some(node.clone());
+            open.extend(node.directory().map(|id| Level { id, length: path.len(), last: None }));
+            if visitor.has_enough() {
+                return false;
             }
         }
+        true
     }
 }
 

@@ -124,7 +124,7 @@ impl Metrics {
         );
         let snapshot_fsync = Maker::options(
             "etcd_snap_fsync_duration_seconds",
-            "Time until a written snapshot was durable.",
+            "Time until a written snapshot, or a piece of a large one, was durable.",
             0.001,
             14,
         );

@@ -32,6 +32,8 @@ pub(super) fn experiment(settings: &Settings) -> Experiment {
         Row::new(&title, Unit::Seconds, Goal::LESS),
         Row::new("the same during a snapshot", Unit::Seconds, Goal::LESS),
         Row::new("the second against the first", Unit::Number, Goal::AtMost(1.5)),
+        // One long stall delays only one write of each connection, which no percentile shows.
+        Row::new("the slowest write during a snapshot", Unit::Seconds, Goal::LESS),
     ];
     Experiment::new("snapshot", rows, measure)
 }
@@ -67,8 +69,8 @@ fn measure(contender: &Contender, settings: &Settings) -> Figures {
     if !has_snapshot(&servers, least)? {
         return Err("no snapshot was written".into());
     }
-    let during = during.within(PART);
-    Ok(vec![without, during, during / without])
+    let (during, slowest) = (during.within(PART), during.within(1.0));
+    Ok(vec![without, during, during / without, slowest])
 }
 
 /// Whether a file outside of the log has room for all values, and is no longer being written.
