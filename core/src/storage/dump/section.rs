@@ -6,7 +6,8 @@ use bytes::BufMut as _;
 
 use super::{Dump, SECTIONS};
 use crate::base::hide::Hide;
-use crate::{keyspace, store};
+use crate::keyspace;
+use crate::store;
 
 /// A section that is being written. The default is the first one.
 #[derive(Clone)]
