@@ -1,5 +1,6 @@
 //! Answers, and their text.
 
+use std::io::Write as _;
 use std::task::{Context, Poll};
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -195,7 +196,7 @@ fn write_header(name: &str, value: &[u8], out: &mut Vec<u8>) {
 pub(super) fn write_chunk(part: &[u8], out: &mut Vec<u8>) {
     // An empty chunk would end the body.
     if !part.is_empty() {
-        out.extend_from_slice(format!("{:x}\r\n", part.len()).as_bytes());
+        write!(out, "{:x}\r\n", part.len()).expect("writing to a vector cannot fail");
         out.extend_from_slice(part);
         out.extend_from_slice(b"\r\n");
     }

@@ -207,7 +207,7 @@ impl<P: Platform, S: Service> Talk<'_, P, S> {
             }
             poll_fn(|cx| self.line.poll_flush(cx)).await?;
             // Most streams are silent for long, and there may be many.
-            out = Vec::new();
+            buffers::give_back(std::mem::take(&mut out));
         }
     }
 
@@ -222,8 +222,12 @@ impl<P: Platform, S: Service> Talk<'_, P, S> {
     ) -> Poll<Option<After>> {
         while out.len() < TOGETHER {
             match streamed.parts.poll_part(cx) {
-                Poll::Ready(Some(Ok(part))) if chunked => write_chunk(&part, out),
-                Poll::Ready(Some(Ok(part))) => out.extend_from_slice(&part),
+                Poll::Ready(Some(Ok(part))) => {
+                    if out.capacity() == 0 && !part.is_empty() {
+                        *out = buffers::take();
+                    }
+                    if chunked { write_chunk(&part, out) } else { out.extend_from_slice(&part) }
+                }
                 Poll::Ready(Some(Err(cause))) => {
                     debug!(port = self.place.doors.door.name, %cause, "an answer breaks off");
                     return Poll::Ready(Some(After::BreakOff));

@@ -18,6 +18,9 @@ use crate::mailbox::{Part, ReplyTo, Told};
 
 /// How many parts are sent in one turn of the loop. The others wait for the next turns.
 const TURN: usize = 1024;
+/// How many parts are sent in a turn, if none was left over from the last one. The writer's task may
+/// run only once the turn has ended. Beside 1,000 watchers, this answers it a seventh sooner.
+const FIRST_TURN: usize = 64;
 /// How many parts may wait. Beyond that, each new part causes the oldest to be sent at once.
 const LATE: usize = 65_536;
 
@@ -33,6 +36,8 @@ pub(super) struct Replies {
     /// Parts that wait for the end of this turn or for a later one, in the order in which they are
     /// sent.
     late: VecDeque<(ClientId, Part)>,
+    /// Whether the last turn has left parts over.
+    is_behind: bool,
     events: Events,
 }
 
@@ -105,10 +110,12 @@ impl Replies {
     /// readers that are cut off to `news`.
     pub(super) fn end_turn(&mut self, news: &mut Vec<Input>) {
         self.answer();
-        for _ in 0..TURN {
+        let parts = if self.is_behind { TURN } else { FIRST_TURN };
+        for _ in 0..parts {
             let Some((id, part)) = self.late.pop_front() else { break };
             news.extend(self.hand_over(id, part));
         }
+        self.is_behind = self.has_late();
     }
 
     /// Whether parts wait for the next turn.
@@ -254,7 +261,7 @@ mod tests {
     #[test]
     fn an_answer_does_not_wait_until_the_many_are_told() {
         let mut replies = Replies::default();
-        let mut readers = watchers(&mut replies, TURN + 10);
+        let mut readers = watchers(&mut replies, FIRST_TURN + TURN + 10);
         let (sender, mut writer) = oneshot::channel();
         assert!(replies.admit(ID, None, ReplyTo::Once(sender)));
         for number in 2..readers.len() + 2 {
@@ -266,8 +273,9 @@ mod tests {
             let told = readers.iter_mut().filter_map(|reader| reader.try_recv().ok()).count();
             (told, replies.has_late())
         };
-        assert_eq!(told(&mut replies), (TURN, true));
+        assert_eq!(told(&mut replies), (FIRST_TURN, true));
         assert!(writer.try_recv().is_ok(), "the answer does not wait");
+        assert_eq!(told(&mut replies), (TURN, true));
         assert_eq!(told(&mut replies), (10, false));
     }
 
