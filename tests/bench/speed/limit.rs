@@ -2,6 +2,7 @@
 //!
 //! It reads the request, appends the body to a log, syncs the log for all requests that wait, and
 //! sends an answer as long as etcd's. It has no keys, so it answers reads with the same text.
+//! After each sync, it writes that text to the socket of each watcher.
 //! Connections share one thread, and syncs have another.
 
 use std::cell::RefCell;
@@ -21,9 +22,9 @@ use hyper::service::service_fn;
 use hyper::{Method, Request, Response};
 use quorate_shell::http::Io;
 use rustix::fs::{FallocateFlags, fallocate};
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Notify, oneshot};
-use tokio::task::{LocalSet, spawn_blocking, spawn_local};
+use tokio::task::{LocalSet, spawn_blocking, spawn_local, yield_now};
 
 use crate::request::value;
 
@@ -49,14 +50,23 @@ pub(crate) fn serve(port: &str, directory: &str) -> Result<(), Box<dyn Error>> {
         loop {
             let (stream, _) = listener.accept().await?;
             stream.set_nodelay(true)?;
-            let (commits, text) = (commits.clone(), text.clone());
-            let service = service_fn(move |request| answer(commits.clone(), text.clone(), request));
-            spawn_local(async move {
-                // The client decides when the connection ends.
-                let _ = http1::Builder::new().serve_connection(Io::new(stream), service).await;
-            });
+            spawn_local(converse(stream, commits.clone(), text.clone()));
         }
     })
+}
+
+/// Serves a connection until the client ends it, or adds it to the watchers.
+async fn converse(stream: TcpStream, commits: Rc<Commits>, text: Bytes) -> io::Result<()> {
+    let mut begin = [0; 64];
+    stream.peek(&mut begin).await?;
+    if String::from_utf8_lossy(&begin).contains("wait=true") {
+        let mut watcher = stream.into_std()?;
+        watcher.write_all(b"HTTP/1.1 200 OK\r\n\r\n")?;
+        commits.watchers.borrow_mut().push(watcher);
+        return Ok(());
+    }
+    let service = service_fn(move |request| answer(commits.clone(), text.clone(), request));
+    http1::Builder::new().serve_connection(Io::new(stream), service).await.map_err(io::Error::other)
 }
 
 /// An answer to a write that replaced a value.
@@ -81,11 +91,12 @@ async fn answer(
     Ok(Response::new(Full::new(text)))
 }
 
-/// Writes that are not durable yet.
+/// Writes that are not durable yet, and who hears of them.
 #[derive(Default)]
 struct Commits {
     waiting: RefCell<Batch>,
     any: Notify,
+    watchers: RefCell<Vec<std::net::TcpStream>>,
 }
 
 #[derive(Default)]
@@ -126,6 +137,12 @@ async fn sync(commits: Rc<Commits>, mut log: File) -> Result<Infallible, io::Err
         for client in clients {
             // The client may have gone.
             let _ = client.send(());
+        }
+        if !commits.watchers.borrow().is_empty() {
+            // The writers get their answers first.
+            yield_now().await;
+            let event = text();
+            commits.watchers.borrow_mut().retain_mut(|watcher| watcher.write_all(&event).is_ok());
         }
     }
 }

@@ -28,7 +28,7 @@ pub(super) fn experiment(settings: &Settings) -> Experiment {
         Row::new(format!("{watchers}: all have the event"), Unit::Seconds, Goal::LessThanEtcd(0.5)),
         Row::new("memory of an idle watcher", Unit::Bytes, Goal::LessThanEtcd(0.3)),
     ];
-    Experiment::new("watch", rows, measure)
+    Experiment::new("watch", rows, measure).with_limit()
 }
 
 fn measure(contender: &Contender, settings: &Settings) -> Figures {
