@@ -46,6 +46,26 @@ impl From<Malformed> for CommandError {
     }
 }
 
+/// Whether the data of a command has the fields that are zero.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Zeros {
+    /// As etcd writes it.
+    Written,
+    /// A plain PUT is 21 bytes shorter. etcd reads that too: all fields of its `Request` are optional
+    /// (`etcdserver.proto` of 2.3.8).
+    LeftOut,
+}
+
+impl Zeros {
+    /// How this command was written.
+    pub(crate) fn of(data: &Bytes) -> Self {
+        let mut fields = Fields::new(data);
+        let mut fields = core::iter::from_fn(|| fields.next().ok().flatten());
+        // `wait` is always zero.
+        if fields.any(|(field, _)| field == 10) { Self::Written } else { Self::LeftOut }
+    }
+}
+
 impl Verb {
     /// The method in the entry.
     const fn word(self) -> &'static str {
@@ -86,27 +106,41 @@ impl Command {
     /// Encodes the command as the data of an entry, with the fields in etcd's order. Like etcd,
     /// this writes zeros too, except for the two optional fields.
     pub fn encode(&self) -> Bytes {
+        self.encode_with(Zeros::Written)
+    }
+
+    /// As [`encode`](Self::encode), with or without zeros.
+    pub(crate) fn encode_with(&self, zeros: Zeros) -> Bytes {
         let texts = self.path.len() + self.value.len() + self.prev_value.len();
         let mut writer = Writer::with_capacity(texts + 80);
+        let number = |writer: &mut Writer, field, number: u64| {
+            if number != 0 || zeros == Zeros::Written {
+                writer.number(field, number);
+            }
+        };
         writer.number(1, self.id);
         writer.bytes(2, self.verb.word().as_bytes());
         writer.bytes(3, self.path.as_bytes());
         writer.bytes(4, &self.value);
+        // This is never left out. etcd first tries to read an entry as a request of v3, where this
+        // field is a message. So that fails, whatever the other fields hold.
         writer.flag(5, self.dir);
-        writer.bytes(6, &self.prev_value);
-        writer.number(7, self.prev_index);
+        if !self.prev_value.is_empty() || zeros == Zeros::Written {
+            writer.bytes(6, &self.prev_value);
+        }
+        number(&mut writer, 7, self.prev_index);
         self.prev_exist.into_iter().for_each(|exist| writer.flag(8, exist));
-        writer.number(9, self.expiration().cast_unsigned());
+        number(&mut writer, 9, self.expiration().cast_unsigned());
         // `wait` and `since` of watches, which never reach the log.
-        writer.flag(10, false);
-        writer.number(11, 0);
-        writer.flag(12, self.recursive);
-        writer.flag(13, self.sorted);
+        number(&mut writer, 10, 0);
+        number(&mut writer, 11, 0);
+        number(&mut writer, 12, self.recursive.into());
+        number(&mut writer, 13, self.sorted.into());
         // `quorum`
-        writer.flag(14, self.verb == Verb::Get);
-        writer.number(15, self.time.cast_unsigned());
+        number(&mut writer, 14, (self.verb == Verb::Get).into());
+        number(&mut writer, 15, self.time.cast_unsigned());
         // `stream` of watches.
-        writer.flag(16, false);
+        number(&mut writer, 16, 0);
         self.refresh.into_iter().for_each(|refresh| writer.flag(17, refresh));
         writer.finish()
     }
@@ -136,7 +170,7 @@ impl Command {
         let counted = now.unix_nanos().wrapping_sub(command.time);
         command.expiry = Expiry::at(command.expiration().wrapping_add(counted));
         command.time = 0;
-        Some(command.encode())
+        Some(command.encode_with(Zeros::of(data)))
     }
 
     /// Decodes the data of an entry, which must not be empty.

@@ -19,6 +19,7 @@ use bytes::Bytes;
 use prost::Message as _;
 use sha2::{Digest as _, Sha256};
 
+use super::command::Zeros;
 use super::fields::Fields;
 use super::request::{COMMAND, Request};
 use crate::base::hide::Hide;
@@ -107,7 +108,7 @@ impl Veil {
             return None;
         }
         match Request::decode(data).ok()? {
-            Request::V2(command) => self.command(&command).map(|command| command.encode()),
+            Request::V2(command) => Some(self.command(&command)?.encode_with(Zeros::of(data))),
             Request::V3(RaftRequest { id, proposal, header }) => {
                 let proposal = Some(self.proposal(&proposal?)?);
                 Some(RaftRequest { id, proposal, header }.encode_to_vec().into())
@@ -394,7 +395,8 @@ mod tests {
         let success = alloc::vec![RequestOp { request: Some(Operation::Put(put("b"))) }];
         let txn = TxnRequest { success, ..TxnRequest::default() };
         let command = Command { value: value(), ..Command::new(Verb::Put, "/1/a") };
-        for data in [entry(Proposal::Put(put("a"))), entry(Proposal::Txn(txn)), command.encode()] {
+        let (long, short) = (command.encode(), command.encode_with(Zeros::LeftOut));
+        for data in [entry(Proposal::Put(put("a"))), entry(Proposal::Txn(txn)), long, short] {
             assert_eq!(VEIL.entry(&data), None);
             let hidden = STRICT.entry(&data).unwrap();
             assert!(has(&data, "secret") && !has(&hidden, "secret"), "{hidden:?}");

@@ -6,6 +6,7 @@ use super::{Replica, request_timeout};
 use crate::base::id::ClientId;
 use crate::base::time::{Duration, Now};
 use crate::cluster::record::MEMBERS;
+use crate::entry::command::Zeros;
 use crate::interface::{Confirmed, Effects, Failure, Request as Asked, Response};
 use crate::store::{Begun, Command, Expiry, Verb, Watch};
 
@@ -51,7 +52,7 @@ impl Replica {
                     Expiry::After(_) => self.expiry.clock.at(now.mono).unix_nanos(),
                     Expiry::Never | Expiry::At(_) => 0,
                 };
-                let data = Command { id, time, ..keys }.encode();
+                let data = Command { id, time, ..keys }.encode_with(Zeros::LeftOut);
                 let timeout = request_timeout(&self.config);
                 self.clients.add(id, client, Draft { data, expires: time != 0 }, now.mono, timeout);
             }

@@ -23,6 +23,13 @@ fn a_request_is_written_as_etcd_writes_it() {
 }
 
 #[test]
+fn a_request_without_zeros_ends_with_the_field_that_no_request_of_v3_has() {
+    let short = "08 8682c283a1c0e8c07a 12 03 505554 1a 06 2f312f666f6f 22 03 626172 28 00";
+    assert_eq!(stored_put().encode_with(Zeros::LeftOut), hex(short));
+    assert_eq!(Command::decode(&hex(short)), Ok(stored_put()));
+}
+
+#[test]
 fn absent_false_and_true_are_three_things() {
     for (field, set) in [("40", 8), ("88 01", 17)] {
         for (value, expected) in [("", None), ("00", Some(false)), ("01", Some(true))] {
@@ -112,6 +119,10 @@ proptest! {
         let library = RawRequest::decode(data.clone()).unwrap();
         prop_assert_eq!(library.encode_to_vec(), &data[..]);
         prop_assert_eq!(&library.command(), &command);
+        let short = command.encode_with(Zeros::LeftOut);
+        prop_assert_eq!(RawRequest::decode(short.clone()).unwrap().encode_to_vec(), &data[..]);
+        prop_assert_eq!((Zeros::of(&data), Zeros::of(&short)), (Zeros::Written, Zeros::LeftOut));
+        prop_assert_eq!(Command::decode(&short), Ok(command.clone()));
         prop_assert_eq!(Command::decode(&data), Ok(command));
     }
 
