@@ -1,11 +1,13 @@
 //! How much slower writes are while a snapshot of many keys is written.
 //!
-//! The first snapshot of a member is due after as many entries as `--snapshot-count` says. So the
-//! writes before that are measured, and then those from there until the file is complete.
+//! The writes before a snapshot begins are measured, and then those until its file is complete. etcd
+//! begins after as many entries as `--snapshot-count` says, and makes the file at the end. Quorate
+//! begins once its log has grown enough, and makes the file at once.
 
+use std::error::Error;
 use std::fs;
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -13,7 +15,7 @@ use std::time::{Duration, Instant};
 use super::{Experiment, Figures};
 use crate::contender::Contender;
 use crate::figure::{Goal, Row, Unit, digits};
-use crate::load::{Load, Until};
+use crate::load::{Load, Outcome, Until};
 use crate::request::{VALUE_BYTES, What};
 use crate::servers::Servers;
 use crate::settings::Settings;
@@ -24,6 +26,8 @@ const CONNECTIONS: usize = 16;
 const PART: f64 = 0.999;
 /// How long a snapshot may take.
 const PATIENCE: Duration = Duration::from_secs(120);
+/// Between two looks at the files.
+const PAUSE: Duration = Duration::from_millis(10);
 
 pub(super) fn experiment(settings: &Settings) -> Experiment {
     let keys = digits(settings.keys as f64);
@@ -40,49 +44,78 @@ pub(super) fn experiment(settings: &Settings) -> Experiment {
 
 fn measure(contender: &Contender, settings: &Settings) -> Figures {
     let keys = settings.keys;
-    let calm = keys / 20;
+    let calm = keys / 10;
     // Members write a few entries of their own, so the load changes a little earlier.
-    let (due, margin) = (keys + 2 * calm, calm / 10);
+    let (due, margin) = (keys + calm, calm / 20);
     let (servers, _) = Servers::start(contender, 1, &[format!("--snapshot-count={due}")])?;
     let addresses = servers.addresses();
     Load::fill(What::Put, &addresses, 0..keys)?;
     let load = Load { what: What::Put, at_once: CONNECTIONS, keys: 0..keys };
-    let without = load.run(&addresses, Until::Answered(calm))?.within(PART);
-    load.run(&addresses, Until::Answered(calm - margin))?;
+    // Snapshots of fewer keys do not count.
+    run_until(&load, &servers, |files| files.iter().all(|file| !file.is_open))?;
+    let old = snapshots(&servers)?;
+    let is_new = |file: &Snapshot| old.iter().all(|old| old.path != file.path);
+    let without = if contender.is_quorate() {
+        run_until(&load, &servers, |files| files.iter().any(is_new))?
+    } else {
+        load.run(&addresses, Until::Answered(calm - margin))?
+    };
     let least = keys * VALUE_BYTES as u64;
-    let written = AtomicBool::new(false);
-    let during = thread::scope(|scope| {
-        scope.spawn(|| {
-            let begun = Instant::now();
-            while !written.load(Ordering::Relaxed)
-                && !has_snapshot(&servers, least).unwrap_or_default()
-                && begun.elapsed() < PATIENCE
-            {
-                thread::sleep(Duration::from_millis(10));
-            }
-            written.store(true, Ordering::Relaxed);
-        });
-        let outcome = load.run(&addresses, Until::Told(&written));
-        written.store(true, Ordering::Relaxed);
-        outcome
-    })?;
-    if !has_snapshot(&servers, least)? {
-        return Err("no snapshot was written".into());
-    }
-    let (during, slowest) = (during.within(PART), during.within(1.0));
+    let is_complete = |file: &Snapshot| is_new(file) && file.bytes >= least && !file.is_open;
+    let during = run_until(&load, &servers, |files| files.iter().any(is_complete))?;
+    eprint!("({} writes before the snapshot, {} during it) ", without.succeeded, during.succeeded);
+    let (without, during, slowest) =
+        (without.within(PART), during.within(PART), during.within(1.0));
     Ok(vec![without, during, during / without, slowest])
 }
 
-/// Whether a file outside of the log has room for all values, and is no longer being written.
-fn has_snapshot(servers: &Servers, least: u64) -> io::Result<bool> {
+/// Writes until the snapshots are as wanted.
+fn run_until(
+    load: &Load,
+    servers: &Servers,
+    wanted: impl Fn(&[Snapshot]) -> bool + Sync,
+) -> Result<Outcome, Box<dyn Error>> {
+    let (begun, over) = (Instant::now(), AtomicBool::new(false));
+    let outcome = thread::scope(|scope| {
+        scope.spawn(|| {
+            while !over.load(Ordering::Relaxed)
+                && !snapshots(servers).is_ok_and(|files| wanted(&files))
+                && begun.elapsed() < PATIENCE
+            {
+                thread::sleep(PAUSE);
+            }
+            over.store(true, Ordering::Relaxed);
+        });
+        let outcome = load.run(&servers.addresses(), Until::Told(&over));
+        over.store(true, Ordering::Relaxed);
+        outcome
+    })?;
+    if begun.elapsed() >= PATIENCE {
+        return Err("no snapshot was written".into());
+    }
+    Ok(outcome)
+}
+
+/// The file of a snapshot.
+struct Snapshot {
+    path: PathBuf,
+    bytes: u64,
+    /// Whether it is still being written.
+    is_open: bool,
+}
+
+fn snapshots(servers: &Servers) -> io::Result<Vec<Snapshot>> {
     let mut open = Vec::new();
     for id in servers.ids() {
         let entries = fs::read_dir(format!("/proc/{id}/fd"))?;
         open.extend(entries.filter_map(|entry| fs::read_link(entry.ok()?.path()).ok()));
     }
-    let mut found = false;
+    let mut found = Vec::new();
     each_file(servers.data(), &mut |path, bytes| {
-        found |= bytes >= least && !open.iter().any(|other| other == path);
+        if path.extension().is_some_and(|extension| extension == "snap" || extension == "tmp") {
+            let is_open = open.iter().any(|other| other == path);
+            found.push(Snapshot { path: path.to_owned(), bytes, is_open });
+        }
     })?;
     Ok(found)
 }
