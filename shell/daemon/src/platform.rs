@@ -44,6 +44,10 @@ use tls::{Incoming, Stream, Tls};
 /// How long a member has to show its certificate.
 const CERTIFICATE_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// The pause before each piece of a snapshot. Without it, a snapshot takes a whole processor, which
+/// triples the p99.9 of writes on two cores. The core makes the pieces larger if they fall behind.
+const BETWEEN_PIECES: Duration = Duration::from_millis(3);
+
 /// The machine as one member sees it.
 #[derive(Clone, Debug)]
 pub(crate) struct Tokio {
@@ -203,6 +207,9 @@ impl Platform for Tokio {
     }
 
     async fn compute(&self, task: Task) -> Computed {
+        if matches!(task, Task::EncodePiece { .. }) {
+            self.sleep(BETWEEN_PIECES).await;
+        }
         let (sender, receiver) = tokio::sync::oneshot::channel();
         self.runtime.spawn_blocking(move || drop(sender.send(task.run())));
         match receiver.await {
