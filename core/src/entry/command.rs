@@ -61,7 +61,7 @@ impl Zeros {
     pub(crate) fn of(data: &Bytes) -> Self {
         let mut fields = Fields::new(data);
         let mut fields = core::iter::from_fn(|| fields.next().ok().flatten());
-        // `wait` is always zero.
+        // Field 10 is `wait`, which is always zero. So the data has it only if zeros were written.
         if fields.any(|(field, _)| field == 10) { Self::Written } else { Self::LeftOut }
     }
 }

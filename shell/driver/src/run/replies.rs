@@ -19,7 +19,8 @@ use crate::mailbox::{Part, ReplyTo, Told};
 /// How many parts are sent in one turn of the loop. The others wait for the next turns.
 const TURN: usize = 1024;
 /// How many parts are sent in a turn, if none was left over from the last one. The writer's task may
-/// run only once the turn has ended. Beside 1,000 watchers, this answers it a seventh sooner.
+/// run only once the turn has ended. This and the reuse of buffers answer a writer a seventh sooner
+/// beside 1,000 watchers.
 const FIRST_TURN: usize = 64;
 /// How many parts may wait. Beyond that, each new part causes the oldest to be sent at once.
 const LATE: usize = 65_536;
