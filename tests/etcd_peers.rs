@@ -259,6 +259,26 @@ fn learners_that_etcd_adds_count_here_as_there() {
 }
 
 #[test]
+#[ignore = "slow: runs in the gate"]
+fn member_exits_when_a_snapshot_of_etcd_has_v3_data() {
+    let what = "a snapshot of etcd with v3 data";
+    let Some(etcd) = etcd::server_for(what) else { return };
+    let Some(etcdctl) = etcd::client_for(what) else { return };
+    let mut cluster = started(&etcd, &["-snapshot-count", "100"]);
+    cluster.kill(OURS);
+    cluster.await_ready();
+    let (done, said) = v3(&etcdctl, &cluster, 0, &["put", "key", "value"]);
+    assert!(done, "{said}");
+    write_too_many(&cluster, 0);
+    cluster.start(OURS);
+    let status = cluster.process(OURS).wait();
+    let log = cluster.process(OURS).log();
+    assert_eq!(status.code(), Some(70), "{log}");
+    assert!(log.contains("the etcd cluster has v3 data"), "{log}");
+    assert!(!log.contains("installed a snapshot"), "{log}");
+}
+
+#[test]
 fn a_write_of_the_v3_api_stops_it_with_words() {
     let what = "a write of the v3 API among members of etcd";
     let Some(etcd) = etcd::server_for(what) else { return };

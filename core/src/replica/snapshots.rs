@@ -15,12 +15,13 @@ use serde::{Deserialize, Serialize};
 
 use super::Replica;
 use crate::base::disk::{Done, Ticket};
+use crate::base::error::Refusal;
 use crate::base::id::{CallId, LogId};
 use crate::base::note::Note;
 use crate::base::time::Instant;
-use crate::interface::{Computed, Effects, Output, Task};
+use crate::interface::{Computed, Effects, Exit, Output, Task};
 use crate::raft::{ConfState, Entry, Log, Snapshot};
-use crate::storage::dump::Dump;
+use crate::storage::dump::{self, Dump};
 use crate::storage::snap::{Pieces, SaveEvent, Saver, Shelf};
 use crate::storage::wal::Mark;
 
@@ -105,6 +106,9 @@ impl Replica {
             return;
         }
         if let Some(snapshot) = self.raft.take_incoming() {
+            if snapshot.data == dump::ETCD_V3 {
+                return self.refuse_etcd_v3(snapshot.last);
+            }
             let call = fx.call();
             fx.out.push(Output::Compute { call, task: Task::Decode(snapshot.data.clone()) });
             self.snapshots.job = Job::Decoding { call, snapshot: Box::new(snapshot) };
@@ -137,6 +141,18 @@ impl Replica {
             fx.out.push(Output::Compute { call, task: Task::Encode(dump) });
             self.snapshots.job = Job::Encoding { call, last, conf, save };
         }
+    }
+
+    /// Ends the process, because the leader is etcd and has v3 data. Without that data, this member
+    /// would serve an empty keyspace, and as the leader erase the data of other members.
+    fn refuse_etcd_v3(&mut self, last: LogId) {
+        let refusal = Refusal::new(alloc::format!(
+            "cannot install the snapshot at index {}: the etcd cluster has v3 data",
+            last.index
+        ))
+        .hint("among members of etcd, Quorate replicates only the v2 API; nothing was installed")
+        .hint("remove this member from the cluster, and move the data with 'quorate import'");
+        self.exit = Some(Exit::Fault(refusal));
     }
 
     /// Asks for the next piece of a file that has `written` bytes.

@@ -27,6 +27,9 @@ pub(super) use section::Section;
 /// The first byte of a dump with sections. That of JSON is a brace.
 const SECTIONS: u8 = 1;
 
+/// Stands for a snapshot of etcd that has v3 data. It is no dump: [`Dump::decode`] refuses it.
+pub(crate) const ETCD_V3: &[u8] = b"\xffetcd v3";
+
 /// The versions of the format.
 pub(super) const VERSIONS: RangeInclusive<u32> = 1..=2;
 

@@ -1,21 +1,29 @@
 //! The body of `POST /raft/snapshot`: a length, the message, and then a database of etcd 3 up to
 //! the end.
 //!
-//! The message has the v2 store. The database has etcd's v3 keyspace: this member sends an empty
-//! one, and skips what it receives. There is a limit on what it skips, because a body without an
-//! end would never get its answer.
+//! The message has the v2 store. The database has etcd's v3 keyspace. This member sends an empty one,
+//! and cannot take over one that it receives. If that has data, the snapshot is incomplete without it:
+//! the decoder then replaces the snapshot's data by a marker, which no member installs.
+
+use alloc::vec::Vec;
 
 use bytes::{BufMut as _, Bytes, BytesMut};
 
 use super::message::{Received, decode_message, encode_message};
 use super::stream::Input;
+use crate::bolt::read::Database;
 use crate::database;
 use crate::entry::error::WireError;
 use crate::raft::{Body, Message};
+use crate::storage::{dump, etcd};
 
 /// Bytes that the database may have. This is the highest quota that etcd recommends
 /// (`--quota-backend-bytes`).
 const DATABASE_MAX: u64 = 8 << 30;
+
+/// Bytes of the largest database that is inspected. One without v3 data has a few pages, and only v3
+/// requests make it grow.
+const INSPECTED_MAX: u64 = 16 << 20;
 
 /// The body of a request that sends a snapshot to a member, be it of etcd or of Quorate.
 ///
@@ -40,7 +48,9 @@ pub struct SnapshotDecoder {
     input: Input,
     outcome: Option<Result<Message, WireError>>,
     /// Bytes that followed the message.
-    database: u64,
+    database_len: u64,
+    /// Those bytes, unless they are more than [`INSPECTED_MAX`].
+    database: Vec<u8>,
 }
 
 impl SnapshotDecoder {
@@ -49,14 +59,10 @@ impl SnapshotDecoder {
         Self::default()
     }
 
-    /// Takes bytes that have arrived. What follows the message is dropped.
+    /// Takes bytes that have arrived.
     pub fn push(&mut self, bytes: &[u8]) {
         if self.outcome.is_some() {
-            self.database = self.database.saturating_add(bytes.len() as u64);
-            if self.database > DATABASE_MAX {
-                self.outcome = Some(Err(WireError::TooLarge(self.database)));
-            }
-            return;
+            return self.push_database(bytes);
         }
         self.input.push(bytes);
         let outcome = match self.input.take_frame(0) {
@@ -65,7 +71,17 @@ impl SnapshotDecoder {
             Err(error) => Err(error),
         };
         self.outcome = Some(outcome);
-        self.input.clear();
+        let rest = self.input.take_rest();
+        self.push_database(&rest);
+    }
+
+    fn push_database(&mut self, bytes: &[u8]) {
+        self.database_len = self.database_len.saturating_add(bytes.len() as u64);
+        if self.database_len <= INSPECTED_MAX {
+            self.database.extend_from_slice(bytes);
+        } else if self.database_len > DATABASE_MAX {
+            self.outcome = Some(Err(WireError::TooLarge(self.database_len)));
+        }
     }
 
     /// Whether the body is already refused, so that the rest need not be read.
@@ -79,8 +95,20 @@ impl SnapshotDecoder {
     /// The body ended too early, is too large or has no message; [`WireError::Misplaced`] if the
     /// message is not a snapshot.
     pub fn finish(self) -> Result<Message, WireError> {
-        self.outcome.unwrap_or_else(|| Err(WireError::Malformed("unexpected EOF".into())))
+        let unfinished = || Err(WireError::Malformed("unexpected EOF".into()));
+        let mut message = self.outcome.unwrap_or_else(unfinished)?;
+        if let Body::Snapshot(snapshot) = &mut message.body
+            && (self.database_len > INSPECTED_MAX || has_v3_data(&self.database.into()))
+        {
+            snapshot.data = Bytes::from_static(dump::ETCD_V3);
+        }
+        Ok(message)
     }
+}
+
+/// Whether clients have written to a database. One that opens but cannot be read counts as written.
+fn has_v3_data(database: &Bytes) -> bool {
+    Database::open(database).is_ok() && etcd::read(database).ok().is_none_or(|db| db.is_used())
 }
 
 fn snapshot_in(frame: Bytes) -> Result<Message, WireError> {

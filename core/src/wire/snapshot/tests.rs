@@ -34,6 +34,23 @@ fn the_message_is_found_before_the_database() {
 }
 
 #[test]
+fn snapshot_is_marked_when_the_database_has_v3_data() {
+    let used = include_bytes!("../../../tests/data/etcd-3.4.23/both/db").to_vec();
+    for database in [used, vec![0; INSPECTED_MAX as usize + 1]] {
+        let mut body = encode_snapshot_body(&snapshot()).to_vec();
+        body.truncate(end_of_message(&body));
+        body.extend(database);
+        for size in [4096, body.len()] {
+            let mut decoder = SnapshotDecoder::new();
+            body.chunks(size).for_each(|chunk| decoder.push(chunk));
+            let Body::Snapshot(snapshot) = decoder.finish().unwrap().body else { panic!() };
+            assert_eq!(snapshot.data, dump::ETCD_V3);
+            assert!(dump::Dump::decode(&snapshot.data).is_err());
+        }
+    }
+}
+
+#[test]
 fn a_database_has_an_end() {
     let mut decoder = SnapshotDecoder::new();
     decoder.push(&encode_snapshot_body(&snapshot()));

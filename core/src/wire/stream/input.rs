@@ -20,6 +20,11 @@ impl Input {
         self.bytes = BytesMut::new();
     }
 
+    /// Takes all bytes.
+    pub(in crate::wire) fn take_rest(&mut self) -> BytesMut {
+        core::mem::take(&mut self.bytes)
+    }
+
     /// The first byte, without removing it.
     pub(super) fn peek_u8(&self) -> Option<u8> {
         self.bytes.first().copied()
