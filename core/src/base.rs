@@ -24,5 +24,6 @@ pub(crate) mod sparse;
 pub mod time;
 pub mod timer;
 pub mod tls;
+pub mod transfer;
 pub(crate) mod tree;
 pub mod url;

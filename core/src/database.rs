@@ -177,7 +177,7 @@ impl write::Row for Row {
 
     fn value_len(&self) -> usize {
         match self {
-            Self::Key(row) => row.value().encoded_len(),
+            Self::Key(row) => row.encoded_len(),
             Self::Lease(lease) => lease.record.encoded_len(),
             Self::Other(_, value) => value.len(),
         }

@@ -14,9 +14,13 @@
 //! through the history, so a compaction is complete for readers as soon as it is noted. After it,
 //! [`Keyspace::sweep`] frees the memory in small steps.
 //!
+//! A checkpoint writes the records into [segments](segment). From then on, long values are read there,
+//! and take no heap.
+//!
 //! Streams of watches are local to a member. They read the history by themselves ([`watch`]), and
 //! [`interest`] tells which of them a change concerns.
 
+mod builder;
 mod change;
 mod compaction;
 mod encode;
@@ -30,21 +34,26 @@ pub mod lease;
 mod range;
 mod record;
 mod rows;
+pub(crate) mod segment;
 mod sequence;
 mod txn;
+mod value;
 pub mod watch;
 mod write;
 
 use alloc::vec::Vec;
 
 pub use change::Change;
+pub(crate) use compaction::Dropped;
 pub(crate) use encode::Encoder;
 pub use encode::{Damaged, Records, Unfit};
 pub use error::Error;
 pub use hash::KvHash;
 pub use image::Image;
 pub use lease::Lease;
+pub(crate) use record::RecordId;
 pub use rows::{Row, Rows};
+pub use value::DAMAGED_VALUE;
 
 /// The keyspace of a member.
 #[derive(Clone, Debug)]

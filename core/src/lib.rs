@@ -62,6 +62,7 @@
 //! assert_eq!(leader, node.inspect().map(|inside| inside.raft.id()));
 //! ```
 #![no_std]
+#![forbid(unsafe_code)]
 
 extern crate alloc;
 #[cfg(test)]

@@ -537,6 +537,7 @@ impl Replica {
             applied: self.raft.applied_index(),
             term: self.raft.term(),
             leader: self.raft.leader(),
+            transfers: Default::default(),
         })));
     }
 

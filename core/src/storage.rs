@@ -1,5 +1,6 @@
 //! The data directory: the log, the snapshots, the small files, and where each of them is.
 
+pub mod checkpoint;
 pub mod directory;
 pub mod disk_state;
 pub mod dump;

@@ -34,8 +34,8 @@ pub(super) fn largest(keys: &keyspace::Image, store: &store::Image) -> Vec<(Stri
     let step = 1 + records / SAMPLES;
     let (mut of_v3, mut of_v2) = (Sizes::default(), Sizes::default());
     for row in keys.rows().step_by(step) {
-        let kv = row.value();
-        of_v3.add(&kv.key, ((kv.key.len() + kv.value.len() + RECORD) * step) as u64);
+        let (key, value_len) = row.sizes();
+        of_v3.add(key, ((key.len() + value_len + RECORD) * step) as u64);
     }
     store.visit_files(|path, bytes| {
         if let Some(path) = path.strip_prefix(V2_KEYS.0) {

@@ -6,8 +6,8 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 
-use super::Stamp;
 use super::v3::Tally;
+use super::{Stamp, Transfers};
 use crate::alarms::Alarms;
 use crate::auth::Auth;
 use crate::base::id::{ClusterId, MemberId};
@@ -70,6 +70,8 @@ pub struct View {
     pub term: u64,
     /// The leader, if it is known.
     pub leader: Option<MemberId>,
+    /// The checkpoint transfers from and to this member.
+    pub transfers: Transfers,
 }
 
 impl View {
@@ -78,7 +80,7 @@ impl View {
         Introduction { evidence: self.peers.get(&peer).copied(), ..self.said }
     }
 
-    /// About how many bytes of memory the keys of both APIs take.
+    /// About how many bytes the keys of both APIs take, with their values.
     pub fn bytes(&self) -> u64 {
         self.store.bytes().saturating_add(self.keys.bytes())
     }
@@ -129,6 +131,7 @@ impl View {
             applied: 0,
             term: 0,
             leader: None,
+            transfers: Transfers::default(),
         }
     }
 }

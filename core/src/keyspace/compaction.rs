@@ -1,9 +1,27 @@
 //! Forgetting old versions.
 
+use serde::{Deserialize, Serialize};
+
 use super::image::{Image, State};
-use super::record::Record;
+use super::record::{Record, RecordId};
+use super::segment;
 use super::{Error, Keyspace};
 use crate::messages::kv::{CompactionRequest, CompactionResponse};
+
+/// A record that was swept.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(crate) struct Dropped {
+    pub(crate) id: RecordId,
+    /// About how many bytes it takes in a segment.
+    pub(crate) bytes: u32,
+}
+
+impl Dropped {
+    fn of(record: &Record) -> Self {
+        let bytes = record.key().len() + record.value_len() + segment::RECORD_OVERHEAD;
+        Self { id: record.id(), bytes: u32::try_from(bytes).unwrap_or(u32::MAX) }
+    }
+}
 
 impl Keyspace {
     /// Drops the history before a revision. Readers see that at once. The memory is freed by
@@ -27,13 +45,25 @@ impl Keyspace {
     ///
     /// Watches can still read what is not swept. So give them a moment after a compaction.
     pub fn sweep(&mut self, steps: usize) -> bool {
+        self.sweep_before(self.image.compacted(), steps, drop)
+    }
+
+    /// As [`sweep`](Self::sweep), for the changes before `revision` only. `dropped` sees each record
+    /// that no checkpoint needs any more.
+    pub(crate) fn sweep_before(
+        &mut self,
+        revision: i64,
+        steps: usize,
+        mut dropped: impl FnMut(Dropped),
+    ) -> bool {
+        let revision = revision.min(self.image.compacted());
         for _ in 0..steps {
-            if !self.image.has_garbage() {
+            if !self.image.begins_before(revision) {
                 break;
             }
-            self.image.state_mut().sweep_first();
+            self.image.state_mut().sweep_first(&mut dropped);
         }
-        self.image.has_garbage()
+        self.image.begins_before(revision)
     }
 }
 
@@ -45,7 +75,7 @@ impl Image {
         state.revision = state.revision.saturating_add(by);
         state.compacted = state.revision;
         while self.has_garbage() {
-            self.state_mut().sweep_first();
+            self.state_mut().sweep_first(drop);
         }
         self
     }
@@ -60,26 +90,37 @@ impl Image {
 
     /// Whether the history begins with a change that is compacted.
     pub(crate) fn has_garbage(&self) -> bool {
-        let first = self.state().history.first();
-        first.is_some_and(|change| change.revision() < self.compacted())
+        self.begins_before(self.compacted())
+    }
+
+    fn begins_before(&self, revision: i64) -> bool {
+        self.state().history.first().is_some_and(|change| change.revision() < revision)
     }
 }
 
 impl State {
     /// Forgets the oldest change.
-    fn sweep_first(&mut self) {
+    fn sweep_first(&mut self, mut dropped: impl FnMut(Dropped)) {
         let Some(change) = self.history.first().cloned() else { return };
         self.history.forget_first();
         self.swept = change.revision();
-        let before = change.before().map_or(0, Record::bytes);
-        self.bytes = self.bytes.saturating_sub(before);
+        if let Some(before) = change.before() {
+            self.size.remove(before);
+            // A deletion was reported when its own change was swept.
+            if before.is_live() {
+                dropped(Dropped::of(before));
+            }
+        }
+        if change.is_deletion() && !planted!(KeepSweptDeletion) {
+            dropped(Dropped::of(change.after()));
+        }
         // A deleted key stays in the tree as long as its deletion can be read.
         let after = change.after();
         let latest = self.keys.get(change.raw_key());
         let ends = change.is_deletion() || planted!(SweepNewest);
         if ends && latest.is_some_and(|key| key.position == after.position) {
             self.keys.remove(change.raw_key());
-            self.bytes = self.bytes.saturating_sub(after.bytes());
+            self.size.remove(after);
         }
     }
 }

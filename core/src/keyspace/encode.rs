@@ -27,11 +27,12 @@
 mod decode;
 mod records;
 
-use alloc::borrow::Cow;
 use alloc::vec::Vec;
 
+use bytes::Bytes;
+
 use super::image::{Image, State};
-use super::record::{Numbers, Record};
+use super::record::{Numbers, Record, Text};
 use crate::base::hide::Hide;
 use crate::base::tree::common_length;
 
@@ -42,12 +43,12 @@ pub use records::{Records, Unfit};
 const VERSION: u8 = 1;
 
 /// The greatest revision that is accepted. It leaves room for all that can ever be written.
-const GREATEST_REVISION: u64 = 1 << 62;
+pub(super) const GREATEST_REVISION: u64 = 1 << 62;
 
 impl Image {
     /// The keyspace as bytes.
     pub fn encode(&self) -> Vec<u8> {
-        let mut out = Vec::with_capacity(usize::try_from(self.state().bytes / 2).unwrap_or(0));
+        let mut out = Vec::with_capacity(usize::try_from(self.bytes() / 2).unwrap_or(0));
         Encoder::default().write(self, None, usize::MAX, &mut out);
         out
     }
@@ -57,7 +58,12 @@ impl Image {
     /// # Errors
     /// If it was not written so.
     pub fn decode(section: &[u8]) -> Result<Self, Damaged> {
-        decode::decode(section).map(Self::new)
+        decode::decode(section, None).map(Self::new)
+    }
+
+    /// As [`decode`](Self::decode), but long values stay in `file`, of which `section` is a slice.
+    pub(crate) fn decode_in(file: &Bytes, section: &[u8]) -> Result<Self, Damaged> {
+        decode::decode(section, Some(file)).map(Self::new)
     }
 }
 
@@ -119,7 +125,10 @@ fn keys<'a>(
     hide: Option<&dyn Hide>,
     enough: usize,
 ) -> Option<&'a Record> {
-    let shown = |value: &'a [u8]| hide.map_or(Cow::Borrowed(value), |hide| hide.value(value));
+    let shown = |record: &'a Record| match hide {
+        Some(hide) => Text::Long(hide.value(&record.value()).into_owned().into()),
+        None => record.value(),
+    };
     let before_first = state.history.position_of(state.compacted) - 1;
     let mut changes: Vec<&Record> = Vec::new();
     for (key, latest) in all {
@@ -142,7 +151,7 @@ fn keys<'a>(
         out.extend_from_slice(&key[common..]);
         key_before = key;
         match older {
-            Some(record) => old_record(out, record, record.lease(), &shown(record.value())),
+            Some(record) => old_record(out, record, record.lease(), &shown(record)),
             None => number(out, 0),
         }
         number(out, changes.len() as u64);
@@ -154,8 +163,8 @@ fn keys<'a>(
             number(out, record.sub.into());
             last = this;
             if record.is_live() {
-                number(out, record.value().len() as u64 + 1);
-                out.extend_from_slice(&shown(record.value()));
+                number(out, record.value_len() as u64 + 1);
+                out.extend_from_slice(&shown(record));
                 signed(out, record.lease());
             } else {
                 number(out, 0);

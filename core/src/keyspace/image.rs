@@ -27,8 +27,27 @@ pub(super) struct State {
     pub(super) compacted: i64,
     /// Up to this revision, changes are missing in the history. It is below `compacted`.
     pub(super) swept: i64,
-    /// See [`Image::bytes`].
-    pub(super) bytes: u64,
+    pub(super) size: Size,
+}
+
+/// The size of all records, in bytes.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Size {
+    total: u64,
+    /// The part of it that can stay on disk.
+    on_disk: u64,
+}
+
+impl Size {
+    pub(super) fn add(&mut self, record: &Record) {
+        self.total += record.bytes();
+        self.on_disk += record.disk_bytes();
+    }
+
+    pub(super) fn remove(&mut self, record: &Record) {
+        self.total = self.total.saturating_sub(record.bytes());
+        self.on_disk = self.on_disk.saturating_sub(record.disk_bytes());
+    }
 }
 
 impl Image {
@@ -41,7 +60,7 @@ impl Image {
             revision: 1,
             compacted: -1,
             swept: -1,
-            bytes: 0,
+            size: Size::default(),
         })
     }
 
@@ -78,10 +97,16 @@ impl Image {
         self.len() == 0
     }
 
-    /// About how many bytes of memory the keys take, with their history. What a compaction has
+    /// About how many bytes the keys take, with their values and history. What a compaction has
     /// freed counts until it is swept. So members can differ for a while.
     pub fn bytes(&self) -> u64 {
-        self.0.bytes
+        self.0.size.total
+    }
+
+    /// The part of [`bytes`](Self::bytes) that always stays in memory: keys, short values, and the
+    /// structures that find them. The rest are long values, which checkpoints move to the disk.
+    pub fn index_bytes(&self) -> u64 {
+        self.0.size.total.saturating_sub(self.0.size.on_disk)
     }
 
     /// The changes from a revision on, in their order. Those from the compacted revision on are

@@ -149,7 +149,7 @@ impl State {
                     SortTarget::Version => a.version.cmp(&b.version),
                     SortTarget::Create => a.create_revision.cmp(&b.create_revision),
                     SortTarget::Mod => a.mod_revision.cmp(&b.mod_revision),
-                    SortTarget::Value => a.value().cmp(b.value()),
+                    SortTarget::Value => a.value().cmp(&b.value()),
                 }
             });
         }

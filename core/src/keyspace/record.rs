@@ -10,8 +10,11 @@ use core::ops::Deref;
 
 use bytes::Bytes;
 use once_cell::race::OnceBox;
+use serde::{Deserialize, Serialize};
 use triomphe::ThinArc;
 
+use super::segment::SegmentId;
+use super::value::Value;
 use crate::base::tree::Entry;
 use crate::messages::kv::KeyValue;
 
@@ -22,9 +25,9 @@ const LONG_KEY: usize = KEY_IS_APART as usize;
 /// What a record has in place of the length of a long key.
 const KEY_IS_APART: u8 = u8::MAX;
 
-/// Readers share values from this size on. Shorter ones are copied for each reader, because what
-/// sharing needs would often take more memory than the value.
-const LONG_VALUE: usize = 512;
+/// Values from this size on are outside the record: readers share them, and they can stay on disk.
+/// For shorter ones, the reference would take about as much memory as the value.
+pub(super) const LONG_VALUE: usize = 128;
 
 /// Values from this size on are not copied, if they are most of their log entry. The entry itself may
 /// be a slice of a message with many entries, so it takes a large value to be worth that memory.
@@ -36,6 +39,14 @@ const PLACES: usize = 120;
 /// A key after one change. The tree, the history and the lease share it: a clone is cheap.
 #[derive(Clone)]
 pub(super) struct Record(ThinArc<Head, u8>);
+
+/// Identifies a record on every member. Records are made in this order.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct RecordId {
+    pub(crate) revision: i64,
+    /// The number of the change within its revision.
+    pub(crate) sub: u32,
+}
 
 /// The numbers of a record. Those that clients see have the names of [`KeyValue`]; after a deletion,
 /// only `mod_revision` is there.
@@ -62,8 +73,8 @@ struct Head {
 #[derive(Default)]
 struct Rare {
     lease: i64,
-    /// A long value.
-    value: Option<Bytes>,
+    /// A long value; otherwise empty.
+    value: Value,
     /// A long key, or the copy of a short one that [`Record::shared_key`] has made.
     key: OnceBox<Bytes>,
 }
@@ -95,8 +106,28 @@ impl<'a> Text<'a> {
         Self::value(value)
     }
 
+    /// A value that is a slice of `file`. A long one is not copied.
+    pub(super) fn value_in(file: &Bytes, value: &'a [u8]) -> Self {
+        if value.len() < LONG_VALUE {
+            Self::Short(value)
+        } else {
+            Self::Long(file.slice_ref(value))
+        }
+    }
+
     fn new(text: &'a [u8], long: usize) -> Self {
         if text.len() < long { Self::Short(text) } else { Self::Long(Bytes::copy_from_slice(text)) }
+    }
+}
+
+impl Deref for Text<'_> {
+    type Target = [u8];
+
+    fn deref(&self) -> &[u8] {
+        match self {
+            Self::Short(text) => text,
+            Self::Long(text) => text,
+        }
     }
 }
 
@@ -111,14 +142,15 @@ impl Record {
                 (KEY_IS_APART, &b""[..])
             }
         };
+        let is_long = matches!(value, Text::Long(_));
         let value = match value {
             Text::Short(value) => value,
             Text::Long(value) => {
-                rare.value = Some(value);
+                rare.value = Value::new(value);
                 b""
             }
         };
-        let is_rare = lease != 0 || rare.value.is_some() || rare.key.get().is_some();
+        let is_rare = lease != 0 || is_long || rare.key.get().is_some();
         let rare = if is_rare { OnceBox::with_value(Box::new(rare)) } else { OnceBox::new() };
         let mut texts = Vec::with_capacity(1 + key.len() + value.len());
         texts.push(key_len);
@@ -131,8 +163,33 @@ impl Record {
         self.texts().0
     }
 
-    pub(super) fn value(&self) -> &[u8] {
-        self.texts().1
+    pub(super) fn id(&self) -> RecordId {
+        RecordId { revision: self.mod_revision, sub: self.sub }
+    }
+
+    /// The value. A long one may have to be read from the disk.
+    pub(super) fn value(&self) -> Text<'_> {
+        match self.long_value() {
+            Some(value) => Text::Long(value.get()),
+            None => Text::Short(self.texts().1),
+        }
+    }
+
+    /// The length of the value, without reading it.
+    pub(super) fn value_len(&self) -> usize {
+        self.long_value().map_or_else(|| self.texts().1.len(), Value::len)
+    }
+
+    /// How many of its [`bytes`](Self::bytes) can stay on disk.
+    pub(super) fn disk_bytes(&self) -> u64 {
+        self.long_value().map_or(0, Value::len) as u64
+    }
+
+    /// Moves a long value into a segment: see [`Value::relocate`].
+    pub(super) fn relocate(&self, segment: SegmentId, file: &Bytes, stored: &[u8]) {
+        if let Some(value) = self.long_value() {
+            value.relocate(segment, file.slice_ref(stored));
+        }
     }
 
     /// The lease; 0 for none.
@@ -155,27 +212,20 @@ impl Record {
         }
     }
 
-    /// The value for another record.
-    pub(super) fn value_text(&self) -> Text<'_> {
-        let long = self.rare().and_then(|rare| rare.value.clone());
-        long.map_or_else(|| Text::Short(self.value()), Text::Long)
-    }
-
     /// Whether the key exists after the change.
     pub(super) fn is_live(&self) -> bool {
         self.version > 0
     }
 
-    /// About how many bytes of memory it takes.
+    /// About how many bytes it takes, in memory and on disk together.
     pub(super) fn bytes(&self) -> u64 {
         let rare = if self.rare().is_some() { mem::size_of::<Rare>() } else { 0 };
-        let (key, value) = self.texts();
-        (key.len() + value.len() + mem::size_of::<Head>() + rare + PLACES) as u64
+        (self.key().len() + self.value_len() + mem::size_of::<Head>() + rare + PLACES) as u64
     }
 
     /// The key as clients see it.
     pub(super) fn shown(&self) -> KeyValue {
-        let value = match self.value_text() {
+        let value = match self.value() {
             Text::Short(value) => Bytes::copy_from_slice(value),
             Text::Long(value) => value,
         };
@@ -199,18 +249,21 @@ impl Record {
         self.0.header.header.rare.get()
     }
 
+    fn long_value(&self) -> Option<&Value> {
+        let value = &self.rare()?.value;
+        (value.len() > 0).then_some(value)
+    }
+
+    /// The key, and the value if it is short.
     fn texts(&self) -> (&[u8], &[u8]) {
         let (len, rest) = self.0.slice.split_first().unwrap_or((&0, &[]));
-        let rare = self.rare();
-        let long_value = rare.and_then(|rare| rare.value.as_deref());
-        let (key, value) = match *len {
+        match *len {
             KEY_IS_APART => {
-                let key = rare.and_then(|rare| rare.key.get());
+                let key = self.rare().and_then(|rare| rare.key.get());
                 (key.map_or(&b""[..], |key| key), rest)
             }
             len => rest.split_at(usize::from(len).min(rest.len())),
-        };
-        (key, long_value.unwrap_or(value))
+        }
     }
 }
 
@@ -247,6 +300,7 @@ mod tests {
         // With what counts the references, the length of the texts and two texts of 14 bytes, it has
         // 93 bytes. The allocator has pieces of 96.
         assert_eq!(mem::size_of::<Head>(), 48);
+        assert_eq!(mem::size_of::<Rare>(), 64);
         assert_eq!(mem::size_of::<Option<Record>>(), mem::size_of::<usize>());
     }
 
@@ -260,12 +314,12 @@ mod tests {
             for lease in [0, 7] {
                 let numbers = Numbers { version: 1, ..Numbers::default() };
                 let first = Record::new(numbers, Text::key(&key), Text::value(&value), lease);
-                let copy = Record::new(numbers, first.key_text(), first.value_text(), lease);
+                let copy = Record::new(numbers, first.key_text(), first.value(), lease);
                 for record in [first, copy] {
-                    assert!(record.key() == key && record.value() == value);
+                    assert!(record.key() == key && *record.value() == value);
                     assert_eq!(record.lease(), lease);
                     assert_eq!(record.shared_key()[..], key);
-                    assert!(record.key() == key && record.value() == value);
+                    assert!(record.key() == key && *record.value() == value);
                     let shown = record.shown();
                     assert!(shown.key == key && shown.value == value && shown.lease == lease);
                     assert_eq!(

@@ -3,19 +3,23 @@
 use alloc::vec;
 use alloc::vec::Vec;
 use core::fmt;
-use core::ops::Deref;
+use core::ops::{ControlFlow, Deref};
 
 use bytes::Bytes;
+use prost::Message as _;
 
+use super::Change;
 use super::image::Image;
 use super::record::Record;
+use crate::base::span::Span;
+use crate::base::tree::Below;
 use crate::messages::kv::KeyValue;
 
 /// A record, as a key and a value.
 #[derive(Clone)]
 pub struct Row {
     key: RowKey,
-    record: Record,
+    pub(super) record: Record,
 }
 
 /// The revision of a change, `_`, and its place within the revision. `t` follows after a deletion.
@@ -60,6 +64,23 @@ impl Row {
     pub fn value(&self) -> KeyValue {
         self.record.row_value()
     }
+
+    /// The name of the key, and the length of its value, which is not read.
+    pub(crate) fn sizes(&self) -> (&[u8], usize) {
+        (self.record.key(), self.record.value_len())
+    }
+
+    /// The length of the encoded [`value`](Self::value). A value on disk is not read for it.
+    pub(crate) fn encoded_len(&self) -> usize {
+        match self.record.value_len() {
+            0 => self.value().encoded_len(),
+            len => {
+                // The tag of the field, its length, and its content.
+                let value = 1 + prost::length_delimiter_len(len) + len;
+                self.record.shown_without_value().encoded_len() + value
+            }
+        }
+    }
 }
 
 /// The rows of a keyspace, in order.
@@ -84,6 +105,30 @@ impl Image {
             Vec::new()
         };
         let next = state.history.position_of(state.compacted.saturating_add(1));
+        Rows { image: self.clone(), kept: kept.into_iter(), next }
+    }
+
+    /// All records after a revision that the image consists of, whether they are compacted or not.
+    pub(crate) fn rows_after(&self, revision: i64) -> Rows {
+        let state = self.state();
+        let mut kept: Vec<Record> = Vec::new();
+        // Otherwise the history has them all.
+        if state.history.first().is_none_or(|first| first.revision() > revision) {
+            let mut keep = |record: &Record| {
+                let is_swept = state.history.get(record.position).is_none();
+                if is_swept && record.is_live() && record.mod_revision > revision {
+                    kept.push(record.clone());
+                }
+            };
+            self.changes(i64::MIN).filter_map(Change::before).for_each(&mut keep);
+            let is_new = |below: Below| below.newest > revision;
+            let _ = state.keys.walk(Span::ALL, false, is_new, &mut |record| {
+                keep(record);
+                ControlFlow::<()>::Continue(())
+            });
+            kept.sort_unstable_by_key(Record::id);
+        }
+        let next = state.history.position_of(revision.saturating_add(1));
         Rows { image: self.clone(), kept: kept.into_iter(), next }
     }
 }

@@ -11,7 +11,7 @@ use core::ops::ControlFlow;
 use prost::Message as _;
 
 use super::image::State;
-use super::record::Record;
+use super::record::{Record, Text};
 use super::write::Writer;
 use super::{Error, Keyspace, Written};
 use crate::base::span::Span;
@@ -150,7 +150,7 @@ fn holds(state: &State, compare: &Compare) -> bool {
 
 fn holds_for(compare: &Compare, record: Option<&Record>) -> bool {
     let kv = record.map(|record| **record).unwrap_or_default();
-    let value = || record.map_or(&b""[..], Record::value);
+    let value = || record.map_or(Text::Short(b""), Record::value);
     let lease = || record.map_or(0, Record::lease);
     let operand = compare.target_union.as_ref();
     let ordering = match (CompareTarget::try_from(compare.target), operand) {

@@ -79,7 +79,7 @@ impl<'a> Writer<'a> {
         let existing = before.as_ref().filter(|before| before.is_live());
         let key = existing.map_or_else(|| Text::key(&request.key), Record::key_text);
         let value = match existing {
-            Some(existing) if request.ignore_value => existing.value_text(),
+            Some(existing) if request.ignore_value => existing.value(),
             _ => Text::value_of_request(&request.value, self.whole),
         };
         let kept_lease = existing.filter(|_| request.ignore_lease).map(Record::lease);
@@ -134,7 +134,7 @@ impl<'a> Writer<'a> {
     fn add(&mut self, record: Record, before: Option<Record>) {
         let state = &mut *self.state;
         state.revision = self.revision;
-        state.bytes += record.bytes();
+        state.size.add(&record);
         state.attach(&record, before.as_ref().map_or(0, Record::lease));
         state.keys.insert(record.clone());
         state.history.push(record, before);

@@ -210,6 +210,8 @@ bugs! {
     AnswerForLeasesAlone,
     /// A leader answers linearizable reads of the v3 API by itself.
     ReadAtOldLeader,
+    /// A swept deletion is not listed as dropped, so it stays in its segment.
+    KeepSweptDeletion,
 }
 
 /// 0 for none, else one more than the position of the bug in [`Bug::ALL`].

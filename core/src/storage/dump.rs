@@ -109,6 +109,22 @@ impl Dump {
     /// # Errors
     /// If it is none, or a later release has written it: a description of the problem.
     pub fn decode(dump: &[u8]) -> Result<Self, String> {
+        Self::decode_with(dump, keyspace::Image::decode)
+    }
+
+    /// As [`decode`](Self::decode), but long v3 values are not copied. If `dump` is a mapped file, they
+    /// take no heap.
+    ///
+    /// # Errors
+    /// As for [`decode`](Self::decode).
+    pub fn decode_shared(dump: &Bytes) -> Result<Self, String> {
+        Self::decode_with(dump, |section| keyspace::Image::decode_in(dump, section))
+    }
+
+    fn decode_with(
+        dump: &[u8],
+        decode_keys: impl Fn(&[u8]) -> Result<keyspace::Image, keyspace::Damaged>,
+    ) -> Result<Self, String> {
         let Some((&SECTIONS, mut rest)) = dump.split_first() else {
             return Ok(Self { store: store::Image::decode(dump)?, v3: None });
         };
@@ -119,7 +135,7 @@ impl Dump {
             match name {
                 b"store" => store = Some(store::Image::decode(content)?),
                 b"keys" => {
-                    let read = keyspace::Image::decode(content);
+                    let read = decode_keys(content);
                     keys = Some(read.map_err(|damaged| damaged.to_string())?);
                 }
                 b"users" => {

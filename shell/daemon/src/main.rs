@@ -13,6 +13,7 @@ mod explain;
 mod flags;
 mod import;
 mod logging;
+mod mapping;
 mod memory;
 mod new_dir;
 mod notify;
@@ -41,6 +42,7 @@ fn main() -> ExitCode {
     // The kernel would turn a few used pages into whole huge pages, and so take up again the memory
     // that a store has given back. Kernels without huge pages refuse the call.
     let _ = rustix::thread::disable_transparent_huge_pages(true);
+    mapping::exit_on_damage();
     let parsed = match flags::parse(std::env::args_os().skip(1), std::env::vars_os()) {
         Ok(parsed) => parsed,
         Err(refusal) => return ending::refuse(&refusal),

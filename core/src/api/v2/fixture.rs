@@ -52,6 +52,7 @@ pub(crate) fn view() -> View {
         applied: 4,
         term: 2,
         leader: Some(MEMBER),
+        transfers: crate::interface::Transfers::default(),
     }
 }
 

@@ -3,13 +3,14 @@
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
+use bytes::Bytes;
 use thiserror::Error;
 
 use super::{GREATEST_REVISION, VERSION};
 use crate::base::tree::Tree;
 use crate::keyspace::change::Change;
 use crate::keyspace::history::History;
-use crate::keyspace::image::State;
+use crate::keyspace::image::{Size, State};
 use crate::keyspace::lease::Lease;
 use crate::keyspace::record::{Numbers, Record, Text};
 use crate::keyspace::sequence::{self, Sequence};
@@ -31,8 +32,8 @@ struct Found {
     growth: i8,
 }
 
-pub(super) fn decode(section: &[u8]) -> Result<State, Damaged> {
-    let mut input = Input { whole: section, rest: section };
+pub(super) fn decode(section: &[u8], file: Option<&Bytes>) -> Result<State, Damaged> {
+    let mut input = Input { whole: section, rest: section, file };
     if input.bytes(1)? != [VERSION] {
         return Err(input.damaged("an unknown version"));
     }
@@ -51,7 +52,7 @@ pub(super) fn decode(section: &[u8]) -> Result<State, Damaged> {
         changes: Vec::new(),
         keys: Vec::new(),
         attached: BTreeMap::new(),
-        bytes: 0,
+        size: Size::default(),
         lacks_compacted: false,
     };
     content.changes.resize_with(count, || None);
@@ -80,9 +81,9 @@ pub(super) fn decode(section: &[u8]) -> Result<State, Damaged> {
         return Err(input.damaged("more than a keyspace"));
     }
     let history = History::restored(changes);
-    let (keys, bytes) = (Tree::from_sorted(content.keys), content.bytes);
+    let (keys, size) = (Tree::from_sorted(content.keys), content.size);
     let swept = if content.lacks_compacted { compacted } else { compacted.max(0) - 1 };
-    Ok(State { keys, history, leases, revision, compacted, swept, bytes })
+    Ok(State { keys, history, leases, revision, compacted, swept, size })
 }
 
 /// What the keys tell.
@@ -96,7 +97,7 @@ struct Content {
     keys: Vec<Record>,
     /// The keys of each lease.
     attached: BTreeMap<i64, Vec<Record>>,
-    bytes: u64,
+    size: Size,
     /// Whether changes of the compacted revision are not in the history.
     lacks_compacted: bool,
 }
@@ -122,8 +123,8 @@ impl Content {
         let first = first.max(self.compacted);
         self.lacks_compacted |= first > self.compacted;
         let mut latest = older.map(|Older { numbers, lease, value }| {
-            let record = Record::new(numbers, key.clone(), Text::value(value), lease);
-            self.bytes += record.bytes();
+            let record = Record::new(numbers, key.clone(), input.text(value), lease);
+            self.size.add(&record);
             record
         });
         let (mut number, mut revision) = (0, 0);
@@ -154,9 +155,9 @@ impl Content {
                 numbers.create_revision = before.map_or(revision, |before| before.create_revision);
                 numbers.version = before.map_or(0, |before| before.version) + 1;
             }
-            let value = Text::value(value.unwrap_or_default());
+            let value = input.text(value.unwrap_or_default());
             let after = Record::new(numbers, key.clone(), value, lease);
-            self.bytes += after.bytes();
+            self.size.add(&after);
             let before = latest.replace(after.clone());
             *slot = Some(Found { revision, sub, after, before, growth });
         }
@@ -215,9 +216,15 @@ fn read_leases(
 struct Input<'a> {
     whole: &'a [u8],
     rest: &'a [u8],
+    /// The file in which long values stay, if they are not to be copied.
+    file: Option<&'a Bytes>,
 }
 
 impl<'a> Input<'a> {
+    fn text(&self, value: &'a [u8]) -> Text<'a> {
+        self.file.map_or_else(|| Text::value(value), |file| Text::value_in(file, value))
+    }
+
     fn damaged(&self, what: &'static str) -> Damaged {
         Damaged { what, at: self.whole.len() - self.rest.len() }
     }

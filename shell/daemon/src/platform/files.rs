@@ -11,12 +11,13 @@ use bytes::Bytes;
 use quorate_core::Config;
 use quorate_core::base::disk::{DirEntry, DiskError, DiskErrorKind};
 use quorate_core::storage::disk_state::{LOCK, LOG_LOCK};
-use quorate_core::storage::wal;
+use quorate_core::storage::{checkpoint, wal};
 use quorate_shell::Files;
 use rustix::fs::{FallocateFlags, IFlags, fallocate, ioctl_getflags, ioctl_setflags};
 use rustix::io::Errno;
 
 use super::looking;
+use crate::mapping;
 
 const DIR_MODE: u32 = 0o700;
 const FILE_MODE: u32 = 0o600;
@@ -114,8 +115,9 @@ impl Files for DataDir {
     }
 
     fn read(&mut self, path: &str) -> Result<Bytes, DiskError> {
+        let read = if checkpoint::is_immutable(path) { map } else { copy };
         let path = self.path(path);
-        fs::read(&path).map(Bytes::from).map_err(|error| failed("read", &path, &error))
+        read(&path).map_err(|error| failed("read", &path, &error))
     }
 
     fn create(&mut self, path: &str) -> Result<File, DiskError> {
@@ -170,8 +172,15 @@ impl Files for DataDir {
     }
 
     fn remove(&mut self, path: &str) -> Result<(), DiskError> {
+        // A compaction can free hundreds of segments at once. While a file is open, its removal is
+        // quick, so the log does not wait for them.
+        let is_segment =
+            path.starts_with(checkpoint::SEGMENT_DIR) && checkpoint::is_immutable(path);
         let path = self.path(path);
-        match fs::remove_file(&path) {
+        let open = is_segment.then(|| File::open(&path));
+        let removed = fs::remove_file(&path);
+        open.into_iter().for_each(mapping::drop_later);
+        match removed {
             Err(error) if error.kind() != ErrorKind::NotFound => {
                 Err(failed("remove", &path, &error))
             }
@@ -187,6 +196,18 @@ impl Files for DataDir {
             Entry::Vacant(free) => free.insert(File::open(&path).map_err(wrong)?),
         };
         dir.sync_all().map_err(wrong)
+    }
+}
+
+fn copy(path: &Path) -> io::Result<Bytes> {
+    fs::read(path).map(Bytes::from)
+}
+
+fn map(path: &Path) -> io::Result<Bytes> {
+    match mapping::map(&File::open(path)?) {
+        // A few file systems cannot map files. Their values stay on the heap.
+        Err(error) if Errno::from_io_error(&error) == Some(Errno::NODEV) => copy(path),
+        mapped => mapped,
     }
 }
 

@@ -1,0 +1,25 @@
+//! The checkpoint transfers of a member, as its readers see them.
+
+use alloc::vec::Vec;
+
+use crate::base::id::MemberId;
+use crate::base::transfer::TransferStatus;
+
+/// The checkpoint transfers that a member takes part in.
+#[derive(Clone, Debug, Default)]
+pub struct Transfers {
+    pub(crate) incoming: Option<TransferStatus>,
+    pub(crate) outgoing: Vec<(MemberId, TransferStatus)>,
+}
+
+impl Transfers {
+    /// The transfer from the leader to this member. One that has failed stays until the next begins.
+    pub const fn incoming(&self) -> Option<&TransferStatus> {
+        self.incoming.as_ref()
+    }
+
+    /// The transfer from this member to a follower, as the follower has last reported it.
+    pub fn outgoing(&self, to: MemberId) -> Option<&TransferStatus> {
+        self.outgoing.iter().find(|(peer, _)| *peer == to).map(|(_, status)| status)
+    }
+}
