@@ -50,13 +50,14 @@ use crate::base::note::Note;
 use crate::base::time::Instant;
 use crate::cluster::identity::{Identity, Incarnation};
 use crate::config::{Config, Members};
-use crate::interface::{Effects, ListenError, Output};
+use crate::interface::{Computed, Effects, ListenError, Output};
+use crate::storage::checkpoint::Completion;
 use crate::storage::disk_state::DiskState;
 use first_log::FirstLog;
 use force::Forcing;
 use look::Look;
 pub(crate) use progress::{Booted, Part, Progress, Restored};
-use restore::Loaded;
+use restore::{Loaded, Restore};
 use srv::Renewal;
 use stage::{Course, Stage};
 use table::Plan;
@@ -181,17 +182,9 @@ impl Boot {
                 }
                 self.stage = Stage::Creating(first);
             }
-            Stage::Restoring(mut restore) => match restore.disk(done, fx.script)? {
-                None => self.stage = Stage::Restoring(restore),
-                Some(Loaded::Member(ended)) if self.config.force_new_cluster => {
-                    self.told_restart(&ended, fx);
-                    let forcing = Forcing::begin(&self.config, *ended, fx.script)?;
-                    fx.note(Note::Forced { removed: forcing.removed().to_vec() });
-                    self.stage = Stage::Forcing(Box::new(forcing));
-                }
-                Some(Loaded::Member(ended)) => return Ok(self.restored(*ended, fx)),
-                Some(Loaded::Blank(segments)) => self.start_over(now, segments, fx)?,
-            },
+            Stage::Restoring(restore) => {
+                return self.restore(now, restore, Completion::Disk(&done), fx);
+            }
             Stage::Forcing(mut forcing) => {
                 if forcing.disk(&self.config, &done, fx.script)?
                     && let Some(identity) = self.identity
@@ -221,6 +214,47 @@ impl Boot {
                 done.result.map_err(|error| self.disk_refusal(&error))?;
                 self.carried_out(now, stage, done.ticket, fx)?;
             }
+        }
+        Ok(self.progress(Ok(())))
+    }
+
+    /// A computation has ended.
+    pub(crate) fn computed(
+        &mut self,
+        now: Instant,
+        call: CallId,
+        result: &Computed,
+        fx: &mut Effects<'_>,
+    ) -> Progress {
+        match (core::mem::replace(&mut self.stage, Stage::Over), result) {
+            (Stage::Restoring(restore), Computed::Checkpoint(outcome)) => self
+                .restore(now, restore, Completion::Work(call, &outcome.0), fx)
+                .unwrap_or_else(Progress::Refused),
+            (stage, _) => {
+                self.stage = stage;
+                Progress::Pending
+            }
+        }
+    }
+
+    /// Continues to read the member from its disk.
+    fn restore(
+        &mut self,
+        now: Instant,
+        mut restore: Box<Restore>,
+        completion: Completion<'_>,
+        fx: &mut Effects<'_>,
+    ) -> Result<Progress, Refusal> {
+        match restore.handle(completion, fx)? {
+            None => self.stage = Stage::Restoring(restore),
+            Some(Loaded::Member(ended)) if self.config.force_new_cluster => {
+                self.told_restart(&ended, fx);
+                let forcing = Forcing::begin(&self.config, *ended, fx.script)?;
+                fx.note(Note::Forced { removed: forcing.removed().to_vec() });
+                self.stage = Stage::Forcing(Box::new(forcing));
+            }
+            Some(Loaded::Member(ended)) => return Ok(self.restored(*ended, fx)),
+            Some(Loaded::Blank(segments)) => self.start_over(now, segments, fx)?,
         }
         Ok(self.progress(Ok(())))
     }

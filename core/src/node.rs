@@ -170,6 +170,7 @@ fn booting(
         Input::Disk(done) => boot.disk(now.mono, done, fx),
         Input::Http { call, result } => boot.http(now.mono, call, result, fx),
         Input::Dns { call, answer } => boot.dns(now.mono, call, answer, fx),
+        Input::Computed { call, result } => boot.computed(now.mono, call, &result, fx),
         Input::Listening { result } => boot.listening(result, fx),
         Input::Client { id, request } => {
             early.add(now.mono, id, request, fx);
@@ -186,10 +187,9 @@ fn booting(
             boot::Progress::Pending
         }
         // These concern only a running member or a proxy.
-        Input::Stranger { .. }
-        | Input::Link { .. }
-        | Input::Computed { .. }
-        | Input::EndpointFailed { .. } => boot::Progress::Pending,
+        Input::Stranger { .. } | Input::Link { .. } | Input::EndpointFailed { .. } => {
+            boot::Progress::Pending
+        }
         Input::Stop => {
             early.dismiss(fx);
             return Next::Exit(Exit::Stopped { lines: Vec::new() });
@@ -239,7 +239,7 @@ fn running_on(running: &mut Replica, now: Now, input: Input, fx: &mut Effects<'_
         Input::Client { id, request } => running.take_request(now, id, request),
         Input::Gone { id } => running.forget_client(id),
         Input::Disk(done) => running.take_done(now.mono, &done, fx),
-        Input::Http { call, result } => running.take_answer(now.mono, call, result),
+        Input::Http { call, result } => running.take_answer(now.mono, call, result, fx),
         Input::Computed { call, result } => running.take_computed(now.mono, call, result, fx),
         Input::Link { peer, event } => running.take_link(now.mono, peer, event),
         Input::Stop => running.ask_to_stop(now.mono),

@@ -47,7 +47,7 @@ use crate::base::note::Note;
 use crate::base::rng::{Rng, Stream};
 use crate::base::time::{Duration, Instant, Now};
 use crate::base::timer::Timer;
-use crate::boot::Booted;
+use crate::boot::{Booted, Restored};
 use crate::cluster::Cluster;
 use crate::cluster::boots::Acked;
 use crate::cluster::identity::Introduction;
@@ -55,6 +55,7 @@ use crate::config::{Config, Reached};
 use crate::entry::veil::Veil;
 use crate::interface::{Effects, Exit, Failure, LinkEvent, Output, Response, Stamp, View};
 use crate::raft::{Body, EntryKind, Message, Proposed, Raft, Settings, Start};
+use crate::storage::checkpoint::Completion;
 use crate::storage::dump::Dump;
 use crate::store::Command;
 use bytes::Bytes;
@@ -145,8 +146,19 @@ impl Replica {
         now: Now,
         fx: &mut Effects<'_>,
     ) -> Self {
-        let Booted { owner, identity, fresh, wal, shelf, hard, log, snapshot, campaign, told } =
-            booted;
+        let Booted {
+            owner,
+            identity,
+            fresh,
+            wal,
+            shelf,
+            segments,
+            hard,
+            log,
+            snapshot,
+            campaign,
+            told,
+        } = booted;
         let settings = Settings {
             id: owner.member,
             heartbeat_interval: config.heartbeat_interval,
@@ -154,9 +166,11 @@ impl Replica {
         };
         let last = snapshot.as_ref().map(|restored| restored.last).unwrap_or_default();
         let conf = snapshot.as_ref().map(|restored| (&restored.conf).into()).unwrap_or_default();
-        let size = snapshot.as_ref().map_or(0, |restored| restored.bytes);
+        let mut snapshots = Snapshots::new(shelf, segments, last.index, config.snapshot_count);
         let (dump, clock) = match snapshot {
-            Some(restored) => (restored.dump, restored.clock),
+            Some(Restored { last, conf, content, clock }) => {
+                (snapshots.continue_from(last, conf, content), clock)
+            }
             None => (Dump::default(), Vec::new()),
         };
         let began = Acked::by_log(hard.term, log.last());
@@ -170,7 +184,7 @@ impl Replica {
             raft,
             log: DurableLog::new(wal, config.storage.segments),
             state: State::new(dump, last.term),
-            snapshots: Snapshots::new(shelf, (last.index, size), config.snapshot_count),
+            snapshots,
             clients: Clients::new(owner.member, now.wall),
             reads: Reads::default(),
             api: v3::Api::default(),
@@ -244,7 +258,7 @@ impl Replica {
         if !self.ready {
             self.refuse_swapped_directory();
         }
-        self.run_snapshots(fx);
+        self.run_snapshots(now.mono, fx);
         self.write_peers(now.mono, fx);
         self.write_identity(now.mono, fx);
         self.keep_reserve(fx);
@@ -274,6 +288,7 @@ impl Replica {
             self.reads
                 .deadline(request_timeout(&self.config), self.read_retry())
                 .map(|at| (at, Timer::Request)),
+            self.snapshots.deadline().map(|at| (at, Timer::DiskRetry)),
             self.log.deadline().map(|at| (at, Timer::DiskRetry)),
             self.lost_promises.deadline().map(|at| (at, Timer::DiskRetry)),
             self.known_peers.deadline().map(|at| (at, Timer::Remember)),
@@ -316,7 +331,7 @@ impl Replica {
         // The file with root's new password has a checksum, so its hash cannot be hidden.
         let reads = matches!(self.new_root, NewRoot::Reading(_));
         let waits = reads || self.raft.is_installing() || self.api.has_early_writes();
-        let waits = waits || self.snapshots.holds_old_state();
+        let waits = waits || !self.snapshots.can_be_copied();
         self.exit.is_none() && !waits && !self.state.keys.as_image().has_garbage()
     }
 
@@ -337,6 +352,7 @@ impl Replica {
     /// Replaces all that is already in the form of a file by zeros.
     pub(crate) fn blank(&mut self) {
         self.log.blank();
+        self.snapshots.blank();
     }
 
     /// Sets the content of the replicated state.
@@ -400,7 +416,7 @@ impl Replica {
         if of_file || self.new_root_file(now, done, fx) || self.log_file(now, done, fx) {
             return;
         }
-        self.snapshot_written(now, done, fx);
+        self.handle_snapshot_completion(now, Completion::Disk(done), fx);
     }
 
     /// Whether the entry that is being applied is new to this member.
@@ -537,7 +553,7 @@ impl Replica {
             applied: self.raft.applied_index(),
             term: self.raft.term(),
             leader: self.raft.leader(),
-            transfers: Default::default(),
+            transfers: self.snapshots.transfers(),
         })));
     }
 

@@ -13,6 +13,7 @@ pub mod said;
 pub mod snapshot;
 pub mod state;
 pub mod stream;
+pub mod transfer;
 
 #[cfg(test)]
 mod recorded;

@@ -214,7 +214,9 @@ options! {
     learner_lag,
     /// Bytes of entries that are applied at once.
     apply_bytes,
-    /// Bytes of entries between two snapshots.
+    /// Whether damage hits only the files of checkpoints: snapshots and their segments.
+    segment_rot,
+    /// Bytes of entries between two snapshots. A segment of a checkpoint has a quarter of it.
     log_bytes,
     /// Bytes of a snapshot that is made however little was written since the last; 0 for 1 MiB.
     small_snapshot,
@@ -294,6 +296,7 @@ impl Options {
         options.draw_machines(c);
         options.draw_append_bytes(c);
         options.draw_v3(c);
+        options.draw_checkpoints(c);
         options.settled()
     }
 

@@ -223,6 +223,7 @@ impl Oracles {
         match task {
             Task::Encode(_) => {}
             Task::EncodePiece { rest, .. } if rest.is_whole() => {}
+            Task::Checkpoint(work) if work.is_first() => {}
             _ => return Ok(()),
         }
         let applied = machine.standing().map_or(0, |now| now.applied);

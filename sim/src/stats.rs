@@ -4,6 +4,7 @@ use std::fmt;
 
 use quorate_core::base::disk::Op;
 use quorate_core::base::note::Note;
+use quorate_core::base::transfer::Direction;
 use quorate_core::config::Reached;
 use quorate_core::messages::log::Proposal;
 use quorate_core::store::Action;
@@ -188,6 +189,12 @@ counters! {
     snapshots_saved,
     /// Snapshots installed from a leader.
     snapshots_installed,
+    /// Times that a follower has reported on fetching a checkpoint.
+    transfers,
+    /// Times that such a report had a failure.
+    transfers_interrupted,
+    /// Running members that ended because one of their files was damaged.
+    damage_exits,
     /// Lost snapshots whose senders learned of the loss late.
     late_news,
     /// Processes that had too much on its way to a follower to send more. This and the next
@@ -258,6 +265,10 @@ impl Stats {
             Note::AllQuorate => self.all_quorate += 1,
             Note::SnapshotSaved { .. } => self.snapshots_saved += 1,
             Note::SnapshotInstalled { .. } => self.snapshots_installed += 1,
+            Note::CheckpointTransfer { direction: Direction::Receiving, status, .. } => {
+                self.transfers += 1;
+                self.transfers_interrupted += status.failure.is_some() as u64;
+            }
             Note::TornTail { .. } => self.torn_tails += 1,
             Note::DiscoveryFull => self.no_place += 1,
             _ => {}

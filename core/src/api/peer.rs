@@ -5,6 +5,7 @@
 pub use crate::compat::api::peer::*;
 
 pub mod leases;
+mod transfer;
 
 use alloc::format;
 use alloc::string::ToString as _;
@@ -19,6 +20,7 @@ use crate::base::time::rfc3339::Rfc3339;
 use crate::interface::response::failure_text;
 use crate::interface::{Computed, Confirmed, Response, View};
 use crate::wire::members as headers;
+use crate::wire::transfer::{FILE_PREFIX, STATUS_PATH};
 
 /// Whether [`confirmed`] must answer a request, once the node has answered
 /// [`Request::Confirm`](crate::interface::Request::Confirm). Without a cluster there is no quorum
@@ -42,12 +44,20 @@ pub fn confirmed(view: &View, answered: &Response) -> Reply {
 }
 
 /// Answers a request to the peer port at the time `now`. Returns `None` unless the resource is
-/// `/members`, `/version` or `/raft/probing`.
+/// `/members`, `/version`, `/raft/probing`, or part of a checkpoint [transfer](crate::wire::transfer).
+///
+/// For a path below [`FILE_PREFIX`], a driver that demands certificates must first check the caller's
+/// against the member that [`check_download`](crate::wire::headers::Local::check_download) returns.
 pub fn answer(head: &Head, view: &View, now: Wall) -> Option<Reply> {
+    if let Some(name) = head.path.strip_prefix(FILE_PREFIX) {
+        let (Ok(reply) | Err(reply)) = transfer::chunk(head, name, view);
+        return Some(reply);
+    }
     let resource = match head.path.as_str() {
         "/raft/probing" => return Some(probing(now)),
         "/members" => members,
         "/version" => version,
+        STATUS_PATH => transfer::status,
         _ => return None,
     };
     if head.method != Method::Get {

@@ -57,7 +57,8 @@ pub enum Op {
         /// The ticket of the answer.
         ticket: Ticket,
     },
-    /// Read a whole file. Answered [`Found::Bytes`].
+    /// Read a whole file. Answered [`Found::Bytes`], which may be a memory mapping if the file
+    /// [is immutable](crate::storage::checkpoint::is_immutable).
     Read {
         /// The file.
         path: Arc<str>,
@@ -155,7 +156,7 @@ pub enum Found {
     /// The entries of a directory, sorted by name.
     Entries(Vec<DirEntry>),
     /// The content of a file.
-    Bytes(Bytes),
+    Bytes(#[serde(with = "super::sparse")] Bytes),
 }
 
 /// An entry of a directory.

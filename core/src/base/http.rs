@@ -155,6 +155,7 @@ pub struct Answer {
     /// Header names (lower case) and values, in order.
     pub headers: Vec<(String, String)>,
     /// The body.
+    #[serde(with = "super::sparse")]
     pub body: Bytes,
 }
 

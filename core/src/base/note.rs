@@ -14,6 +14,7 @@ use core::net::IpAddr;
 use super::id::{ClusterId, LogId, MemberId};
 use super::member::Member;
 use super::time::Duration;
+use super::transfer::{Direction, TransferStatus};
 use super::url::Url;
 
 /// An event for the log and the metrics.
@@ -336,6 +337,15 @@ pub enum Note {
     /// This member has applied everything that it may have shown before it stopped, and now serves
     /// reads.
     Ready,
+    /// A checkpoint transfer has begun, made progress, or failed.
+    CheckpointTransfer {
+        /// Whether this member sends or receives.
+        direction: Direction,
+        /// The other member.
+        peer: MemberId,
+        /// How far it is.
+        status: TransferStatus,
+    },
 }
 
 /// A member with data, to which the flags give other peer URLs than the cluster has for it.

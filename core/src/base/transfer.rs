@@ -5,6 +5,15 @@ use core::fmt;
 
 use serde::{Deserialize, Serialize};
 
+/// The part of a member in a transfer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Direction {
+    /// It leads, and a follower fetches its checkpoint.
+    Sending,
+    /// It fetches the leader's checkpoint.
+    Receiving,
+}
+
 /// How far a follower is with fetching the leader's checkpoint. Its text is a phrase such as
 /// `120 of 2048 MB (5 %)`, followed by the cause of a failure.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

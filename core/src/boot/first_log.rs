@@ -12,6 +12,7 @@ use crate::base::member::Member;
 use crate::cluster::identity::Identity;
 use crate::config::Config;
 use crate::raft::{Entry, HardState, Log};
+use crate::storage::checkpoint::SegmentFiles;
 use crate::storage::snap::Shelf;
 use crate::storage::wal::{self, Wal};
 
@@ -121,7 +122,8 @@ impl FirstLog {
         let Self { wal, owner, members, identity, hard, log, campaign, joined, .. } = self;
         let shelf = Shelf::keeping(self.snapshots, &[], &[], script);
         let told = if joined { members } else { Vec::new() };
+        let segments = SegmentFiles::default();
         let (fresh, snapshot) = (true, None);
-        Booted { owner, identity, fresh, wal, shelf, hard, log, snapshot, campaign, told }
+        Booted { owner, identity, fresh, wal, shelf, segments, hard, log, snapshot, campaign, told }
     }
 }

@@ -53,7 +53,7 @@ impl Forcing {
         let own = ended.owner.member;
         let Changed { tail, removed } = change(
             own,
-            ended.snapshot.as_ref().map(|snapshot| &snapshot.dump.store),
+            ended.snapshot.as_ref().map(|snapshot| &snapshot.content.dump.store),
             ended.hard,
             &ended.log,
         )
@@ -101,9 +101,9 @@ impl Forcing {
 
     /// The member, which is a cluster alone now.
     pub(super) fn booted(self, identity: Identity) -> Booted {
-        let LoadedMember { owner, wal, shelf, hard, log, snapshot, .. } = self.ended;
+        let LoadedMember { owner, wal, shelf, segments, hard, log, snapshot, .. } = self.ended;
         let (fresh, campaign, told) = (false, true, Vec::new());
-        Booted { owner, identity, fresh, wal, shelf, hard, log, snapshot, campaign, told }
+        Booted { owner, identity, fresh, wal, shelf, segments, hard, log, snapshot, campaign, told }
     }
 }
 

@@ -10,7 +10,7 @@ use crate::cluster::identity::Identity;
 use crate::cluster::list::InitialCluster;
 use crate::entry::command::ClockNews;
 use crate::raft::{ConfState, HardState, Log};
-use crate::storage::dump::Dump;
+use crate::storage::checkpoint::{self, SegmentFiles};
 use crate::storage::snap::Shelf;
 use crate::storage::wal::Wal;
 
@@ -23,6 +23,7 @@ pub(crate) struct Booted {
     pub(crate) fresh: bool,
     pub(crate) wal: Wal,
     pub(crate) shelf: Shelf,
+    pub(crate) segments: SegmentFiles,
     pub(crate) hard: HardState,
     pub(crate) log: Log,
     /// The state in the snapshot, if there is one.
@@ -40,9 +41,7 @@ pub(crate) struct Booted {
 pub(crate) struct Restored {
     pub(crate) last: LogId,
     pub(crate) conf: ConfState,
-    pub(crate) dump: Dump,
-    /// The length of its data.
-    pub(crate) bytes: u64,
+    pub(crate) content: checkpoint::Loaded,
     /// The last entry of each kind about the leader's clock, from the log up to `last`. Only
     /// snapshots of the first release need them: they do not hold the leader's clock.
     pub(crate) clock: Vec<ClockNews>,

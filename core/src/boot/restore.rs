@@ -1,7 +1,7 @@
 //! Reads what a member left when it ended: its log, then the snapshot to begin from.
 
 use alloc::boxed::Box;
-use alloc::collections::VecDeque;
+use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::format;
 use alloc::string::String;
 use alloc::sync::Arc;
@@ -10,16 +10,17 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use super::{Restored, refusals};
-use crate::base::disk::{DirEntry, DiskErrorKind, Done, Found, Op, Script, Ticket};
+use crate::base::disk::{DirEntry, DiskError, DiskErrorKind, Done, Found, Op, Script, Ticket};
 use crate::base::error::Refusal;
 use crate::base::id::{LogId, Owner};
 use crate::base::member::Member;
 use crate::base::note::Note;
 use crate::config::{Config, Storage};
 use crate::entry::command::ClockNews;
+use crate::keyspace::segment::SegmentId;
 use crate::raft::{Entry, EntryKind, HardState, Log, Snapshot};
+use crate::storage::checkpoint::{self, Completion, Io, SegmentError, SegmentFiles, Verifier};
 use crate::storage::disk_state::TOLD;
-use crate::storage::dump::Dump;
 use crate::storage::snap::{self, Candidate, Shelf};
 use crate::storage::told;
 use crate::storage::wal::{self, Recovered, Replay, Wal};
@@ -32,7 +33,8 @@ pub(super) struct Restore {
     entropy: u64,
     segment_bytes: u64,
     kept: Storage,
-    listings: [(Ticket, Option<Vec<DirEntry>>); 2],
+    /// The directories of the log, the snapshots and the segments.
+    listings: [(Ticket, Option<Vec<DirEntry>>); 3],
     /// The file with the members of the cluster that this one joined; empty if there is none.
     told: (Ticket, Option<Bytes>),
     reading: Option<Reading>,
@@ -41,7 +43,17 @@ pub(super) struct Restore {
 #[derive(Debug)]
 enum Reading {
     Log(Ticket, Replay),
-    Snapshots { ticket: Ticket, asked: Candidate, found: Material },
+    Snapshots {
+        ticket: Ticket,
+        asked: Candidate,
+        found: Material,
+    },
+    /// The segments of a sound snapshot file.
+    Segments {
+        verifier: Verifier,
+        snapshot: Snapshot,
+        found: Material,
+    },
 }
 
 /// The log, and the snapshots that may go with it.
@@ -49,7 +61,11 @@ enum Reading {
 struct Material {
     recovered: Recovered,
     waiting: VecDeque<Candidate>,
-    readable: Vec<Snapshot>,
+    /// The newest snapshot that is sound, and its verified segments.
+    readable: Option<Snapshot>,
+    segments: BTreeMap<SegmentId, Bytes>,
+    /// The segments that have made a newer snapshot useless.
+    damaged: BTreeSet<SegmentId>,
 }
 
 /// What was read from disk.
@@ -68,6 +84,7 @@ pub(super) struct LoadedMember {
     pub(super) owner: Owner,
     pub(super) wal: Wal,
     pub(super) shelf: Shelf,
+    pub(super) segments: SegmentFiles,
     pub(super) hard: HardState,
     pub(super) log: Log,
     pub(super) snapshot: Option<Restored>,
@@ -78,7 +95,7 @@ pub(super) struct LoadedMember {
 
 impl Restore {
     pub(super) fn begin(config: &Config, script: &mut Script) -> Self {
-        let listings = [wal::DIR, snap::DIR].map(|path| {
+        let listings = [wal::DIR, snap::DIR, checkpoint::SEGMENT_DIR].map(|path| {
             let ticket = script.ticket();
             script.push(Op::List { path: path.into(), ticket });
             (ticket, None)
@@ -90,26 +107,57 @@ impl Restore {
         Self { data_dir, entropy, segment_bytes, kept, listings, told, reading: None }
     }
 
-    /// A disk operation has ended.
+    /// A disk operation or a computation has ended.
     ///
     /// # Errors
     /// A file could not be read, or is damaged.
-    pub(super) fn disk(
+    pub(super) fn handle(
         &mut self,
-        done: Done,
-        script: &mut Script,
+        completion: Completion<'_>,
+        io: &mut impl Io,
     ) -> Result<Option<Loaded>, Refusal> {
-        if self.told == (done.ticket, None) && is_absent(&done) {
+        match (self.reading.take(), completion) {
+            (Some(Reading::Segments { mut verifier, snapshot, mut found }), _) => {
+                match verifier.handle(completion, io) {
+                    Ok(()) => self.verify(verifier, snapshot, found, io.script()),
+                    Err(SegmentError::Disk(error)) => Err(self.unreadable(&error)),
+                    Err(SegmentError::Damaged(id)) => {
+                        found.damaged.insert(id);
+                        self.read_snapshot(found, io.script())
+                    }
+                }
+            }
+            (reading, Completion::Disk(done)) => {
+                self.reading = reading;
+                self.disk(done, io)
+            }
+            (reading, Completion::Work(..)) => {
+                self.reading = reading;
+                Ok(None)
+            }
+        }
+    }
+
+    fn unreadable(&self, error: &DiskError) -> Refusal {
+        if error.kind.is_lack() {
+            return refusals::disk(&self.data_dir, error);
+        }
+        Refusal::new(format!("cannot read the data directory: {}", error.message)).of_data()
+    }
+
+    fn disk(&mut self, done: &Done, io: &mut impl Io) -> Result<Option<Loaded>, Refusal> {
+        let script = io.script();
+        if self.told == (done.ticket, None) && is_absent(done) {
             self.told.1 = Some(Bytes::new());
             self.begin_to_read(script)?;
             return Ok(None);
         }
-        let found = done.result.map_err(|error| match error.kind.is_lack() {
-            true => refusals::disk(&self.data_dir, &error),
-            false => {
-                Refusal::new(format!("cannot read the data directory: {}", error.message)).of_data()
-            }
-        })?;
+        // The verifier of a snapshot that was given up may have asked for more missing segments.
+        let is_stale = matches!(&self.reading, Some(Reading::Snapshots { ticket, .. }) if *ticket != done.ticket);
+        if is_stale && is_absent(done) {
+            return Ok(None);
+        }
+        let found = done.result.clone().map_err(|error| self.unreadable(&error))?;
         match (self.reading.take(), found) {
             (None, Found::Entries(entries)) => {
                 if let Some(slot) = self.listings.iter_mut().find(|(t, _)| *t == done.ticket) {
@@ -129,11 +177,15 @@ impl Restore {
                 replay.feed(&bytes)?;
                 self.read_log(replay, script)
             }
-            (Some(Reading::Snapshots { ticket, asked, mut found }), Found::Bytes(bytes))
+            (Some(Reading::Snapshots { ticket, asked, found }), Found::Bytes(bytes))
                 if ticket == done.ticket =>
             {
-                found.take(&asked, &bytes)?;
-                self.read_snapshot(found, script)
+                let Some(snapshot) = found.decode(&asked, &bytes)? else {
+                    return self.read_snapshot(found, script);
+                };
+                let mut verifier = Verifier::default();
+                verifier.add(checkpoint::listed_segments(&snapshot.data), io);
+                self.verify(verifier, snapshot, found, io.script())
             }
             (reading, _) => {
                 self.reading = reading;
@@ -144,8 +196,9 @@ impl Restore {
 
     /// Begins to read the log, once all listings are there.
     fn begin_to_read(&mut self, script: &mut Script) -> Result<(), Refusal> {
-        if let ([(_, Some(segments)), (_, Some(_))], (_, Some(_))) = (&self.listings, &self.told) {
-            let snapshots = self.listings[1].1.as_deref().unwrap_or_default();
+        if let [(_, Some(segments)), (_, Some(snapshots)), (_, Some(_))] = &self.listings
+            && self.told.1.is_some()
+        {
             // Unless `-max-wals` keeps more of the log, there is hardly anything that is not
             // needed.
             let from = snap::oldest_needed(snapshots).filter(|_| self.kept.segments > 0);
@@ -169,7 +222,27 @@ impl Restore {
         let snapshots = self.listings[1].1.as_deref().unwrap_or_default();
         let known = |candidate: &Candidate| recovered.marks.contains(&candidate.id);
         let waiting = snap::candidates(snapshots).into_iter().filter(known).collect();
-        self.read_snapshot(Material { recovered, waiting, readable: Vec::new() }, script)
+        let (segments, damaged) = Default::default();
+        self.read_snapshot(
+            Material { recovered, waiting, readable: None, segments, damaged },
+            script,
+        )
+    }
+
+    /// Ends with `snapshot` once its segments are verified.
+    fn verify(
+        &mut self,
+        mut verifier: Verifier,
+        snapshot: Snapshot,
+        found: Material,
+        script: &mut Script,
+    ) -> Result<Option<Loaded>, Refusal> {
+        if verifier.is_done() {
+            let found = Material { readable: Some(snapshot), segments: verifier.take(), ..found };
+            return self.finish(found, script).map(Some);
+        }
+        self.reading = Some(Reading::Segments { verifier, snapshot, found });
+        Ok(None)
     }
 
     /// Reads snapshots, newest first, until one is sound.
@@ -178,9 +251,7 @@ impl Restore {
         mut found: Material,
         script: &mut Script,
     ) -> Result<Option<Loaded>, Refusal> {
-        if found.readable.is_empty()
-            && let Some(asked) = found.waiting.pop_front()
-        {
+        if let Some(asked) = found.waiting.pop_front() {
             let ticket = read(asked.path.clone(), script);
             self.reading = Some(Reading::Snapshots { ticket, asked, found });
             return Ok(None);
@@ -189,20 +260,22 @@ impl Restore {
     }
 
     fn finish(&self, found: Material, script: &mut Script) -> Result<Loaded, Refusal> {
-        let Material { mut recovered, readable, .. } = found;
+        let Material { mut recovered, readable, segments, damaged, .. } = found;
         if is_blank(&recovered) {
             let segments = self.listings[0].1.iter().flatten();
             let path = |entry: &DirEntry| Arc::from(format!("{}/{}", wal::DIR, entry.name));
             return Ok(Loaded::Blank(segments.map(path).collect()));
         }
-        let choice = snap::choose(recovered.base, &recovered.marks, readable)?;
+        let choice = snap::choose(recovered.base, &recovered.marks, Vec::from_iter(readable));
+        let choice = choice.map_err(|refusal| name_damaged(refusal, &damaged))?;
         let mut notes: Vec<Note> =
             choice.skipped.iter().map(|id| Note::SnapshotSkipped { last: *id }).collect();
         let base = choice.snapshot.as_ref().map(|snapshot| snapshot.last).unwrap_or_default();
-        let mut snapshot = choice.snapshot.map(restore_state).transpose()?;
+        let mut snapshot =
+            choice.snapshot.map(|file| restore_state(file, &segments)).transpose()?;
         let lacks_clock = |restored: &&mut Restored| {
-            restored.dump.store.has_ttl()
-                && restored.dump.store.leader_clock() == LeaderClock::default()
+            let store = &restored.content.dump.store;
+            store.has_ttl() && store.leader_clock() == LeaderClock::default()
         };
         if let Some(restored) = snapshot.as_mut().filter(lacks_clock) {
             restored.clock = clock_at(&recovered.entries, base.index);
@@ -219,9 +292,15 @@ impl Restore {
         let wal = recovered.into_wal(self.entropy, self.segment_bytes, script);
         let listing = self.listings[1].1.as_deref().unwrap_or_default();
         let shelf = Shelf::keeping(self.kept.snapshots, listing, &marks, script);
+        let listing = self.listings[2].1.as_deref().unwrap_or_default();
+        let catalog = snapshot.as_ref().and_then(|restored| restored.content.catalog.as_ref());
+        let mut segments = SegmentFiles::new(listing, catalog, script);
+        if !choice.skipped.is_empty() {
+            segments.keep_all();
+        }
         let log = Log::new(base, entries);
         let told = self.told(log.last())?;
-        let ended = LoadedMember { owner, wal, shelf, hard, log, snapshot, told, notes };
+        let ended = LoadedMember { owner, wal, shelf, segments, hard, log, snapshot, told, notes };
         Ok(Loaded::Member(Box::new(ended)))
     }
 }
@@ -242,18 +321,17 @@ fn is_absent(done: &Done) -> bool {
 }
 
 impl Material {
-    /// Reads a snapshot file. A damaged one is skipped.
-    fn take(&mut self, asked: &Candidate, bytes: &bytes::Bytes) -> Result<(), Refusal> {
+    /// Reads a snapshot file. `None` if it is damaged.
+    fn decode(&self, asked: &Candidate, bytes: &Bytes) -> Result<Option<Snapshot>, Refusal> {
         match snap::decode(bytes) {
             Ok((owner, snapshot)) if owner == self.recovered.owner && snapshot.last == asked.id => {
-                self.readable.push(snapshot);
-                Ok(())
+                Ok(Some(snapshot))
             }
             Err(error @ snap::SnapError::Version(_)) => {
                 Err(Refusal::new(format!("{}: {error}", asked.path))
                     .hint("it was written by a later release of quorate: use that release"))
             }
-            _ => Ok(()),
+            _ => Ok(None),
         }
     }
 }
@@ -265,16 +343,26 @@ fn is_blank(recovered: &Recovered) -> bool {
         && recovered.marks.is_empty()
 }
 
-fn restore_state(snapshot: Snapshot) -> Result<Restored, Refusal> {
-    let dump = Dump::decode(&snapshot.data).map_err(|cause| {
+/// Adds the segments that are the reason why no snapshot can be read.
+fn name_damaged(mut refusal: Refusal, damaged: &BTreeSet<SegmentId>) -> Refusal {
+    for id in damaged {
+        refusal.message += &format!(": {} is missing or damaged", id.path());
+    }
+    refusal
+}
+
+fn restore_state(
+    snapshot: Snapshot,
+    segments: &BTreeMap<SegmentId, Bytes>,
+) -> Result<Restored, Refusal> {
+    let content = checkpoint::load(&snapshot.data, segments).map_err(|cause| {
         Refusal::new(format!(
             "the snapshot at entry {} cannot be read: {cause}",
             snapshot.last.index
         ))
         .of_data()
     })?;
-    let (last, conf, bytes) = (snapshot.last, snapshot.conf, snapshot.data.len() as u64);
-    Ok(Restored { last, conf, dump, bytes, clock: Vec::new() })
+    Ok(Restored { last: snapshot.last, conf: snapshot.conf, content, clock: Vec::new() })
 }
 
 /// The last entry of each kind about the leader's clock, up to `index`.

@@ -318,10 +318,23 @@ impl Boot {
     ) -> Progress {
         let Some(identity) = self.identity else { return Progress::Pending };
         self.told_restart(&restored, fx);
-        let restore::LoadedMember { owner, wal, shelf, hard, log, snapshot, told, .. } = restored;
+        let restore::LoadedMember {
+            owner, wal, shelf, segments, hard, log, snapshot, told, ..
+        } = restored;
         let (fresh, campaign) = (false, false);
-        let booted =
-            Booted { owner, identity, fresh, wal, shelf, hard, log, snapshot, campaign, told };
+        let booted = Booted {
+            owner,
+            identity,
+            fresh,
+            wal,
+            shelf,
+            segments,
+            hard,
+            log,
+            snapshot,
+            campaign,
+            told,
+        };
         Progress::Done(Box::new(booted))
     }
 

@@ -13,10 +13,11 @@ pub struct Bounds {
     pub apply_bytes: usize,
     /// Bytes of applied entries after which a new snapshot is made, however few entries they are.
     /// If the last snapshot was larger, its size is the limit, so that snapshots cost no more than
-    /// the writes between them.
+    /// the writes between them. The segments of a checkpoint have a quarter of this size.
     pub log_bytes: u64,
     /// Bytes of a snapshot that costs next to nothing. If the last one was larger, the number of
-    /// entries is no reason for a new one.
+    /// entries is no reason for a new one. Above four times this size, v3 keys go into segments, and
+    /// followers fetch a snapshot in chunks.
     pub small_snapshot: u64,
     /// The most bytes of applied entries that stay in memory, for followers that lag a little.
     pub catch_up_bytes: usize,
@@ -55,6 +56,16 @@ impl Bounds {
     /// for one such piece.
     pub(crate) const fn snapshot_piece(&self) -> u64 {
         self.small_snapshot.saturating_mul(4)
+    }
+
+    /// Bytes of a segment of a checkpoint.
+    pub(crate) const fn segment_bytes(&self) -> u64 {
+        self.log_bytes.div_ceil(4)
+    }
+
+    /// Bytes of a segment that are synced at a time, and of the smallest chunk of a transfer.
+    pub(crate) const fn segment_chunk(&self) -> u64 {
+        self.segment_bytes().div_ceil(32)
     }
 }
 

@@ -123,7 +123,7 @@ impl Settings {
         self.memory = Some(bytes);
     }
 
-    pub(super) fn memory(&self) -> Option<u64> {
+    pub(crate) fn memory(&self) -> Option<u64> {
         self.memory
     }
 

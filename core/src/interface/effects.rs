@@ -1,11 +1,13 @@
 //! Collects what one input leads to, while the node handles it.
 
+use alloc::boxed::Box;
 use alloc::vec::Vec;
 
-use super::Output;
+use super::{Output, Task};
 use crate::base::disk::Script;
 use crate::base::id::CallId;
 use crate::base::note::Note;
+use crate::storage::checkpoint::{Io, Work, WorkKind};
 
 /// The effects of one input, from all parts of a node.
 pub(crate) struct Effects<'a> {
@@ -33,5 +35,17 @@ impl<'a> Effects<'a> {
     pub(crate) const fn call(&mut self) -> CallId {
         *self.calls += 1;
         CallId(*self.calls)
+    }
+}
+
+impl Io for Effects<'_> {
+    fn script(&mut self) -> &mut Script {
+        self.script
+    }
+
+    fn compute(&mut self, work: WorkKind) -> CallId {
+        let call = self.call();
+        self.out.push(Output::Compute { call, task: Task::Checkpoint(Work(Box::new(work))) });
+        call
     }
 }

@@ -15,6 +15,7 @@ use crate::cluster::identity::Introduction;
 use crate::database;
 use crate::keyspace::{self, KvHash};
 use crate::raft::Message;
+use crate::storage::checkpoint;
 use crate::storage::dump::Dump;
 use crate::storage::snap::Piece;
 
@@ -135,6 +136,8 @@ pub enum Computed {
     Largest(Vec<(String, u64)>),
     /// The next piece of a snapshot file.
     Piece(Piece),
+    /// The result of a step of a checkpoint.
+    Checkpoint(checkpoint::Outcome),
     /// The database of a snapshot. No node asks for it.
     #[serde(skip)]
     LaidOut(database::File),

@@ -20,6 +20,7 @@ use crate::base::url::Url;
 use crate::database;
 use crate::keyspace;
 use crate::raft::Message;
+use crate::storage::checkpoint;
 use crate::storage::dump::Dump;
 use crate::storage::snap::Pieces;
 use crate::store;
@@ -133,6 +134,8 @@ pub enum Task {
         /// The store of the v2 API.
         store: store::Image,
     },
+    /// Do a step of a checkpoint: [`checkpoint::Work::run`].
+    Checkpoint(checkpoint::Work),
 }
 
 impl Task {
@@ -154,6 +157,7 @@ impl Task {
             Self::HashKeys { keys, revision } => {
                 super::Computed::HashedKeys(keys.hash_kv(revision))
             }
+            Self::Checkpoint(work) => super::Computed::Checkpoint(work.run()),
             Self::LayOut(contents) => super::Computed::LaidOut(contents.lay_out()),
             Self::FindLargest { keys, store } => {
                 super::Computed::Largest(super::usage::largest(&keys, &store))

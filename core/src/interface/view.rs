@@ -22,6 +22,7 @@ use crate::keyspace::{self, Keyspace};
 use crate::storage::dump::{Dump, V3};
 use crate::store::{Image, Store};
 use crate::users::{self, Users};
+use crate::wire::headers::Local;
 
 /// The state of a member at one moment, as far as readers need it.
 #[derive(Clone, Debug)]
@@ -78,6 +79,18 @@ impl View {
     /// This member's introduction to `peer`, with what it has recorded of that peer's past.
     pub fn said_to(&self, peer: MemberId) -> Introduction {
         Introduction { evidence: self.peers.get(&peer).copied(), ..self.said }
+    }
+
+    /// This member as the peer protocol sees it. `None` before the boot decision.
+    pub fn local(&self) -> Option<Local<'_>> {
+        Some(Local {
+            member: self.member?,
+            cluster_id: self.cluster_id?,
+            personality: self.personality,
+            cluster: &self.cluster,
+            said: self.said,
+            peers: &self.peers,
+        })
     }
 
     /// About how many bytes the keys of both APIs take, with their values.

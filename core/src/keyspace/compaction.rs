@@ -9,7 +9,7 @@ use super::{Error, Keyspace};
 use crate::messages::kv::{CompactionRequest, CompactionResponse};
 
 /// A record that was swept.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Dropped {
     pub(crate) id: RecordId,
     /// About how many bytes it takes in a segment.

@@ -1,6 +1,6 @@
 //! The records of the keyspace as etcd has them in its database.
 
-use alloc::vec;
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::fmt;
 use core::ops::{ControlFlow, Deref};
@@ -14,6 +14,9 @@ use super::record::Record;
 use crate::base::span::Span;
 use crate::base::tree::Below;
 use crate::messages::kv::KeyValue;
+
+/// How many records [`Rows`] keeps together.
+const BATCH: usize = 4096;
 
 /// A record, as a key and a value.
 #[derive(Clone)]
@@ -87,9 +90,9 @@ impl Row {
 #[derive(Clone)]
 pub struct Rows {
     image: Image,
-    /// The records from before the last compaction that still count. They are let go one by one: to
-    /// drop a million at once would take long.
-    kept: vec::IntoIter<Record>,
+    /// The records from before the last compaction that still count, in reverse order. They are let go
+    /// batch by batch: to drop a million at once would take long. A clone shares the batches.
+    kept: Vec<Arc<Vec<Record>>>,
     /// The position in the history from which on changes are left.
     next: u64,
 }
@@ -105,7 +108,7 @@ impl Image {
             Vec::new()
         };
         let next = state.history.position_of(state.compacted.saturating_add(1));
-        Rows { image: self.clone(), kept: kept.into_iter(), next }
+        Rows::new(self, kept, next)
     }
 
     /// All records after a revision that the image consists of, whether they are compacted or not.
@@ -129,7 +132,22 @@ impl Image {
             kept.sort_unstable_by_key(Record::id);
         }
         let next = state.history.position_of(revision.saturating_add(1));
-        Rows { image: self.clone(), kept: kept.into_iter(), next }
+        Rows::new(self, kept, next)
+    }
+}
+
+impl Rows {
+    fn new(image: &Image, mut kept: Vec<Record>, next: u64) -> Self {
+        kept.reverse();
+        let mut kept = kept.into_iter();
+        let batch = || (kept.len() > 0).then(|| Arc::new(kept.by_ref().take(BATCH).collect()));
+        Self { image: image.clone(), kept: core::iter::from_fn(batch).collect(), next }
+    }
+
+    fn next_kept(&mut self) -> Option<Record> {
+        let record = Arc::make_mut(self.kept.last_mut()?).pop();
+        self.kept.pop_if(|batch| batch.is_empty());
+        record
     }
 }
 
@@ -137,7 +155,7 @@ impl Iterator for Rows {
     type Item = Row;
 
     fn next(&mut self) -> Option<Row> {
-        let record = if let Some(record) = self.kept.next() {
+        let record = if let Some(record) = self.next_kept() {
             record
         } else {
             let change = self.image.state().history.get(self.next)?;

@@ -74,9 +74,10 @@ impl SegmentId {
 }
 
 /// A segment that was just encoded.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Encoded {
     pub(crate) id: SegmentId,
+    #[serde(with = "crate::base::sparse")]
     pub(crate) bytes: Bytes,
     /// Its last record.
     pub(crate) last: RecordId,

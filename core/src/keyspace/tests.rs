@@ -1,6 +1,7 @@
 //! Tests of the whole.
 
 mod as_etcd;
+mod checkpoints;
 mod model;
 mod odd;
 mod recorded;

@@ -66,8 +66,8 @@ impl MemberCopy {
 impl Node {
     /// A copy of this member. `None` while it starts or after it has halted, for a proxy, and in moments
     /// in which a copy would lack something: after a compaction, while history is still to be freed; while
-    /// a snapshot from the leader is installed; between two pieces of its own snapshot; while writes wait for
-    /// the switch to the v3 API.
+    /// a snapshot from the leader is installed; between two pieces of its own snapshot; while it writes or
+    /// offers segments; while writes wait for the switch to the v3 API.
     pub fn copy(&self) -> Option<MemberCopy> {
         let Phase::Running(replica) = &self.phase else { return None };
         let Self { script, calls, dirty, .. } = self;

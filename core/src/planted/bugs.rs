@@ -212,6 +212,28 @@ bugs! {
     ReadAtOldLeader,
     /// A swept deletion is not listed as dropped, so it stays in its segment.
     KeepSweptDeletion,
+    /// The records that were swept during a checkpoint are never listed as dropped.
+    ForgetRecordsDroppedMeanwhile,
+    /// A rewritten segment still has the records that were dropped, which are no longer listed.
+    RewriteKeepsDropped,
+    /// A segment gets its name before its content is durable.
+    NameUnsyncedSegment,
+    /// A checkpoint counts before the names of its segments are durable.
+    LeaveSegmentNamesUnsynced,
+    /// A segment counts as written although the disk was full.
+    IgnoreFullDiskInSegment,
+    /// Rewritten segments are removed before the checkpoint that replaces them counts.
+    RemoveSegmentsBeforeMark,
+    /// The segments of the checkpoint before the newest are removed.
+    RemoveFallbackSegments,
+    /// A segment is used although its checksum is wrong.
+    UseDamagedSegment,
+    /// A follower keeps a segment that has arrived damaged, and resumes with it.
+    ResumeWithDamagedSegment,
+    /// A leader does not verify a file that a follower reports as damaged.
+    OfferDamagedFileAgain,
+    /// A follower keeps fetching a checkpoint from a leader that was replaced.
+    FetchFromFormerLeader,
 }
 
 /// 0 for none, else one more than the position of the bug in [`Bug::ALL`].

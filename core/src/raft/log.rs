@@ -18,6 +18,8 @@ pub struct Log {
     /// The last entry that was compacted, or that a snapshot covers.
     base: LogId,
     entries: VecDeque<Entry>,
+    /// Bytes of data of all entries.
+    bytes: usize,
     /// The last entry that [`Log::take_unwritten`] has returned.
     handed: u64,
     /// Bytes of data of the entries after `handed`.
@@ -58,7 +60,8 @@ impl Log {
             assert_eq!(entry.index, base.index + i, "the entries follow the base");
         }
         let last = base.index + entries.len() as u64;
-        Self { base, entries, handed: last, unwritten: 0, durable: last, epoch: 0 }
+        let bytes = data_len(entries.iter());
+        Self { base, entries, bytes, handed: last, unwritten: 0, durable: last, epoch: 0 }
     }
 
     /// The last entry that is no longer in the log.
@@ -69,6 +72,12 @@ impl Log {
     /// The last entry, or the base if there is none.
     pub fn last(&self) -> LogId {
         self.entries.back().map_or(self.base, Entry::id)
+    }
+
+    /// About how many bytes of memory the entries take.
+    pub(crate) fn memory(&self) -> usize {
+        // The queue can have twice the room that it needs.
+        self.bytes + self.entries.len() * 2 * size_of::<Entry>()
     }
 
     /// The index of the last durable entry.
@@ -116,6 +125,7 @@ impl Log {
         assert_eq!(entry.index, last.index + 1, "an entry follows the last one");
         assert!(entry.term >= last.term, "terms never go back");
         self.unwritten += entry.data.len();
+        self.bytes += entry.data.len();
         self.entries.push_back(entry);
     }
 
@@ -154,7 +164,9 @@ impl Log {
         let unwritten = index.max(self.handed + 1)..=self.last().index;
         let bytes: usize = unwritten.filter_map(|i| self.get(i)).map(|e| e.data.len()).sum();
         self.unwritten -= bytes;
-        self.entries.truncate(usize::try_from(index - self.base.index - 1).unwrap_or(usize::MAX));
+        let kept = usize::try_from(index - self.base.index - 1).unwrap_or(usize::MAX);
+        self.bytes -= data_len(self.entries.iter().skip(kept));
+        self.entries.truncate(kept);
         self.handed = self.handed.min(index - 1);
         self.durable = self.durable.min(index - 1);
         self.epoch += 1;
@@ -217,7 +229,7 @@ impl Log {
         assert!(index <= self.durable, "only durable entries are compacted");
         if let Some(term) = self.term_at(index).filter(|_| index > self.base.index) {
             let count = usize::try_from(index - self.base.index).unwrap_or(usize::MAX);
-            self.entries.drain(..count);
+            self.bytes -= self.entries.drain(..count).map(|entry| entry.data.len()).sum::<usize>();
             self.base = LogId { term, index };
         }
     }
@@ -226,4 +238,8 @@ impl Log {
     pub fn reset(&mut self, base: LogId) {
         *self = Self { epoch: self.epoch + 1, ..Self::new(base, []) };
     }
+}
+
+fn data_len<'a>(entries: impl Iterator<Item = &'a Entry>) -> usize {
+    entries.map(|entry| entry.data.len()).sum()
 }

@@ -133,7 +133,7 @@ pub struct Snapshot {
     pub last: LogId,
     /// The configuration as of that entry.
     pub conf: ConfState,
-    /// The JSON dump of the v2 store, in etcd's form.
+    /// The state, or in a message an offer to fetch it. Raft does not look at it.
     #[serde(with = "crate::base::sparse")]
     pub data: Bytes,
 }

@@ -163,18 +163,28 @@ impl Raft {
 
     /// Sends a snapshot to all followers that need one.
     pub fn send_snapshot(&mut self, snapshot: &Snapshot) {
+        for id in self.wanting_snapshot() {
+            self.send_snapshot_to(id, snapshot.clone());
+        }
+    }
+
+    /// The followers that need a snapshot.
+    pub(crate) fn wanting_snapshot(&self) -> Vec<MemberId> {
+        match &self.role {
+            Role::Leader(leader) => leader.wanting.iter().copied().collect(),
+            Role::Follower | Role::Candidate(_) => Vec::new(),
+        }
+    }
+
+    /// Sends a snapshot to one of the followers that need one.
+    pub(crate) fn send_snapshot_to(&mut self, id: MemberId, snapshot: Snapshot) {
         let Role::Leader(leader) = &mut self.role else { return };
-        let wanting = core::mem::take(&mut leader.wanting);
-        let index = snapshot.last.index;
-        for &id in &wanting {
-            if let Some(progress) = leader.progress.get_mut(&id) {
-                progress.pace = Pace::Snapshot { pending: index, checks: 0 };
-                progress.restored = index;
-            }
+        leader.wanting.remove(&id);
+        if let Some(progress) = leader.progress.get_mut(&id) {
+            progress.pace = Pace::Snapshot { pending: snapshot.last.index, checks: 0 };
+            progress.restored = snapshot.last.index;
         }
-        for id in wanting {
-            self.send(id, Gate::HardState, Body::Snapshot(snapshot.clone()));
-        }
+        self.send(id, Gate::HardState, Body::Snapshot(snapshot));
     }
 
     /// The last entry that no follower needs which catches up from a snapshot, if there is such a

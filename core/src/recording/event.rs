@@ -5,13 +5,19 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
+use crate::base::disk::{Done, Found};
 use crate::base::hide::Hide as _;
+use crate::base::http::Answer;
 use crate::base::time::Now;
 use crate::entry::veil::Veil;
 use crate::interface::v3::{Ask, Write};
 use crate::interface::{Computed, Input, Request};
-use crate::storage::dump::Dump;
+use crate::keyspace::segment;
+use crate::raft::{Body, Message};
+use crate::storage::dump::{self, Dump};
+use crate::storage::snap;
 use crate::store::Watch;
+use crate::wire::transfer::{APPLIED_BYTES, Offer};
 
 /// What happened to a member.
 #[derive(Clone, Debug, Deserialize)]
@@ -39,9 +45,36 @@ impl Seen<'_> {
     }
 }
 
+/// Whether a file is a segment or a snapshot. A large one counts even if its start is damaged.
+pub(super) fn is_checkpoint(file: &[u8]) -> bool {
+    file.starts_with(segment::MAGIC) || file.starts_with(&snap::MAGIC) || file.len() > 1 << 16
+}
+
+/// Whether an answer has a part of such a file.
+pub(super) fn is_chunk(answer: &Answer) -> bool {
+    answer.header(APPLIED_BYTES).is_some()
+}
+
 /// The input without what must not be recorded. `None` if it has nothing to hide.
 pub(super) fn covered(input: &Input, veil: &Veil) -> Option<Input> {
+    let zeros = |len| alloc::vec![0; len].into();
     Some(match input {
+        // Neither has any of the state, and the member acts on their content.
+        Input::Peer { message: Message { body: Body::Snapshot(snapshot), .. }, .. }
+            if Offer::is_one(&snapshot.data) || snapshot.data == dump::ETCD_V3 =>
+        {
+            return None;
+        }
+        Input::Disk(Done { ticket, result: Ok(Found::Bytes(file)) }) if is_checkpoint(file) => {
+            Input::Disk(Done { ticket: *ticket, result: Ok(Found::Bytes(zeros(file.len()))) })
+        }
+        Input::Http { call, result: Ok(answer) } if is_chunk(answer) => {
+            let answer = Answer { body: zeros(answer.body.len()), ..answer.clone() };
+            Input::Http { call: *call, result: Ok(answer) }
+        }
+        Input::Computed { call, result: Computed::Checkpoint(outcome) } => {
+            Input::Computed { call: *call, result: Computed::Checkpoint(outcome.covered(veil)) }
+        }
         Input::Peer { message, said } => {
             Input::Peer { message: veil.message(message)?, said: *said }
         }
@@ -63,8 +96,7 @@ pub(super) fn covered(input: &Input, veil: &Veil) -> Option<Input> {
             Input::Client { id: *id, request: Request::V3(Ask::Write(write).into()) }
         }
         Input::Computed { call, result: Computed::Encoded(bytes) } => {
-            let zeros = alloc::vec![0; bytes.len()].into();
-            Input::Computed { call: *call, result: Computed::Encoded(zeros) }
+            Input::Computed { call: *call, result: Computed::Encoded(zeros(bytes.len())) }
         }
         Input::Computed { call, result: Computed::Piece(piece) } => {
             Input::Computed { call: *call, result: Computed::Piece(piece.blank()) }

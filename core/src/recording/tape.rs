@@ -6,10 +6,11 @@
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
-use super::event::{Seen, covered};
+use super::event::{Seen, covered, is_checkpoint, is_chunk};
 use super::frame::{self, Kind};
 use super::{Head, Veil, digest};
 use crate::base::digest::Digest;
+use crate::base::disk::{Done, Found};
 use crate::base::time::Now;
 use crate::interface::{Computed, Input, Output};
 use crate::node::MemberCopy;
@@ -88,15 +89,20 @@ impl Tape {
     }
 }
 
-const fn is_large(input: &Input) -> bool {
-    matches!(
-        input,
-        Input::Peer { message: Message { body: Body::Snapshot(_), .. }, .. }
-            | Input::Computed {
-                result: Computed::Encoded(_) | Computed::Piece(_) | Computed::Decoded(_),
-                ..
-            }
-    )
+fn is_large(input: &Input) -> bool {
+    match input {
+        Input::Peer { message: Message { body: Body::Snapshot(_), .. }, .. } => true,
+        Input::Computed { result, .. } => matches!(
+            result,
+            Computed::Encoded(_)
+                | Computed::Piece(_)
+                | Computed::Decoded(_)
+                | Computed::Checkpoint(_)
+        ),
+        Input::Disk(Done { result: Ok(Found::Bytes(file)), .. }) => is_checkpoint(file),
+        Input::Http { result: Ok(answer), .. } => is_chunk(answer),
+        _ => false,
+    }
 }
 
 impl Piece {

@@ -192,7 +192,9 @@ impl Replica {
         now: Instant,
         call: CallId,
         result: Result<Answer, String>,
+        fx: &mut Effects<'_>,
     ) {
+        self.handle_transfer_answer(now, call, &result, fx);
         if !self.take_lease_answer(call, &result) {
             self.take_version(now, call, result);
         }

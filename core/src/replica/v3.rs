@@ -52,8 +52,8 @@ pub(super) struct Api {
     of_leases: Vec<(ClientId, Ask)>,
     /// Clients that wait until a member leads.
     moving: Vec<(Instant, ClientId, MemberId)>,
-    /// From when on the history before the last compaction is swept. `None` if that is done.
-    sweeps_at: Option<Instant>,
+    /// From when on the history is swept, and before which revision. `None` if that is done.
+    sweep: Option<(Instant, i64)>,
     tally: Tally,
 }
 
@@ -72,7 +72,7 @@ impl Api {
     pub(super) fn deadline(&self) -> Option<Instant> {
         let early = self.early.front().map(|(until, ..)| *until);
         let moving = self.moving.first().map(|(until, ..)| *until);
-        early.into_iter().chain(moving).chain(self.sweeps_at).min()
+        early.into_iter().chain(moving).chain(self.sweep.map(|(at, _)| at)).min()
     }
 }
 
@@ -154,8 +154,17 @@ impl Replica {
             self.ask_for_lease(now, client, &ask, fx);
         }
         self.answer_moves(now);
-        if self.api.sweeps_at.is_some_and(|at| now >= at) && !self.state.keys.sweep(SWEEP) {
-            self.api.sweeps_at = None;
+        self.sweep(now);
+    }
+
+    /// Frees a part of the compacted history.
+    fn sweep(&mut self, now: Instant) {
+        let Some((_, revision)) = self.api.sweep.filter(|(at, _)| now >= *at) else { return };
+        let keys = &mut self.state.keys;
+        if !keys.sweep_before(revision, SWEEP, |record| self.snapshots.dropped(record)) {
+            // A later compaction waits for its own delay.
+            let keys = keys.as_image();
+            self.api.sweep = keys.has_garbage().then(|| (now + SWEEP_DELAY, keys.compacted()));
         }
     }
 
@@ -278,7 +287,7 @@ impl Replica {
             }
             Proposal::Compaction(request) => {
                 keys.compact(&request)?;
-                self.api.sweeps_at = Some(now + SWEEP_DELAY);
+                self.api.sweep.get_or_insert((now + SWEEP_DELAY, request.revision));
                 Ok(Outcome::Done)
             }
             Proposal::LeaseGrant(request) => {

@@ -1,7 +1,35 @@
-//! Checkpoints.
+//! Checkpoints: snapshots whose v3 records are in segments.
+//!
+//! ```text
+//! quorate/snap/TERM-INDEX.snap   the v2 store, users and alarms, and a manifest in place of the v3 keys
+//! quorate/segments/ID.seg        immutable files of records, shared by successive checkpoints
+//! ```
+//!
+//! The v3 history only grows at its end, so a checkpoint writes only the records since the last one. A
+//! compaction drops records. The manifest lists them until their segment is rewritten without them.
+//!
+//! Segments are durable before the snapshot file that lists them is written. That file counts once the
+//! log has its mark, like any other snapshot.
+
+mod catalog;
+mod files;
+mod manifest;
+mod verifier;
+mod work;
+mod writer;
+
+pub(crate) use catalog::Catalog;
+pub(crate) use files::{SegmentFiles, SegmentWriter, WriteEvent};
+pub(crate) use manifest::{Loaded, encode_manifest, listed_segments, load};
+pub(crate) use verifier::Verifier;
+pub use work::{Outcome, Work};
+pub(crate) use work::{OutcomeKind, WorkKind};
+pub(crate) use writer::{Sizes, Writer};
 
 use super::snap;
-use crate::keyspace::segment;
+use crate::base::disk::{DiskError, Done, Script};
+use crate::base::id::CallId;
+use crate::keyspace::segment::{self, SegmentId};
 
 /// Where the segments are, relative to the data directory.
 pub const SEGMENT_DIR: &str = segment::DIR;
@@ -12,4 +40,28 @@ pub const SEGMENT_DIR: &str = segment::DIR;
 pub fn is_immutable(path: &str) -> bool {
     path.starts_with(SEGMENT_DIR) && path.ends_with(".seg")
         || path.starts_with(snap::DIR) && path.ends_with(".snap")
+}
+
+/// The disk, and the threads for long computations.
+pub(crate) trait Io {
+    /// The disk operations of this turn.
+    fn script(&mut self) -> &mut Script;
+
+    /// Starts a computation. Its [`Completion`] has the returned ID.
+    fn compute(&mut self, work: WorkKind) -> CallId;
+}
+
+/// The end of something that was started through [`Io`]. It may belong to another part of the member.
+#[derive(Clone, Copy)]
+pub(crate) enum Completion<'a> {
+    Disk(&'a Done),
+    Work(CallId, &'a OutcomeKind),
+}
+
+/// Why segments cannot be written or read.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum SegmentError {
+    Disk(DiskError),
+    /// The segment is missing, or its checksum is wrong.
+    Damaged(SegmentId),
 }

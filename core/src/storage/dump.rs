@@ -3,7 +3,8 @@
 //! Until the cluster has switched to the v3 API, this is the dump of the v2 store in JSON, which
 //! members of etcd and earlier releases read too. After the switch, it is a byte 1, and then sections:
 //! the length of the name (1 byte), the name, the length of the content (8 bytes, little-endian), and
-//! the content.
+//! the content. The data of a [checkpoint](super::checkpoint) begins with a byte 2 instead, and has the
+//! section `manifest` in place of `keys`.
 
 mod section;
 
@@ -27,15 +28,38 @@ pub(super) use section::Section;
 /// The first byte of a dump with sections. That of JSON is a brace.
 const SECTIONS: u8 = 1;
 
+/// The first byte of a dump whose v3 records are in segments.
+const SEGMENTED: u8 = 2;
+
+/// Bytes of the keys' section up to which values are copied even if they could be shared. A few values
+/// must not keep a large file alive, and only larger stores move theirs into segments.
+const COPIED_MAX: usize = 1 << 20;
+
 /// Stands for a snapshot of etcd that has v3 data. It is no dump: [`Dump::decode`] refuses it.
 pub(crate) const ETCD_V3: &[u8] = b"\xffetcd v3";
 
 /// The versions of the format.
-pub(super) const VERSIONS: RangeInclusive<u32> = 1..=2;
+pub(super) const VERSIONS: RangeInclusive<u32> = 1..=3;
 
-/// The version of a dump: 1 for the v2 store alone, 2 with sections.
+/// The version of a dump: 1 for the v2 store alone, 2 with sections, 3 with a manifest.
 pub(super) fn version(dump: &[u8]) -> u32 {
-    if dump.first() == Some(&SECTIONS) { 2 } else { 1 }
+    match dump.first() {
+        Some(&SEGMENTED) => 3,
+        Some(&SECTIONS) => 2,
+        _ => 1,
+    }
+}
+
+/// The manifest in a dump, if it has one.
+pub(super) fn manifest(dump: &[u8]) -> Option<&[u8]> {
+    let mut rest = dump.strip_prefix(&[SEGMENTED])?;
+    loop {
+        let (name, content, after) = section(rest)?;
+        if name == b"manifest" {
+            return Some(content);
+        }
+        rest = after;
+    }
 }
 
 /// The replicated state of a member.
@@ -94,14 +118,9 @@ impl Dump {
         out.into()
     }
 
-    /// About how many bytes of memory the keys of both APIs take.
+    /// About how many bytes the keys of both APIs take, with their values.
     pub(crate) fn bytes(&self) -> u64 {
         self.store.bytes() + self.v3.as_ref().map_or(0, |v3| v3.keys.bytes())
-    }
-
-    /// The version of the format in which it is written.
-    pub(super) fn version(&self) -> u32 {
-        version(&Section::default().head(self, 0))
     }
 
     /// Reads a dump, of this program or of etcd.
@@ -118,23 +137,41 @@ impl Dump {
     /// # Errors
     /// As for [`decode`](Self::decode).
     pub fn decode_shared(dump: &Bytes) -> Result<Self, String> {
-        Self::decode_with(dump, |section| keyspace::Image::decode_in(dump, section))
+        Self::decode_with(dump, |section| match section.len() {
+            ..=COPIED_MAX => keyspace::Image::decode(section),
+            _ => keyspace::Image::decode_in(dump, section),
+        })
+    }
+
+    /// Reads a dump with a manifest, from which `keys` were made.
+    pub(super) fn decode_around(dump: &[u8], keys: keyspace::Image) -> Result<Self, String> {
+        let sections = dump.strip_prefix(&[SEGMENTED]).unwrap_or_default();
+        Self::decode_sections(sections, b"manifest", |_| Ok(keys.clone()))
     }
 
     fn decode_with(
         dump: &[u8],
         decode_keys: impl Fn(&[u8]) -> Result<keyspace::Image, keyspace::Damaged>,
     ) -> Result<Self, String> {
-        let Some((&SECTIONS, mut rest)) = dump.split_first() else {
-            return Ok(Self { store: store::Image::decode(dump)?, v3: None });
-        };
+        match dump.split_first() {
+            Some((&SECTIONS, sections)) => Self::decode_sections(sections, b"keys", decode_keys),
+            Some((&SEGMENTED, _)) => Err("the v3 keys are in segments, not in the dump".into()),
+            _ => Ok(Self { store: store::Image::decode(dump)?, v3: None }),
+        }
+    }
+
+    fn decode_sections(
+        mut rest: &[u8],
+        keys_name: &[u8],
+        decode_keys: impl Fn(&[u8]) -> Result<keyspace::Image, keyspace::Damaged>,
+    ) -> Result<Self, String> {
         let (mut store, mut keys, mut users, mut alarms) = (None, None, None, None);
         while !rest.is_empty() {
             let (name, content, after) = section(rest).ok_or("a section of the dump is cut off")?;
             rest = after;
             match name {
                 b"store" => store = Some(store::Image::decode(content)?),
-                b"keys" => {
+                name if name == keys_name => {
                     let read = decode_keys(content);
                     keys = Some(read.map_err(|damaged| damaged.to_string())?);
                 }

@@ -7,10 +7,12 @@
 //! of the last entry, number of voters, number of learners, length of the data (8 each), the voters,
 //! the learners (8 each), the data, and the CRC of all that (4).
 //!
-//! The version is that of the data: 2 once the cluster has switched to the v3 API, and 1 before. So
-//! earlier releases, which read only version 1, say why they cannot read a file.
+//! The version is that of the data: 1 before the cluster has enabled the v3 API, then 2, and 3 if
+//! the v3 records are in [segments](super::checkpoint). So earlier releases say why they cannot read a
+//! file.
 
 mod choose;
+mod copy;
 mod pieces;
 mod saver;
 mod shelf;
@@ -31,6 +33,7 @@ use crate::base::id::{ClusterId, LogId, MemberId, Owner};
 use crate::raft::{ConfState, Snapshot};
 
 pub use choose::{Choice, choose};
+pub(crate) use copy::{Copier, DataInfo, data_of};
 pub use pieces::{Piece, Pieces};
 pub use saver::{SaveEvent, Saver};
 pub use shelf::{Candidate, Shelf, candidates, oldest_needed};
@@ -38,7 +41,7 @@ pub use shelf::{Candidate, Shelf, candidates, oldest_needed};
 /// Where the snapshot files are, relative to the data directory.
 pub const DIR: &str = "quorate/snap";
 
-const MAGIC: [u8; 8] = *b"QUORSNP\n";
+pub(crate) const MAGIC: [u8; 8] = *b"QUORSNP\n";
 const CRC: usize = 4;
 
 /// Why a snapshot file cannot be used.
@@ -161,6 +164,6 @@ fn members(cursor: &mut Cursor<'_>, count: u64) -> Option<Vec<MemberId>> {
 }
 
 /// The path of the snapshot that covers the entries up to `id`.
-fn path(id: LogId, extension: &str) -> String {
+pub(crate) fn path(id: LogId, extension: &str) -> String {
     format!("{DIR}/{}", name::format(id.term, id.index, extension))
 }

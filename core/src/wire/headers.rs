@@ -155,6 +155,20 @@ impl Local<'_> {
         self.check_pipeline(head)
     }
 
+    /// Checks the head of a request for a file of a checkpoint. Returns the member that asks.
+    ///
+    /// # Errors
+    /// The answer that refuses it.
+    pub fn check_download(&self, head: &Head) -> Result<MemberId, Reply> {
+        self.check_method(head, Method::Get, "GET")?;
+        self.check_cluster(head)?;
+        let from = header(head, SERVER_FROM).and_then(|from| MemberId::parse_hex(&from));
+        let from = from.filter(|from| self.cluster.members.contains_key(from));
+        let from = from.ok_or_else(|| self.plain(404, "error sender not found"))?;
+        self.check_directory(head, from)?;
+        Ok(from)
+    }
+
     /// Checks the head of `GET /raft/stream/…`.
     ///
     /// # Errors

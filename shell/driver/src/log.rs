@@ -8,8 +8,10 @@ mod names;
 mod narrator;
 mod waiting;
 
+use quorate_core::base::id::MemberId;
 use quorate_core::base::member::named;
 use quorate_core::base::note::Note;
+use quorate_core::base::transfer::{Direction, TransferStatus};
 use quorate_core::base::url::Url;
 use tracing::{debug, error, info, trace, warn};
 
@@ -67,7 +69,25 @@ pub(crate) fn told(note: &Note, names: Names<'_>) {
         | Note::StoreFull { .. }
         | Note::StoreFilling { .. }
         | Note::StoreHasRoom => storage(note),
+        Note::CheckpointTransfer { direction, peer, status } => {
+            transfer(*direction, *peer, status, names);
+        }
         _ => raft(note, names),
+    }
+}
+
+fn transfer(direction: Direction, peer: MemberId, status: &TransferStatus, names: Names<'_>) {
+    let TransferStatus { index, received, total, failure, .. } = status;
+    let who = names.who(peer);
+    let subject = match direction {
+        Direction::Sending => format!("sending a snapshot to {who}"),
+        Direction::Receiving => format!("fetching a snapshot from {who}"),
+    };
+    match failure {
+        None => info!(%peer, index, received, total, "{subject}: {status}"),
+        Some(cause) => {
+            warn!(%peer, index, received, total, cause, "{subject}: {status}; will retry")
+        }
     }
 }
 

@@ -39,6 +39,8 @@ pub enum Kind {
     Snapshot,
     /// The identity file.
     Identity,
+    /// A segment of a checkpoint. Their names do not tell their age.
+    Segment,
 }
 
 /// A kind of damage.
@@ -58,6 +60,7 @@ impl Kind {
         match self {
             Self::Log => parent(path) == "quorate/wal" && path.ends_with(".wal"),
             Self::Snapshot => parent(path) == "quorate/snap" && path.ends_with(".snap"),
+            Self::Segment => parent(path) == "quorate/segments" && path.ends_with(".seg"),
             Self::Identity => path == "quorate/identity",
         }
     }

@@ -1,8 +1,9 @@
 //! Judges from outside whether damage can keep a member from starting.
 //!
 //! A start needs the whole log and the identity. Of the newest two snapshots that the log names, one
-//! is enough: the log reaches back to both.
+//! is enough, with its segments: the log reaches back to both.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::file::File;
@@ -24,9 +25,34 @@ impl FileSystem {
         let marks = log.map(|log| marks(&log.content())).unwrap_or_default();
         let spoilt = |(term, index): &(u64, u64)| {
             let path: Arc<str> = format!("quorate/snap/{term:016x}-{index:016x}.snap").into();
-            self.names.get(&path).is_some_and(|inode| self.is_spoilt(*inode))
+            let mut files = [&path].into_iter().chain(self.segments_of(&path));
+            files.any(|path| self.names.get(path).is_some_and(|inode| self.is_spoilt(*inode)))
         };
         !marks.is_empty() && marks.iter().rev().take(SNAPSHOTS).all(spoilt)
+    }
+
+    /// A segment of the snapshot at `path` that a power loss could take away or change.
+    pub(crate) fn volatile_segment_of(&self, path: &str) -> Option<&Arc<str>> {
+        self.segments_of(path).find(|path| {
+            let inode = self.names[*path];
+            let file = &self.files[&inode];
+            self.durable_names.get(*path) != Some(&inode)
+                || !file.is_damaged() && file.durable() != file.content()
+        })
+    }
+
+    /// The segments that are here, and whose IDs are somewhere in the snapshot at `path`. This does not
+    /// depend on the core's reader of manifests.
+    fn segments_of(&self, path: &str) -> impl Iterator<Item = &Arc<str>> {
+        let id = |path: &str| {
+            let name = path.strip_prefix("quorate/segments/")?.strip_suffix(".seg")?;
+            u64::from_str_radix(name, 16).ok()
+        };
+        let segments = self.names.keys().filter_map(|path| Some((id(path)?, path)));
+        let mut unlisted: BTreeMap<u64, &Arc<str>> = segments.collect();
+        let snapshot = self.peek(path).filter(|_| !unlisted.is_empty()).unwrap_or_default();
+        let numbers = snapshot.array_windows().map(|bytes| u64::from_le_bytes(*bytes));
+        numbers.filter_map(|id| unlisted.remove(&id)).collect::<Vec<_>>().into_iter()
     }
 
     fn is_spoilt(&self, inode: Inode) -> bool {

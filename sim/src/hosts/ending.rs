@@ -210,7 +210,12 @@ impl HostStates {
                 count(cause, stats);
                 cause.is_some() && !refusal.message.is_empty() && !refusal.hints.is_empty()
             }
-            Exit::Fault(_) => false,
+            Exit::Fault(refusal) => {
+                let is_damaged = host_state.lost == Some(Loss::Rot) || files.misreads() > 0;
+                let names_it = refusal.message.ends_with("is missing or damaged");
+                stats.damage_exits += u64::from(is_damaged && names_it);
+                is_damaged && names_it
+            }
         };
         if explained {
             return Ok(Fate { leaves, again: host_state.is_worth_a_start(leaves) });

@@ -58,11 +58,12 @@ impl Machine for Node {
         let (_, rest) = call.url.split_once("://")?;
         let (_, target) = rest.split_once('/')?;
         let (path, query) = target.split_once('?').unwrap_or((target, ""));
+        let headers = call.headers.iter().map(|(name, value)| (name.to_lowercase(), value.clone()));
         let head = Head {
             method: call.method,
             path: format!("/{path}"),
             query: query.to_owned(),
-            headers: call.headers.clone(),
+            headers: headers.collect(),
         };
         if peer::wants_confirmation(&head, view) {
             return Some(Served::Confirm);

@@ -52,7 +52,46 @@ const THEMES: &[Theme] = &[
     ],
 ];
 
+/// Checkpoints with tiny segments, which followers fetch. A checkpoint is due once the log has grown as
+/// large as the v2 store, so that store stays small.
+const CHECKPOINTS: Theme = &[
+    ("value_bytes", &[200, 400]),
+    ("keys", &[4, 30]),
+    ("log_bytes", &[4000, 16_000]),
+    ("small_snapshot", &[1, 100]),
+    ("catch_up_entries", &[1]),
+    ("catch_up_bytes", &[2000, 10_000]),
+    ("compute_ms", &[0, 0, 20]),
+    ("registers", &[0]),
+    ("inserters", &[0]),
+    ("counters", &[0]),
+    ("ttl_writers", &[0]),
+    ("v3_registers", &[3, 4]),
+    ("v3_leases", &[1]),
+    ("v3_historians", &[0, 1, 1]),
+    ("v3_watchers", &[1]),
+    ("isolate_mean_ms", &[5000, 10_000]),
+];
+
+/// What happens meanwhile, besides the faults that were drawn anyway.
+const CHECKPOINT_FAULTS: &[Theme] = &[
+    &[("power_mean_ms", &[3000]), ("kill_mean_ms", &[4000]), ("down_ms", &[1000, 5000])],
+    &[("full_mean_ms", &[4000]), ("no_files_mean_ms", &[10_000]), ("kill_mean_ms", &[8000])],
+    &[("segment_rot", &[1]), ("rot_mean_ms", &[5000]), ("kill_mean_ms", &[4000])],
+    &[("segment_rot", &[1]), ("rot_mean_ms", &[0]), ("misread_mean_ms", &[500])],
+    // Transfers take long, and outlive their leaders.
+    &[("members", &[5]), ("delay_mean_us", &[20_000]), ("kill_mean_ms", &[4000])],
+];
+
 impl Options {
+    /// Gives a fifth of the runs checkpoints with tiny segments.
+    pub(super) fn draw_checkpoints(&mut self, c: &mut Chance) {
+        if c.below(5) == 0 {
+            self.follow(CHECKPOINTS, c);
+            self.follow(CHECKPOINT_FAULTS[c.index(CHECKPOINT_FAULTS.len())], c);
+        }
+    }
+
     /// Separates faults that the other draws always bring together. Gives half of the runs a theme.
     pub(super) fn draw_corners(&mut self, c: &mut Chance) {
         self.election_ms = self.heartbeat_ms * [5, 10, 10, 20][c.index(4)];
@@ -76,7 +115,7 @@ impl Options {
 
 #[cfg(test)]
 mod tests {
-    use super::{Options, THEMES, Theme};
+    use super::{CHECKPOINT_FAULTS, CHECKPOINTS, Options, THEMES, Theme};
 
     fn follows(options: &Options, theme: Theme) -> bool {
         theme.iter().all(|(name, values)| {
@@ -91,6 +130,11 @@ mod tests {
         for theme in THEMES {
             let count = all.iter().filter(|options| follows(options, theme)).count();
             assert!(count > 20, "{theme:?} in {count} of 400 runs");
+        }
+        let with_segments = || all.iter().filter(|options| follows(options, CHECKPOINTS));
+        for theme in CHECKPOINT_FAULTS {
+            let count = with_segments().filter(|options| follows(options, theme)).count();
+            assert!(count > 8, "{theme:?} in {count} of 400 runs");
         }
     }
 }

@@ -1,6 +1,6 @@
 //! A snapshot names the committed entry at which it was taken, with its term, and has the
 //! membership of that index. This holds for the files that a member starts from, and for what a
-//! leader sends.
+//! leader sends. The segments of a snapshot that counts are durable.
 
 use quorate_core::base::id::LogId;
 use quorate_core::raft::Snapshot;
@@ -25,6 +25,10 @@ pub(super) fn saved(
 ) -> Result<(), Violation> {
     let candidates = snap::candidates(&files.list(snap::DIR));
     let file = candidates.iter().find(|candidate| candidate.id == last);
+    if let Some(segment) = file.and_then(|file| files.volatile_segment_of(&file.path)) {
+        let detail = format!("saves a snapshot whose segment {segment} is not durable");
+        return Err(Violation::safety(NAME, node, detail).at(last.index));
+    }
     let content = file.and_then(|file| files.peek(&file.path));
     // The disk may have damaged the file since.
     let Some(Ok((_, snapshot))) = content.map(|content| snap::decode(&content)) else {

@@ -328,7 +328,11 @@ impl Draft<'_> {
     }
 
     fn rot(&mut self) -> Rot {
-        let kinds = [Kind::Log, Kind::Log, Kind::Snapshot, Kind::Identity];
+        let kinds = if self.options.segment_rot > 0 {
+            [Kind::Segment, Kind::Segment, Kind::Snapshot, Kind::Snapshot]
+        } else {
+            [Kind::Log, Kind::Log, Kind::Snapshot, Kind::Identity]
+        };
         let damages = [Damage::Flip, Damage::Zero, Damage::Misplaced];
         Rot {
             file: kinds[self.chance.index(4)],

@@ -8,6 +8,7 @@ use crate::base::disk::double::Disk;
 use crate::base::id::{ClusterId, MemberId};
 use crate::base::url::Url;
 use crate::config::Settings;
+use crate::interface::Effects;
 
 /// Carries out what waits, until nothing follows from the results.
 fn settle(disk: &mut Disk, script: &mut Script, mut handle: impl FnMut(&Done, &mut Script)) {
@@ -31,7 +32,10 @@ fn load(config: &Config, disk: &Disk) -> Loaded {
                 op => panic!("nothing is changed yet: {op:?}"),
             };
             let done = Done { ticket, result: Ok(found) };
-            if let Some(loaded) = restore.disk(done, &mut script).expect("all files are sound") {
+            let (mut calls, mut out) = (0, Vec::new());
+            let mut fx = Effects::new(&mut script, &mut calls, &mut out);
+            let handled = restore.handle(Completion::Disk(&done), &mut fx);
+            if let Some(loaded) = handled.expect("all files are sound") {
                 return loaded;
             }
         }

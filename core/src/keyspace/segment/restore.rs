@@ -55,7 +55,8 @@ impl Image {
         Outline {
             revision: *revision,
             compacted: *compacted,
-            swept: *swept,
+            // Equal keyspaces get equal outlines, whichever way they were swept.
+            swept: if self.has_garbage() { *swept } else { (*swept).max(compacted - 1) },
             history_revision: first.revision,
             history_sub: first.sub,
             leases: self.leases().map(grant).collect(),

@@ -4,6 +4,7 @@
 //! into a gap that was left for it.
 
 use alloc::boxed::Box;
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::{fmt, mem};
 
@@ -13,7 +14,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::id::{LogId, Owner};
 use crate::raft::ConfState;
-use crate::storage::dump::{Dump, Section};
+use crate::storage::checkpoint::Catalog;
+use crate::storage::dump::{self, Dump, Section};
 
 /// The pieces of a snapshot file that are still to be encoded.
 ///
@@ -46,6 +48,7 @@ struct Encoder {
     last: LogId,
     conf: ConfState,
     dump: Dump,
+    version: u32,
     section: Section,
     /// The sections before this one, with their heads.
     data: Sum,
@@ -61,17 +64,28 @@ struct Sum {
 }
 
 impl Pieces {
-    /// All pieces of the file for a state as of the entry `last`.
-    pub(crate) fn new(owner: Owner, last: LogId, conf: ConfState, dump: Dump) -> Self {
-        let (section, data, content) = Default::default();
-        Self {
-            encoder: Some(Box::new(Encoder { owner, last, conf, dump, section, data, content })),
-        }
+    /// All pieces of the file for a state as of the entry `last`. With a catalog, the v3 records are in
+    /// its segments.
+    pub(crate) fn new(
+        owner: Owner,
+        last: LogId,
+        conf: ConfState,
+        dump: Dump,
+        catalog: Option<Arc<Catalog>>,
+    ) -> Self {
+        let section = Section::first(catalog);
+        let version = dump::version(&section.head(&dump, 0));
+        let (data, content) = Default::default();
+        let encoder = Encoder { owner, last, conf, dump, version, section, data, content };
+        Self { encoder: Some(Box::new(encoder)) }
     }
 
-    /// Whether no piece was encoded yet.
+    /// Whether nothing of the snapshot was encoded yet: no piece, and no segment.
     pub fn is_whole(&self) -> bool {
-        self.encoder.as_ref().is_some_and(|encoder| encoder.data.len + encoder.content.len == 0)
+        self.encoder.as_ref().is_some_and(|encoder| {
+            encoder.data.len + encoder.content.len == 0
+                && matches!(encoder.section, Section::Store(_, None))
+        })
     }
 
     /// Encodes the next piece. It ends with the key that brings it to `enough` bytes, or with a section.
@@ -144,7 +158,7 @@ impl Encoder {
 
     /// The head of a file that ends before the current section.
     fn head(&self) -> Vec<u8> {
-        super::head(self.owner, self.last, &self.conf, self.dump.version(), self.data.len)
+        super::head(self.owner, self.last, &self.conf, self.version, self.data.len)
     }
 }
 

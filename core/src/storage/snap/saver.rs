@@ -1,6 +1,7 @@
 //! Writes one snapshot file.
 
 use alloc::sync::Arc;
+use alloc::vec::Vec;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -92,8 +93,13 @@ impl Saver {
     /// # Panics
     /// If the saver [wants](Self::wants_piece) none.
     pub(crate) fn write(&mut self, piece: &Piece, script: &mut Script) {
+        self.write_all(piece.writes.clone(), piece.rest.is_none(), script);
+    }
+
+    /// As [`write`](Self::write). The file is `complete` with the last of the pieces.
+    pub(super) fn write_all(&mut self, writes: Vec<Write>, complete: bool, script: &mut Script) {
         let Step::Open(file) = self.step else { unreachable!("pieces come one at a time") };
-        for Write { at, bytes } in piece.writes.iter().cloned() {
+        for Write { at, bytes } in writes {
             script.push(Op::Write { file, at, bytes });
         }
         let ticket = script.ticket();
@@ -101,7 +107,7 @@ impl Saver {
             false => Op::Sync { file, ticket },
             true => Op::SyncDir { path: DIR.into(), ticket },
         });
-        self.step = Step::Writing { file, ticket, complete: piece.rest.is_none() };
+        self.step = Step::Writing { file, ticket, complete };
     }
 
     /// The last entry that the snapshot covers.
@@ -136,6 +142,17 @@ impl Saver {
                 }
             },
             _ => SaveEvent::Unrelated,
+        }
+    }
+
+    /// Removes the file, which the log has not marked.
+    pub(super) fn abandon(&mut self, script: &mut Script) {
+        match core::mem::replace(&mut self.step, Step::Over) {
+            Step::Open(file) | Step::Writing { file, .. } => {
+                script.push(Op::Close { file });
+                script.push(Op::Remove { path: self.temporary.clone() });
+            }
+            Step::Naming(_) | Step::Over => script.push(Op::Remove { path: self.path.clone() }),
         }
     }
 

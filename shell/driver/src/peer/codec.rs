@@ -5,9 +5,9 @@ use hyper::{Response, StatusCode};
 use quorate_core::base::id::MemberId;
 use quorate_core::cluster::identity::Introduction;
 use quorate_core::entry::error::WireError;
-use quorate_core::interface::{LinkEvent, View};
+use quorate_core::interface::LinkEvent;
 use quorate_core::raft::Message;
-use quorate_core::wire::headers::{KNOWN_INCARNATION, Local, StreamKind};
+use quorate_core::wire::headers::{KNOWN_INCARNATION, StreamKind};
 use quorate_core::wire::message::Received;
 use quorate_core::wire::stream::{
     MessageStreamDecoder, MessageStreamEncoder, MsgAppStreamDecoder, MsgAppStreamEncoder,
@@ -70,18 +70,6 @@ impl Decoder {
             Self::Message(decoder) => decoder.decode(),
         }
     }
-}
-
-/// How this member introduces itself in headers. `None` before it has an identity.
-pub(super) fn local(view: &View) -> Option<Local<'_>> {
-    Some(Local {
-        member: view.member?,
-        cluster_id: view.cluster_id?,
-        personality: view.personality,
-        cluster: &view.cluster,
-        said: view.said,
-        peers: &view.peers,
-    })
 }
 
 /// How a peer introduces itself in an answer.

@@ -13,7 +13,7 @@ use quorate_core::wire::headers::StreamKind;
 use quorate_core::wire::message::Received;
 use tracing::{debug, warn};
 
-use super::codec::{Decoder, local, said, verdict};
+use super::codec::{Decoder, said, verdict};
 use super::links::Line;
 use super::target::{Rotation, connect, request};
 use super::{READ_TIMEOUT, REDIAL, REDIAL_REFUSED};
@@ -117,7 +117,7 @@ impl Trouble {
 /// Tries to open a stream. If the peer was `strange` before, this member introduces itself.
 async fn attempt<P: Platform>(line: &Line<P>, kind: StreamKind, url: &Url, strange: bool) -> End {
     let view = line.ground.shared.published.identified().await;
-    let Some(local) = local(&view) else { return End::Failed("no member ID yet".to_owned()) };
+    let Some(local) = view.local() else { return End::Failed("no member ID yet".to_owned()) };
     let me = local.member;
     let platform = &line.ground.platform;
     let answer = async {

@@ -11,7 +11,7 @@ use tokio::sync::{Mutex, mpsc};
 use tracing::debug;
 
 use super::POST_TIMEOUT;
-use super::codec::{local, verdict};
+use super::codec::verdict;
 use super::links::Line;
 use super::target::{Rotation, connect, request};
 use crate::http::{Body, Connection, Failure, Whole, read_body};
@@ -58,7 +58,7 @@ async fn post<P: Platform>(
     let url = rotation.url(&line.urls()).ok_or_else(|| "the peer has no known URL".to_owned())?;
     let body = encode_message(message);
     line.ground.shared.counted.metrics.peer_sent(line.peer, body.len());
-    let local = local(&view).ok_or_else(|| "no member ID yet".to_owned())?;
+    let local = view.local().ok_or_else(|| "no member ID yet".to_owned())?;
     loop {
         let kept = connection.take().filter(Connection::is_open);
         let reused = kept.is_some();

@@ -14,9 +14,9 @@ use quorate_core::raft::Message;
 use quorate_core::wire::headers::{
     Local, PIPELINE_PATH, SNAPSHOT_PATH, STREAM_PREFIX, said, said_peer_urls,
 };
+use quorate_core::wire::transfer::FILE_PREFIX;
 use tracing::debug;
 
-use super::codec::local;
 use super::incoming::{read_message, read_snapshot};
 use super::links::Ground;
 use super::registry::Registry;
@@ -51,6 +51,10 @@ impl<P: Platform> Service for Port<P> {
                 let (Ok(reply) | Err(reply)) = Box::pin(self.lease(head, body)).await;
                 reply.into()
             }
+            path if path.starts_with(FILE_PREFIX) => {
+                let (Ok(reply) | Err(reply)) = self.chunk(head, caller);
+                reply.into()
+            }
             _ => self.told(head).await.unwrap_or_else(not_found).into(),
         })
     }
@@ -70,6 +74,14 @@ impl<P: Platform> Port<P> {
         }
         let answered = asker.once(None, interface::Request::Confirm).await;
         Some(api::peer::confirmed(&*published.view()?, &answered))
+    }
+
+    /// Serves a part of a checkpoint to the follower that it is offered to.
+    fn chunk(&self, head: &Head, caller: &Caller) -> Result<Reply, Reply> {
+        let view = self.ground.shared.published.view().ok_or_else(not_found)?;
+        let local = view.local().ok_or_else(not_found)?;
+        self.certified(&local, head, local.check_download(head)?, caller)?;
+        api::peer::answer(head, &view, self.ground.platform.wall()).ok_or_else(not_found)
     }
 
     /// Reads the short body of a question.
@@ -108,7 +120,7 @@ impl<P: Platform> Port<P> {
     /// Takes a message, alone or with a snapshot.
     async fn raft(&self, head: &Head, body: &mut Incoming<'_>, caller: &Caller) -> Option<Reply> {
         let view = self.identified(body).await?;
-        let Some(local) = local(&view) else { return Some(not_found()) };
+        let Some(local) = view.local() else { return Some(not_found()) };
         let snapshot = head.path == SNAPSHOT_PATH;
         let checked =
             if snapshot { local.check_snapshot(head) } else { local.check_pipeline(head) };
@@ -204,7 +216,7 @@ impl<P: Platform> Port<P> {
         caller: &Caller,
     ) -> Option<Answer> {
         let view = self.identified(body).await?;
-        let Some(local) = local(&view) else { return Some(not_found().into()) };
+        let Some(local) = view.local() else { return Some(not_found().into()) };
         let request = match local.check_stream(head) {
             Ok(request) => request,
             Err(refusal) => {

@@ -13,7 +13,7 @@ use quorate_core::wire::snapshot::encode_snapshot_body;
 use tokio::sync::mpsc;
 use tracing::warn;
 
-use super::codec::{local, verdict};
+use super::codec::verdict;
 use super::links::Line;
 use super::target::{Rotation, connect, request};
 use crate::http::{self, Failure};
@@ -44,9 +44,12 @@ pub(super) async fn work<P: Platform>(line: Line<P>, mut snapshots: mpsc::Receiv
                 continue;
             }
             Ok((_, Some(event))) => line.tell(event),
-            Ok((status, None)) => warn!(peer = %line.peer, %status, "snapshot refused"),
+            Ok((status, None)) => {
+                let who = line.who();
+                warn!(peer = %line.peer, %status, "snapshot refused by {who}: status {status}");
+            }
             Err(cause) => {
-                warn!(peer = %line.peer, cause, "snapshot not delivered");
+                warn!(peer = %line.peer, cause, "snapshot not delivered to {}: {cause}", line.who());
                 rotation.next();
             }
         }
@@ -61,7 +64,7 @@ async fn post<P: Platform>(
 ) -> Result<(StatusCode, Option<LinkEvent>), Failure> {
     let view = line.ground.shared.published.identified().await;
     let url = rotation.url(&line.urls()).ok_or_else(|| "the peer has no known URL".to_owned())?;
-    let local = local(&view).ok_or_else(|| "no member ID yet".to_owned())?;
+    let local = view.local().ok_or_else(|| "no member ID yet".to_owned())?;
     let (path, headers, body) = form(&local, message);
     let mut connection = connect(line, &url).await?;
     let request = request(&url, Method::POST, path, headers, http::Body::Whole(body))?;

@@ -52,7 +52,7 @@ fn whole(dump: &Dump) -> Bytes {
 }
 
 fn pieces(dump: &Dump, enough: usize) -> impl Iterator<Item = Piece> {
-    let first = Pieces::new(OWNER, LAST, conf(), dump.clone()).encode(enough);
+    let first = Pieces::new(OWNER, LAST, conf(), dump.clone(), None).encode(enough);
     core::iter::successors(Some(first), move |piece| Some(piece.rest.clone()?.encode(enough)))
 }
 

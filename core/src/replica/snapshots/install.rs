@@ -1,0 +1,183 @@
+//! Replaces a follower's state by the leader's, which comes in one message or is downloaded.
+
+use alloc::boxed::Box;
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+use core::mem;
+
+use super::Job;
+use super::download::{Download, DownloadError, Source};
+use crate::base::error::Refusal;
+use crate::base::http::Answer;
+use crate::base::id::{CallId, LogId};
+use crate::base::note::Note;
+use crate::base::time::Instant;
+use crate::interface::{Effects, Exit, Output, Task};
+use crate::raft::Snapshot;
+use crate::replica::{Replica, request_timeout};
+use crate::storage::checkpoint::{Completion, Loaded};
+use crate::storage::dump::{self, Dump};
+use crate::storage::snap::Saver;
+use crate::storage::wal::Mark;
+use crate::wire::transfer::Offer;
+
+impl Replica {
+    /// Begins to install a snapshot from the leader.
+    pub(super) fn begin_install(&mut self, now: Instant, snapshot: Snapshot, fx: &mut Effects<'_>) {
+        if snapshot.data == dump::ETCD_V3 {
+            self.refuse_etcd_v3(snapshot.last);
+        } else if Offer::is_one(&snapshot.data) {
+            self.begin_download(now, snapshot, fx);
+        } else {
+            let call = fx.call();
+            fx.out.push(Output::Compute { call, task: Task::Decode(snapshot.data.clone()) });
+            self.snapshots.job = Job::Decoding { call, snapshot: Box::new(snapshot) };
+        }
+    }
+
+    /// Ends the process, because the leader is etcd and has v3 data. Without that data, this member
+    /// would serve an empty keyspace, and as the leader erase the data of other members.
+    fn refuse_etcd_v3(&mut self, last: LogId) {
+        let refusal = Refusal::new(format!(
+            "cannot install the snapshot at index {}: the etcd cluster has v3 data",
+            last.index
+        ))
+        .hint("among members of etcd, Quorate replicates only the v2 API; nothing was installed")
+        .hint("remove this member from the cluster, and move the data with 'quorate import'");
+        self.exit = Some(Exit::Fault(refusal));
+    }
+
+    /// Saves a snapshot that came in one message, if it could be decoded.
+    pub(super) fn handle_decoded(
+        &mut self,
+        now: Instant,
+        call: CallId,
+        dump: Result<Dump, String>,
+        fx: &mut Effects<'_>,
+    ) {
+        match (mem::take(&mut self.snapshots.job), dump) {
+            (Job::Decoding { call: asked, snapshot }, Ok(dump)) if asked == call => {
+                let saver = Saver::start(self.owner, &snapshot, fx.script);
+                let replaces = Some(Box::new((*snapshot, dump)));
+                self.snapshots.job = Job::Saving { saver, replaces };
+            }
+            (Job::Decoding { call: asked, .. }, Err(cause)) if asked == call => {
+                self.give_up_install(now, cause, fx);
+            }
+            (job, _) => self.snapshots.job = job,
+        }
+    }
+
+    pub(super) fn give_up_install(&mut self, now: Instant, cause: String, fx: &mut Effects<'_>) {
+        fx.note(Note::SnapshotFailed { cause });
+        self.raft.not_installed(now);
+    }
+
+    fn begin_download(&mut self, now: Instant, snapshot: Snapshot, fx: &mut Effects<'_>) {
+        let Some(offer) = Offer::from_data(&snapshot.data) else {
+            return self.give_up_install(now, "the leader's offer is malformed".into(), fx);
+        };
+        let source = Source {
+            leader: self.raft.leader().unwrap_or_default(),
+            term: self.raft.term(),
+            owner: self.owner,
+            incarnation: self.lost_promises.incarnation(),
+            timeout: request_timeout(&self.config),
+            least_chunk: self.config.bounds.segment_chunk(),
+        };
+        let download = Download::begin(now, snapshot, offer, source, &self.snapshots.files, fx);
+        self.snapshots.failed_download = None;
+        self.snapshots.job = Job::Downloading(Box::new(download));
+        self.changed = true;
+        self.run_download(now, fx);
+    }
+
+    /// Continues the download, unless its leader was replaced. The next one makes an offer of its own.
+    pub(super) fn run_download(&mut self, now: Instant, fx: &mut Effects<'_>) {
+        let Job::Downloading(download) = &mut self.snapshots.job else { return };
+        if download.is_outdated_in(self.raft.term()) && !planted!(FetchFromFormerLeader) {
+            return self.download_failed(now, DownloadError::LeaderChanged, fx);
+        }
+        download.advance(now, fx);
+    }
+
+    /// Handles the answer to a call, if it is a chunk of the download.
+    pub(super) fn handle_chunk(
+        &mut self,
+        now: Instant,
+        call: CallId,
+        result: &Result<Answer, String>,
+        fx: &mut Effects<'_>,
+    ) {
+        let Job::Downloading(download) = &mut self.snapshots.job else { return };
+        self.changed = true;
+        if let Err(error) = download.handle_answer(now, call, result, fx) {
+            self.download_failed(now, error, fx);
+        }
+    }
+
+    /// Handles a completion during the download, and installs the checkpoint after the last.
+    pub(super) fn handle_downloaded(
+        &mut self,
+        now: Instant,
+        completion: Completion<'_>,
+        fx: &mut Effects<'_>,
+    ) {
+        let Job::Downloading(download) = &mut self.snapshots.job else { return };
+        match download.handle(completion, &mut self.snapshots.files, fx) {
+            Ok(None) => {}
+            Ok(Some((snapshot, content))) => self.install(now, &snapshot, content, fx),
+            Err(error) => self.download_failed(now, error, fx),
+        }
+    }
+
+    /// Ends the download. Its complete segments stay, so the next one resumes.
+    fn download_failed(&mut self, now: Instant, error: DownloadError, fx: &mut Effects<'_>) {
+        let Job::Downloading(download) = mem::take(&mut self.snapshots.job) else { return };
+        if let DownloadError::Disk(error) = &error
+            && !self.tolerate(error, fx)
+        {
+            return;
+        }
+        self.snapshots.failed_download =
+            Some(download.abandon(&error, &mut self.snapshots.files, fx));
+        self.raft.not_installed(now);
+        self.changed = true;
+    }
+
+    /// Installs a snapshot that came in one message, and is durable.
+    pub(super) fn install_whole(
+        &mut self,
+        now: Instant,
+        snapshot: &Snapshot,
+        dump: Dump,
+        fx: &mut Effects<'_>,
+    ) {
+        let len = snapshot.data.len() as u64;
+        self.install(now, snapshot, Loaded { dump, catalog: None, dropped: Vec::new(), len }, fx);
+    }
+
+    fn install(
+        &mut self,
+        now: Instant,
+        snapshot: &Snapshot,
+        content: Loaded,
+        fx: &mut Effects<'_>,
+    ) {
+        self.raft.installed(now, snapshot);
+        let dump = self.snapshots.continue_from(snapshot.last, snapshot.conf.clone(), content);
+        self.snapshots.files.drop_fallback();
+        self.snapshots.failed_download = None;
+        self.mark(Mark::Installed(snapshot.last), fx);
+        self.state.replace(dump, snapshot.last.term, &mut self.replies);
+        self.restore_clock(now);
+        self.changed = true;
+        self.duties.publish_again(now);
+        if self.state.cluster.removed.contains(&self.owner.member) {
+            self.stop.removed(now);
+        }
+        let store_index = self.state.store.as_image().index();
+        fx.note(Note::Applied { last: snapshot.last, store_index });
+    }
+}
