@@ -1,5 +1,6 @@
 //! The frames of HTTP/2 (RFC 9113), as far as a client of gRPC needs them.
 
+use std::collections::VecDeque;
 use std::io::{self, Write as _};
 use std::mem;
 use std::net::{SocketAddr, TcpStream};
@@ -22,7 +23,7 @@ const END_HEADERS: u8 = 4;
 const HEAD: usize = 9;
 /// The bytes that a server may send for each call, and the most for all.
 const WINDOW: u32 = (1 << 31) - 1;
-/// What a server may send at first for all calls.
+/// What either side may send at first for all calls.
 const FIRST_WINDOW: u32 = (1 << 16) - 1;
 
 /// A connection that carries calls of one method.
@@ -38,6 +39,10 @@ pub(crate) struct Http2 {
     is_known: bool,
     /// What the server has sent since it was told that it may send more.
     received: u32,
+    /// The bytes that may still be sent for all calls.
+    send_window: usize,
+    /// The frames of data that wait for the window: flags, call and payload.
+    blocked: VecDeque<(u8, u32, Vec<u8>)>,
 }
 
 /// Something that the server has sent.
@@ -54,8 +59,17 @@ impl Http2 {
         const INITIAL_WINDOW_SIZE: u8 = 4;
         let socket = super::connect(address)?;
         let (next, held) = (b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".to_vec(), Vec::new());
-        let mut this =
-            Self { socket, path, next, held, open: (0, 0), is_known: false, received: 0 };
+        let mut this = Self {
+            socket,
+            path,
+            next,
+            held,
+            open: (0, 0),
+            is_known: false,
+            received: 0,
+            send_window: FIRST_WINDOW as usize,
+            blocked: VecDeque::new(),
+        };
         let mut setting = vec![0, INITIAL_WINDOW_SIZE];
         setting.extend_from_slice(&WINDOW.to_be_bytes());
         this.frame(SETTINGS, 0, 0, &setting);
@@ -91,9 +105,18 @@ impl Http2 {
         self.is_known = true;
     }
 
-    /// Adds a part of a call. Calls are small, so the server has room for them.
+    /// Adds a part of a call. Calls are small, so only the window of the connection can be exhausted.
     pub(crate) fn part(&mut self, id: u32, part: &[u8], is_last: bool) {
-        self.frame(DATA, if is_last { END_STREAM } else { 0 }, id, part);
+        self.data(if is_last { END_STREAM } else { 0 }, id, part);
+    }
+
+    fn data(&mut self, flags: u8, id: u32, payload: &[u8]) {
+        if self.blocked.is_empty() && payload.len() <= self.send_window {
+            self.send_window -= payload.len();
+            self.frame(DATA, flags, id, payload);
+        } else {
+            self.blocked.push_back((flags, id, payload.to_vec()));
+        }
     }
 
     /// Sends what was added.
@@ -158,6 +181,13 @@ impl Http2 {
                 RST_STREAM => see(Event::End(id)),
                 SETTINGS if flags & ACK == 0 => self.frame(SETTINGS, ACK, 0, &[]),
                 PING if flags & ACK == 0 => self.frame(PING, ACK, 0, payload),
+                WINDOW_UPDATE if id == 0 => {
+                    let increment = payload.try_into().map_err(io::Error::other)?;
+                    self.send_window += u32::from_be_bytes(increment) as usize;
+                    for (flags, id, payload) in mem::take(&mut self.blocked) {
+                        self.data(flags, id, &payload);
+                    }
+                }
                 GOAWAY => return Err(io::Error::other("the server ends the connection")),
                 _ => {}
             }
