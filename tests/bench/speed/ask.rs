@@ -2,9 +2,10 @@
 
 use std::io::{self, Read as _, Write as _};
 use std::net::{SocketAddr, TcpStream};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use crate::request::Answer;
+use crate::connection::{Event, Http2};
+use crate::request::{Answer, Call, What};
 
 /// How long to wait for an answer. Servers give up after five to seven seconds.
 const PATIENCE: Duration = Duration::from_secs(10);
@@ -33,4 +34,47 @@ pub(crate) fn ask(address: SocketAddr, request: &[u8]) -> io::Result<Vec<u8>> {
             return Ok(text.split_off(answer.body));
         }
     }
+}
+
+/// Calls the v3 API for one key, over a connection of its own. Returns the length of the response.
+///
+/// # Errors
+/// There is no response, or the call failed.
+pub(crate) fn call(address: SocketAddr, call: Call, key: u64) -> io::Result<usize> {
+    let what = What::V3(call);
+    let mut http = Http2::connect(address, what.path())?;
+    http.socket().set_read_timeout(Some(PATIENCE))?;
+    http.call(1);
+    http.part(1, what.request().about(key), true);
+    let (begun, mut buffer) = (Instant::now(), [0; 8192]);
+    let (mut length, mut has_ended) = (0, false);
+    while !has_ended {
+        if begun.elapsed() >= PATIENCE {
+            return Err(io::ErrorKind::TimedOut.into());
+        }
+        http.send()?;
+        http.receive(&mut buffer, &mut |event| match event {
+            Event::Part(_, part) => length += part.len(),
+            Event::End(_) => has_ended = true,
+        })?;
+    }
+    if length == 0 {
+        return Err(io::Error::other("the server refused the call"));
+    }
+    Ok(length)
+}
+
+/// The value of a metric without labels.
+///
+/// # Errors
+/// There is no response, or no such metric.
+pub(crate) fn metric(address: SocketAddr, name: &str) -> io::Result<f64> {
+    let mut stream = TcpStream::connect(address)?;
+    stream.set_read_timeout(Some(PATIENCE))?;
+    // With HTTP/1.0, the response is not chunked.
+    stream.write_all(b"GET /metrics HTTP/1.0\r\nHost: bench\r\n\r\n")?;
+    let text = io::read_to_string(stream)?;
+    let value =
+        text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' ')?.parse().ok());
+    value.ok_or_else(|| io::Error::other(format!("there is no metric {name}")))
 }

@@ -13,6 +13,8 @@ pub(crate) struct Contender {
     pub(crate) name: String,
     /// Its program.
     pub(crate) program: PathBuf,
+    /// Whether it can serve the v2 API. etcd 3.6 cannot.
+    pub(crate) has_v2: bool,
     kind: Kind,
 }
 
@@ -44,12 +46,18 @@ pub(crate) fn find() -> Result<Vec<Contender>, Box<dyn Error>> {
         .map_or_else(|| env!("CARGO_BIN_EXE_quorate").into(), PathBuf::from);
     let version = version(&quorate).map_err(|error| format!("{}: {error}", quorate.display()))?;
     let name = format!("Quorate {version}");
-    let mut all = vec![Contender { name, program: quorate, kind: Kind::Quorate }];
-    let programs = std::env::var_os("QUORATE_BENCH_ETCD").unwrap_or_else(|| "etcd".into());
-    for program in std::env::split_paths(&programs).filter(|path| !path.as_os_str().is_empty()) {
+    let mut all = vec![Contender { name, program: quorate, has_v2: true, kind: Kind::Quorate }];
+    for program in etcd_programs() {
         match self::version(&program) {
             Ok(version) => {
-                all.push(Contender { name: format!("etcd {version}"), program, kind: Kind::Etcd });
+                let has_v2 =
+                    version.split('.').map_while(|part| part.parse::<u32>().ok()).lt([3, 6]);
+                all.push(Contender {
+                    name: format!("etcd {version}"),
+                    program,
+                    has_v2,
+                    kind: Kind::Etcd,
+                });
             }
             Err(error) => eprintln!("LEFT OUT: {}: {error}", program.display()),
         }
@@ -61,8 +69,19 @@ pub(crate) fn find() -> Result<Vec<Contender>, Box<dyn Error>> {
         );
     }
     let program = std::env::current_exe()?;
-    all.push(Contender { name: "limit".into(), program, kind: Kind::Limit });
+    all.push(Contender { name: "limit".into(), program, has_v2: true, kind: Kind::Limit });
     Ok(all)
+}
+
+fn etcd_programs() -> Vec<PathBuf> {
+    let programs = std::env::var_os("QUORATE_BENCH_ETCD").unwrap_or_else(|| "etcd".into());
+    std::env::split_paths(&programs).filter(|path| !path.as_os_str().is_empty()).collect()
+}
+
+/// The `etcdctl` for all contenders: the first that is next to an etcd, or the one on the path.
+pub(crate) fn etcdctl() -> PathBuf {
+    let mut siblings = etcd_programs().into_iter().map(|etcd| etcd.with_file_name("etcdctl"));
+    siblings.find(|path| path.is_file()).unwrap_or_else(|| "etcdctl".into())
 }
 
 /// The last word of the first line that `--version` prints.
@@ -89,7 +108,7 @@ impl Contender {
         self.kind == Kind::Etcd
     }
 
-    /// The command that starts a member of a new cluster. `flags` are those of etcd.
+    /// The command that starts a member. `flags` are those of etcd.
     pub(crate) fn command(&self, place: &Place, cluster: &str, flags: &[String]) -> Command {
         let mut command = Command::new(&self.program);
         // Both servers read flags from the environment, and cargo sets options of the allocator.
@@ -99,7 +118,8 @@ impl Contender {
             return command;
         }
         if self.is_etcd() {
-            command.args(["--enable-v2", "--logger=zap", "--log-level=error"]);
+            command.args(["--logger=zap", "--log-level=error"]);
+            command.args(self.has_v2.then_some("--enable-v2"));
         }
         let (client, peer) = (url(place.client), url(place.peer));
         command
@@ -107,7 +127,7 @@ impl Contender {
             .args([OsStr::new("--data-dir"), place.directory.as_os_str()])
             .args(["--listen-client-urls", &client, "--advertise-client-urls", &client])
             .args(["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &peer])
-            .args(["--initial-cluster", cluster, "--initial-cluster-state", "new"])
+            .args(["--initial-cluster", cluster])
             .args(flags);
         command
     }

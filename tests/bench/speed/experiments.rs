@@ -1,6 +1,7 @@
 //! What is measured.
 
 mod growth;
+mod large;
 mod leader;
 mod program;
 mod recording;
@@ -16,7 +17,8 @@ use crate::contender::Contender;
 use crate::figure::Row;
 use crate::settings::Settings;
 
-/// The figures of one measurement, in the order of the rows.
+/// The figures of one measurement, in the order of the rows. NaN is a figure that was not measured.
+/// Infinity is the time of an operation that timed out.
 type Figures = Result<Vec<f64>, Box<dyn Error>>;
 type Measure = dyn Fn(&Contender, &Settings) -> Figures;
 
@@ -26,8 +28,8 @@ pub(crate) struct Experiment {
     pub(crate) name: String,
     /// What the figures are.
     pub(crate) rows: Vec<Row>,
-    /// Whether the limit is measured too.
-    pub(crate) has_limit: bool,
+    /// Whether a contender is measured.
+    pub(crate) applies_to: fn(&Contender) -> bool,
     /// Measures a contender once, on an empty data directory.
     pub(crate) measure: Box<Measure>,
 }
@@ -38,11 +40,20 @@ impl Experiment {
         rows: Vec<Row>,
         measure: impl Fn(&Contender, &Settings) -> Figures + 'static,
     ) -> Self {
-        Self { name: name.into(), rows, has_limit: false, measure: Box::new(measure) }
+        let applies_to = |contender: &Contender| contender.has_v2 && !contender.is_limit();
+        Self { name: name.into(), rows, applies_to, measure: Box::new(measure) }
     }
 
     fn with_limit(self) -> Self {
-        Self { has_limit: true, ..self }
+        Self { applies_to: |contender| contender.has_v2, ..self }
+    }
+
+    fn without_v2(self) -> Self {
+        Self { applies_to: |contender| !contender.is_limit(), ..self }
+    }
+
+    fn quorate_only(self) -> Self {
+        Self { applies_to: Contender::is_quorate, ..self }
     }
 }
 
@@ -52,7 +63,7 @@ impl Experiment {
 /// A word selects nothing.
 pub(crate) fn choose(words: &[&str], settings: &Settings) -> Result<Vec<Experiment>, String> {
     let mut all = throughput::all();
-    all.extend(v3::all(settings));
+    all.extend(v3::all(settings).into_iter().map(Experiment::without_v2));
     all.extend([
         watch::experiment(settings),
         store::experiment(settings),
@@ -62,6 +73,7 @@ pub(crate) fn choose(words: &[&str], settings: &Settings) -> Result<Vec<Experime
         program::experiment(),
         recording::experiment(),
     ]);
+    all.extend(large::all(settings));
     for word in words {
         if !all.iter().any(|experiment| experiment.name.starts_with(word)) {
             let names: Vec<&str> = all.iter().map(|experiment| experiment.name.as_str()).collect();

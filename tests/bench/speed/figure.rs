@@ -67,6 +67,8 @@ impl Unit {
     /// A figure with its unit.
     pub(crate) fn text(self, figure: f64) -> String {
         let (units, step): (&[&str], f64) = match self {
+            _ if figure.is_nan() => return "–".into(),
+            Self::Seconds if figure.is_infinite() => return "timed out".into(),
             Self::Number => return digits(figure),
             Self::Seconds if figure < 1.0 => (&["µs", "ms"], 1000.0),
             Self::Seconds => return format!("{} s", digits(figure)),
@@ -85,6 +87,9 @@ impl Unit {
 /// A number with three digits that count, and commas between thousands.
 pub(crate) fn digits(number: f64) -> String {
     let size = number.abs();
+    if !size.is_finite() {
+        return "∞".into();
+    }
     if size < 0.005 {
         return "0".into();
     }

@@ -1,4 +1,4 @@
-//! The load: clients that each send the next request after the answer to the last.
+//! The load: clients that each send the next request after the answer to the last, or at a fixed rate.
 //!
 //! It runs in one thread and shares the processor with the servers. So it makes two system calls for
 //! an answer or several, besides its part of a call that waits for all connections.
@@ -11,8 +11,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use rustix::buffer::spare_capacity;
-use rustix::event::Timespec;
 use rustix::event::epoll::{self, CreateFlags, EventData, EventFlags};
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::retry_on_intr;
 
 use crate::connection::{Connection, Grpc, Http1, Over};
@@ -81,6 +81,61 @@ impl Load {
         }
     }
 
+    /// Sends calls of the v3 API in an open loop, `rate` a second, until `is_over` returns true.
+    /// Latency counts from the time at which a call was due, so a stall shows in all calls that it
+    /// delays.
+    ///
+    /// # Errors
+    /// A connection broke, the server fell far behind, or calls failed.
+    pub(crate) fn run_at_rate(
+        &self,
+        address: SocketAddr,
+        rate: f64,
+        is_over: impl Fn() -> bool,
+    ) -> Result<Outcome, Box<dyn Error>> {
+        let mut clients = (0..self.at_once.div_ceil(Grpc::AT_ONCE))
+            .map(|_| Grpc::connect(address, self.what))
+            .collect::<io::Result<Vec<_>>>()?;
+        let (mut request, mut keys) = (self.what.request(), self.keys.clone().cycle());
+        let (interval, patience) = (Duration::from_secs_f64(1.0 / rate), PATIENCE.try_into()?);
+        let begun = Instant::now();
+        let (mut due, mut end) = (begun, begun);
+        let (mut sent, mut failed, mut took) = (0, 0, Vec::new());
+        let (mut buffer, mut over) = (vec![0; 64 * 1024], Vec::new());
+        loop {
+            let (now, is_over) = (Instant::now(), is_over());
+            if !is_over {
+                end = now;
+            } else if due > end && took.len() == sent {
+                return Outcome::new(took, failed, end - begun);
+            }
+            if now > due + patience {
+                return Err("the server is half a minute behind the load".into());
+            }
+            for client in &mut clients {
+                while due <= end && client.has_room() {
+                    client.add(request.about(keys.next().unwrap_or_default()), due);
+                    due += interval;
+                    sent += 1;
+                }
+                client.send()?;
+            }
+            // Unlike `epoll`, `poll` does not round its timeout to milliseconds.
+            let timeout = due.checked_duration_since(now).unwrap_or(interval).try_into()?;
+            let sockets = clients.iter().map(|client| PollFd::new(client.socket(), PollFlags::IN));
+            let mut sockets: Vec<_> = sockets.collect();
+            retry_on_intr(|| poll(&mut sockets, Some(&timeout)))?;
+            let readable: Vec<_> = sockets.iter().map(|it| !it.revents().is_empty()).collect();
+            for (client, _) in clients.iter_mut().zip(readable).filter(|(_, readable)| *readable) {
+                client.receive(&mut buffer, &mut over)?;
+            }
+            for Over { since, succeeded } in over.drain(..) {
+                took.push(micros(since.elapsed()));
+                failed += usize::from(!succeeded);
+            }
+        }
+    }
+
     fn run_over<C: Connection>(
         &self,
         addresses: &[SocketAddr],
@@ -118,7 +173,7 @@ impl Load {
                 client.receive(&mut buffer, &mut over)?;
                 let now = Instant::now();
                 for Over { since, succeeded } in over.drain(..) {
-                    took.push(u32::try_from((now - since).as_micros()).unwrap_or(u32::MAX));
+                    took.push(micros(now - since));
                     failed += usize::from(!succeeded);
                     let (is_over, is_enough) = match until {
                         Until::Elapsed(time) => (now - begun >= time, false),
@@ -137,6 +192,10 @@ impl Load {
             }
         }
     }
+}
+
+fn micros(time: Duration) -> u32 {
+    u32::try_from(time.as_micros()).unwrap_or(u32::MAX)
 }
 
 impl Outcome {

@@ -15,6 +15,7 @@
 //! | `QUORATE_BENCH_ROUNDS` | turns of each server | 5 |
 //! | `QUORATE_BENCH_SECONDS` | length of a measurement | 3 |
 //! | `QUORATE_BENCH_KEYS` | keys of the largest store | 1000000 |
+//! | `QUORATE_BENCH_MEGABYTES` | size of the store in `large-store` | 2000 |
 //! | `QUORATE_BENCH_WATCHERS` | open watch streams | 1000 |
 //! | `QUORATE_BENCH_ETCD` | programs of etcd, separated by colons | `etcd` on the path |
 //! | `QUORATE_BENCH_QUORATE` | another program of Quorate | the one that cargo built |
@@ -103,7 +104,7 @@ fn in_turns(
         rows.iter().map(|row| Line::new(row.clone(), contenders.len())).collect();
     for round in 1..=settings.rounds {
         for (place, contender) in contenders.iter().enumerate() {
-            if contender.is_limit() && !experiment.has_limit {
+            if !(experiment.applies_to)(contender) {
                 continue;
             }
             eprint!("{} {round}/{} {}: ", experiment.name, settings.rounds, contender.name);

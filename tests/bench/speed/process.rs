@@ -53,6 +53,12 @@ impl Process {
     }
 }
 
+/// The bytes of anonymous memory of the process with this ID. Unlike pages of mapped files, the
+/// kernel cannot reclaim them.
+pub(crate) fn anonymous_memory(id: u32) -> Result<f64, ProcError> {
+    Ok(entry(id)?.status()?.rssanon.unwrap_or_default() as f64 * 1024.0)
+}
+
 impl Drop for Process {
     fn drop(&mut self) {
         // It may have ended already.

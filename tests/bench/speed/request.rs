@@ -9,6 +9,8 @@ use quorate_core::messages::kv::{
 
 /// The bytes of a value.
 pub(crate) const VALUE_BYTES: usize = 256;
+/// The bytes of a value in a large store.
+pub(crate) const LARGE_VALUE_BYTES: usize = 4096;
 /// The keys of a page.
 pub(crate) const PAGE: u64 = 500;
 /// The digits of a key. Keys have equal lengths, so that a request can be reused.
@@ -34,6 +36,8 @@ pub(crate) enum Call {
     Put,
     /// Writes a key with a small value.
     SmallPut,
+    /// Writes a key with a large value.
+    LargePut,
     /// Reads a key after a quorum has confirmed the state.
     Get,
     /// Reads a key from the member's own state.
@@ -103,6 +107,10 @@ impl Call {
         match self {
             Self::Put => v3::Request::Put(put),
             Self::SmallPut => v3::Request::Put(PutRequest { value: key, ..put }),
+            Self::LargePut => {
+                let value = value().repeat(LARGE_VALUE_BYTES / VALUE_BYTES).into();
+                v3::Request::Put(PutRequest { value, ..put })
+            }
             Self::Get => v3::Request::Range(get),
             Self::SerializableGet => v3::Request::Range(RangeRequest { serializable: true, ..get }),
             Self::Range => {

@@ -14,11 +14,11 @@ use procfs::ProcError;
 use rustix::process::Signal;
 use tempfile::TempDir;
 
-use crate::ask::ask;
+use crate::ask::{ask, call, metric};
 use crate::cleanup;
 use crate::contender::{Contender, Place, url};
 use crate::process::{Process, Usage};
-use crate::request::What;
+use crate::request::{Call, What};
 
 /// How long a server may take until it answers. It may have to read a million keys.
 const PATIENCE: Duration = Duration::from_secs(120);
@@ -30,6 +30,8 @@ const PAUSE: Duration = Duration::from_millis(2);
 pub(crate) struct Servers {
     members: Vec<Member>,
     data: TempDir,
+    /// The value of `--initial-cluster`.
+    cluster: String,
 }
 
 struct Member {
@@ -52,34 +54,93 @@ impl Servers {
         let peers = places.iter().map(|place| format!("{}={}", place.name, url(place.peer)));
         let cluster = peers.collect::<Vec<_>>().join(",");
         let begun = Instant::now();
-        let mut servers = Self { members: Vec::new(), data };
+        let mut servers = Self { members: Vec::new(), data, cluster };
         for place in &places {
-            let log = place.directory.with_extension("log");
-            let mut command = contender.command(place, &cluster, flags);
-            let output = File::create(&log)?;
-            command.stdout(output.try_clone()?).stderr(output);
-            let process = Some(Process::start(&mut command)?);
-            let address = SocketAddr::from((Ipv4Addr::LOCALHOST, place.client));
-            servers.members.push(Member { address, command, process, log });
+            servers.spawn(contender, place, flags)?;
         }
-        for member in &mut servers.members {
-            member.await_answer(What::Put)?;
-        }
+        let write = if contender.has_v2 { What::Put } else { What::V3(Call::Put) };
+        servers.await_answers(write)?;
         Ok((servers, begun.elapsed()))
+    }
+
+    /// Waits until a request for the first key succeeds at each member.
+    pub(crate) fn await_answers(&mut self, what: What) -> Result<(), Box<dyn Error>> {
+        self.members.iter_mut().try_for_each(|member| member.await_answer(what))
+    }
+
+    /// Adds a member through the v2 API, and starts it. Returns its number.
+    pub(crate) fn join(&mut self, contender: &Contender, flags: &[String]) -> io::Result<usize> {
+        let number = self.members.len();
+        let place = place(&self.data, number)?;
+        let body = format!(r#"{{"peerURLs":["{}"]}}"#, url(place.peer));
+        let request = format!(
+            "POST /v2/members HTTP/1.1\r\nHost: bench\r\nContent-Type: application/json\r\n\
+             Content-Length: {}\r\n\r\n{body}",
+            body.len()
+        );
+        ask(self.address(0), request.as_bytes())?;
+        self.cluster += &format!(",{}={}", place.name, url(place.peer));
+        let flags = [flags, &["--initial-cluster-state=existing".into()]].concat();
+        self.spawn(contender, &place, &flags)?;
+        Ok(number)
+    }
+
+    fn spawn(&mut self, contender: &Contender, place: &Place, flags: &[String]) -> io::Result<()> {
+        let log = place.directory.with_extension("log");
+        let mut command = contender.command(place, &self.cluster, flags);
+        let output = File::create(&log)?;
+        command.stdout(output.try_clone()?).stderr(output);
+        let process = Some(Process::start(&mut command)?);
+        let address = SocketAddr::from((Ipv4Addr::LOCALHOST, place.client));
+        self.members.push(Member { address, command, process, log });
+        Ok(())
+    }
+
+    /// Stops a member as an operator would.
+    pub(crate) fn stop(&mut self, member: usize) -> io::Result<()> {
+        self.members[member].process.take().map_or(Ok(()), |process| process.end(Signal::TERM))
+    }
+
+    /// Starts a stopped member, and does not wait for it.
+    pub(crate) fn resume(&mut self, member: usize) -> io::Result<()> {
+        let member = &mut self.members[member];
+        member.process = Some(Process::start(&mut member.command)?);
+        Ok(())
+    }
+
+    /// Fails with the end of a member's log if the member has exited.
+    pub(crate) fn check_running(&mut self, member: usize) -> Result<(), Box<dyn Error>> {
+        self.members[member].check_running()
+    }
+
+    /// The number of the leader.
+    pub(crate) fn leader(&self) -> Result<usize, Box<dyn Error>> {
+        let leads = |member: &Member| {
+            metric(member.address, "etcd_server_is_leader").is_ok_and(|leads| leads > 0.0)
+        };
+        Ok(self.members.iter().position(leads).ok_or("there is no leader")?)
+    }
+
+    /// Where clients connect to a member.
+    pub(crate) fn address(&self, member: usize) -> SocketAddr {
+        self.members[member].address
+    }
+
+    /// The process ID of a member.
+    pub(crate) fn id(&self, member: usize) -> Result<u32, Box<dyn Error>> {
+        Ok(self.members[member].process.as_ref().ok_or("the member is stopped")?.id())
     }
 
     /// Stops the only member as an operator would, starts it again, and returns how long it takes
     /// from there until it answers a read.
     pub(crate) fn restart(&mut self) -> Result<Duration, Box<dyn Error>> {
-        let [member] = &mut self.members[..] else {
+        if self.members.len() > 1 {
             return Err("there are several members".into());
-        };
-        if let Some(process) = member.process.take() {
-            process.end(Signal::TERM)?;
         }
+        self.stop(0)?;
         let begun = Instant::now();
-        member.process = Some(Process::start(&mut member.command)?);
-        member.await_answer(What::Get)?;
+        self.resume(0)?;
+        self.await_answers(What::Get)?;
         Ok(begun.elapsed())
     }
 
@@ -124,19 +185,31 @@ impl Member {
     /// Waits until a request for the first key succeeds.
     fn await_answer(&mut self, what: What) -> Result<(), Box<dyn Error>> {
         let begun = Instant::now();
-        while ask(self.address, what.request().about(0)).is_err() {
-            let ended = self.process.as_mut().map_or(Ok(None), Process::ended)?;
-            if ended.is_some() || begun.elapsed() > PATIENCE {
-                let log = fs::read_to_string(&self.log).unwrap_or_default();
-                let from = log.lines().count().saturating_sub(10);
-                let last: Vec<&str> = log.lines().skip(from).collect();
-                let state =
-                    ended.map_or_else(|| "it does not answer".into(), |how| how.to_string());
-                return Err(format!("{state}; the end of its log:\n{}", last.join("\n")).into());
+        let address = self.address;
+        let succeeds = || match what {
+            What::V3(method) => call(address, method, 0).is_ok(),
+            _ => ask(address, what.request().about(0)).is_ok(),
+        };
+        while !succeeds() {
+            self.check_running()?;
+            if begun.elapsed() > PATIENCE {
+                return Err(self.failure("it does not answer"));
             }
             sleep(PAUSE);
         }
         Ok(())
+    }
+
+    fn check_running(&mut self) -> Result<(), Box<dyn Error>> {
+        let ended = self.process.as_mut().map_or(Ok(None), Process::ended)?;
+        ended.map_or(Ok(()), |status| Err(self.failure(&status.to_string())))
+    }
+
+    fn failure(&self, state: &str) -> Box<dyn Error> {
+        let log = fs::read_to_string(&self.log).unwrap_or_default();
+        let from = log.lines().count().saturating_sub(10);
+        let last: Vec<&str> = log.lines().skip(from).collect();
+        format!("{state}; the end of its log:\n{}", last.join("\n")).into()
     }
 }
 

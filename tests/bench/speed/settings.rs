@@ -10,15 +10,18 @@ pub(crate) struct Settings {
     pub(crate) time: Duration,
     /// The keys of the largest store.
     pub(crate) keys: u64,
+    /// The bytes of values in a large store.
+    pub(crate) bytes: u64,
     /// Open watch streams.
     pub(crate) watchers: usize,
 }
 
 /// The variables, for the description of the run. Those that hold paths are not among them.
-pub(crate) const NUMBERS: [&str; 4] = [
+pub(crate) const NUMBERS: [&str; 5] = [
     "QUORATE_BENCH_ROUNDS",
     "QUORATE_BENCH_SECONDS",
     "QUORATE_BENCH_KEYS",
+    "QUORATE_BENCH_MEGABYTES",
     "QUORATE_BENCH_WATCHERS",
 ];
 
@@ -28,12 +31,13 @@ impl Settings {
     /// # Errors
     /// The first variable that is not a positive number.
     pub(crate) fn read() -> Result<Self, String> {
-        let [rounds, seconds, keys, watchers] = NUMBERS;
+        let [rounds, seconds, keys, megabytes, watchers] = NUMBERS;
         Ok(Self {
             rounds: usize::try_from(number(rounds, 5)?).unwrap_or(usize::MAX),
             time: Duration::from_secs(number(seconds, 3)?),
             // Tenths and fifths of it are measured too.
             keys: number(keys, 1_000_000)?.max(1000),
+            bytes: number(megabytes, 2000)?.saturating_mul(1_000_000),
             watchers: usize::try_from(number(watchers, 1000)?).unwrap_or(usize::MAX),
         })
     }

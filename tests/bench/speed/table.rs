@@ -26,7 +26,9 @@ impl Line {
 
     /// Adds a figure of the contender at this place.
     pub(crate) fn add(&mut self, contender: usize, round: usize, figure: f64) {
-        self.figures[contender].push((round, figure));
+        if !figure.is_nan() {
+            self.figures[contender].push((round, figure));
+        }
     }
 
     fn spread(&self, contender: usize) -> Option<Spread> {
@@ -106,7 +108,7 @@ pub(crate) fn render(lines: &[Line], contenders: &[Contender]) -> String {
     let mut table = format!("| {} |\n|{}\n", heads.join(" | "), "---|".repeat(heads.len()));
     table.extend(lines.iter().map(|line| line.render(contenders)));
     table += "\nMedians, with the extremes of all rounds. A ratio is Quorate's figure over that of the \
-              better etcd, or of the limit, in the same round. Values have 256 bytes, and every write \
-              is synced.\n";
+              better etcd, or of the limit, in the same round. Values have 256 bytes unless a row \
+              says otherwise, and every write is synced.\n";
     table
 }

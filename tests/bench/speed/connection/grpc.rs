@@ -22,6 +22,13 @@ struct Call {
     has_answer: bool,
 }
 
+impl Grpc {
+    /// Whether another call may be added.
+    pub(crate) const fn has_room(&self) -> bool {
+        self.calls.len() < Self::AT_ONCE
+    }
+}
+
 impl Connection for Grpc {
     const AT_ONCE: usize = 16;
 
