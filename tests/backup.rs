@@ -10,39 +10,25 @@ use std::thread;
 
 use serde_json::Value;
 
-use crate::support::QUORATE;
-use crate::support::cluster::{Cluster, isolate, name};
+use crate::support::backup::{backup_command, restore_command};
+use crate::support::cluster::Cluster;
 use crate::support::cut_off::kill_in_the_middle;
 use crate::support::refusal::{assert_refused, is_absent};
 use crate::support::wait::wait_until;
+use crate::support::{QUORATE, binary};
 
 /// Runs `quorate backup` with these members as endpoints.
 pub(crate) fn backup(endpoints: &str, to: &Path, more: &[&str]) -> Output {
-    let mut command = Command::new(QUORATE);
-    command.args(["backup", "-endpoints", endpoints, "-to"]).arg(to).args(more);
-    isolate(&mut command);
-    command.output().expect("the program can be started")
+    backup_command(&binary(), endpoints, to)
+        .args(more)
+        .output()
+        .expect("the program can be started")
 }
 
 fn taken(cluster: &Cluster, member: usize, to: &Path) -> String {
     let output = backup(&cluster.url(member, ""), to, &[]);
     assert!(output.status.success(), "{output:?}");
     String::from_utf8(output.stdout).expect("words")
-}
-
-/// `quorate restore` for a member of the cluster, with the list and the data directory that it will
-/// start with.
-fn restore_command(cluster: &Cluster, member: usize, from: &Path) -> Command {
-    let mut command = Command::new(QUORATE);
-    command
-        .args(["restore", "-from"])
-        .arg(from)
-        .args(["-name", &name(member), "-data-dir"])
-        .arg(cluster.data_dir(member))
-        .args(["-initial-advertise-peer-urls", &cluster.peer_url(member)])
-        .args(["-initial-cluster", &cluster.list()]);
-    isolate(&mut command);
-    command
 }
 
 pub(crate) fn restored(cluster: &Cluster, member: usize, from: &Path) -> String {

@@ -7,7 +7,7 @@ use std::process::Command;
 use rustix::process::{Resource, Rlimit, getrlimit, prlimit, setrlimit};
 
 use crate::support::client::{Answer, Client};
-use crate::support::cluster::{Cluster, isolate};
+use crate::support::cluster::{Cluster, with_ulimits};
 use crate::support::left_out;
 use crate::support::wait::{wait_for, wait_until};
 
@@ -16,11 +16,7 @@ const FLAGS: &[&str] = &["-snapshot-count", "50", "-header-timeout", "600000"];
 
 /// The same command in a process that is started with these limits of open files.
 fn limited(command: &Command, soft: u64, hard: u64) -> Command {
-    let script = format!("ulimit -S -n {soft} && ulimit -H -n {hard} && exec \"$0\" \"$@\"");
-    let mut limited = Command::new("sh");
-    limited.args(["-c", &script]).arg(command.get_program()).args(command.get_args());
-    isolate(&mut limited);
-    limited
+    with_ulimits(command, &[format!("-S -n {soft}"), format!("-H -n {hard}")])
 }
 
 fn started(size: usize, soft: u64, hard: u64) -> Cluster {

@@ -6,6 +6,7 @@
 #![allow(dead_code, reason = "each test binary uses its part of this")]
 
 pub(crate) mod address;
+pub(crate) mod backup;
 pub(crate) mod browser;
 pub(crate) mod certificates;
 pub(crate) mod chance;
@@ -14,12 +15,14 @@ pub(crate) mod cluster;
 pub(crate) mod connection;
 pub(crate) mod cut_off;
 pub(crate) mod damage;
+pub(crate) mod dataset;
 pub(crate) mod dns;
 pub(crate) mod etcd;
 pub(crate) mod generated;
 pub(crate) mod identity;
 pub(crate) mod lag;
 pub(crate) mod left_out;
+pub(crate) mod link;
 pub(crate) mod manager;
 pub(crate) mod membership;
 pub(crate) mod postgres;
@@ -43,7 +46,14 @@ pub(crate) mod unit;
 pub(crate) mod wait;
 pub(crate) mod writer;
 
+use std::path::PathBuf;
+
 pub(crate) use left_out::{Missing, left_out};
 
-/// Path of the binary under test.
+/// Path of the binary that cargo built.
 pub(crate) const QUORATE: &str = env!("CARGO_BIN_EXE_quorate");
+
+/// The binary that members run: the one that `QUORATE_BINARY` names, or [`QUORATE`].
+pub(crate) fn binary() -> PathBuf {
+    std::env::var_os("QUORATE_BINARY").map_or_else(|| QUORATE.into(), PathBuf::from)
+}

@@ -2,14 +2,13 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::{Command, Output};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 
-use crate::support::cluster::{Cluster, isolate, name};
-use crate::support::etcd;
+use crate::support::cluster::{Cluster, name};
+use crate::support::etcd::{self, etcdctl};
 use crate::support::wait::wait_until;
 use crate::v3_users::{ask, log_in};
 
@@ -73,16 +72,6 @@ fn fill(cluster: &Cluster) -> i64 {
     write("auth/user/add", json!({"name": "n", "options": {"no_password": true}}));
     write("auth/enable", json!({}));
     compacted
-}
-
-fn etcdctl(program: &Path, cluster: &Cluster, user: &str, line: &[&str]) -> Output {
-    let mut command = Command::new(program);
-    isolate(&mut command);
-    command.env("ETCDCTL_API", "3").args(["--endpoints", &cluster.url(0, "")]);
-    if !user.is_empty() {
-        command.args(["--user", user]);
-    }
-    command.args(line).output().expect("it runs")
 }
 
 /// What a command prints in JSON.

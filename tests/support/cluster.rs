@@ -6,8 +6,8 @@ use std::process::{Command, ExitStatus};
 
 use tempfile::TempDir;
 
-use super::QUORATE;
 use super::address::own_address;
+use super::binary;
 use super::certificates::Authority;
 use super::client::{Answer, Client};
 use super::process::{Process, Signal};
@@ -34,6 +34,8 @@ pub(crate) struct Cluster {
     listed: Vec<usize>,
     /// The members that run etcd, and etcd's program.
     etcd: Option<(Vec<usize>, PathBuf)>,
+    /// Whether the advertised peer ports are left to a relay.
+    is_relayed: bool,
 }
 
 impl Cluster {
@@ -47,6 +49,7 @@ impl Cluster {
             flags: Vec::new(),
             listed: (0..size).collect(),
             etcd: None,
+            is_relayed: false,
             members: (0..size).map(|_| None).collect(),
         }
     }
@@ -116,6 +119,12 @@ impl Cluster {
         self
     }
 
+    /// Leaves the advertised peer ports to a relay. Members listen on other ports.
+    pub(crate) fn relayed(mut self) -> Self {
+        self.is_relayed = true;
+        self
+    }
+
     /// Lists only these members in `-initial-cluster`.
     pub(crate) fn listing(mut self, members: &[usize]) -> Self {
         self.listed = members.to_vec();
@@ -147,7 +156,17 @@ impl Cluster {
     }
 
     pub(crate) fn peer_url(&self, member: usize) -> String {
-        format!("{}://{}:{}", self.scheme, self.host, ports(member).peer)
+        format!("{}://{}", self.scheme, self.peer_address(member))
+    }
+
+    /// The `HOST:PORT` that a member advertises to its peers.
+    pub(crate) fn peer_address(&self, member: usize) -> String {
+        format!("{}:{}", self.host, ports(member).peer)
+    }
+
+    /// The `HOST:PORT` on which a member listens for its peers.
+    pub(crate) fn peer_listen_address(&self, member: usize) -> String {
+        format!("{}:{}", self.host, ports(member).peer + u16::from(self.is_relayed))
     }
 
     /// A URL on the client port of a member.
@@ -162,17 +181,18 @@ impl Cluster {
 
     /// The command line of a member, without the flags for bootstrap.
     pub(crate) fn command(&self, member: usize) -> Command {
-        self.command_of(Path::new(QUORATE), member)
+        self.command_of(&binary(), member)
     }
 
     /// The same command line for another program with etcd's flags.
     pub(crate) fn command_of(&self, program: &Path, member: usize) -> Command {
         let client_url = self.url(member, "");
+        let listen_url = format!("{}://{}", self.scheme, self.peer_listen_address(member));
         let mut command = Command::new(program);
         command
             .args(["-name", &name(member), "-data-dir"])
             .arg(self.data_dir(member))
-            .args(["-listen-peer-urls", &self.peer_url(member)])
+            .args(["-listen-peer-urls", &listen_url])
             .args(["-initial-advertise-peer-urls", &self.peer_url(member)])
             .args(["-listen-client-urls", &client_url])
             .args(["-advertise-client-urls", &client_url])
@@ -275,6 +295,11 @@ impl Cluster {
         });
     }
 
+    /// How many snapshots a member has installed since its start.
+    pub(crate) fn installed_snapshots(&mut self, member: usize) -> usize {
+        self.process(member).log().matches("installed a snapshot from the leader").count()
+    }
+
     /// The leader, as the first running member knows it.
     pub(crate) fn leader(&self) -> usize {
         let asked = self.running()[0];
@@ -337,6 +362,16 @@ pub(crate) fn isolate(command: &mut Command) {
         }
     }
     command.current_dir("/");
+}
+
+/// The same command with resource limits. Each limit is the arguments of one `ulimit`.
+pub(crate) fn with_ulimits(command: &Command, limits: &[String]) -> Command {
+    let script: String = limits.iter().map(|limit| format!("ulimit {limit} && ")).collect();
+    let mut limited = Command::new("sh");
+    limited.arg("-c").arg(script + "exec \"$0\" \"$@\"");
+    limited.arg(command.get_program()).args(command.get_args());
+    isolate(&mut limited);
+    limited
 }
 
 /// The files below a directory with their contents, sorted; empty if the directory is absent.

@@ -3,9 +3,9 @@
 
 use std::env;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::{Command, Output, Stdio};
 
-use super::cluster::Cluster;
+use super::cluster::{Cluster, isolate};
 use super::{Missing, left_out};
 
 /// The variable with the path of the etcd 2.3 server to test with.
@@ -89,6 +89,17 @@ pub(crate) fn client_for(what: &str) -> Option<PathBuf> {
         left_out(what, missing("etcdctl"));
     }
     client
+}
+
+/// Runs a v3 command of `etcdctl` against the first member, as `user` unless that is empty.
+pub(crate) fn etcdctl(program: &Path, cluster: &Cluster, user: &str, line: &[&str]) -> Output {
+    let mut command = Command::new(program);
+    isolate(&mut command);
+    command.env("ETCDCTL_API", "3").args(["--endpoints", &cluster.url(0, "")]);
+    if !user.is_empty() {
+        command.args(["--user", user]);
+    }
+    command.args(line).output().expect("it runs")
 }
 
 fn installed(path: &Path, flag: &str, version: &str) -> Option<PathBuf> {

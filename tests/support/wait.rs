@@ -12,13 +12,22 @@ const PAUSE: Duration = Duration::from_millis(20);
 ///
 /// # Panics
 /// If there is none within [`PATIENCE`].
-pub(crate) fn wait_for<T>(what: &str, mut ask: impl FnMut() -> Option<T>) -> T {
-    let until = Instant::now() + PATIENCE;
+pub(crate) fn wait_for<T>(what: &str, ask: impl FnMut() -> Option<T>) -> T {
+    wait_within(PATIENCE, what, ask)
+}
+
+/// Like [`wait_for`], for work that may take longer than [`PATIENCE`].
+pub(crate) fn wait_within<T>(
+    timeout: Duration,
+    what: &str,
+    mut ask: impl FnMut() -> Option<T>,
+) -> T {
+    let until = Instant::now() + timeout;
     loop {
         if let Some(answer) = ask() {
             return answer;
         }
-        assert!(Instant::now() < until, "waited {PATIENCE:?} in vain for: {what}");
+        assert!(Instant::now() < until, "waited {timeout:?} in vain for: {what}");
         sleep(PAUSE);
     }
 }

@@ -1,0 +1,30 @@
+//! The commands that take and restore backups.
+
+use std::path::Path;
+use std::process::Command;
+
+use super::binary;
+use super::cluster::{Cluster, isolate, name};
+
+/// `quorate backup` with these members as endpoints.
+pub(crate) fn backup_command(program: &Path, endpoints: &str, to: &Path) -> Command {
+    let mut command = Command::new(program);
+    command.args(["backup", "-endpoints", endpoints, "-to"]).arg(to);
+    isolate(&mut command);
+    command
+}
+
+/// `quorate restore` for a member of the cluster, with the list and the data directory that it will
+/// start with.
+pub(crate) fn restore_command(cluster: &Cluster, member: usize, from: &Path) -> Command {
+    let mut command = Command::new(binary());
+    command
+        .args(["restore", "-from"])
+        .arg(from)
+        .args(["-name", &name(member), "-data-dir"])
+        .arg(cluster.data_dir(member))
+        .args(["-initial-advertise-peer-urls", &cluster.peer_url(member)])
+        .args(["-initial-cluster", &cluster.list()]);
+    isolate(&mut command);
+    command
+}

@@ -1,0 +1,168 @@
+//! Many keys of the v3 API with values of 4 KiB, written and read through the JSON gateway.
+//!
+//! Keys and values are made as base64 text, and responses are scanned instead of parsed. Otherwise
+//! an unoptimized test would take longer than the server.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::mpsc::{self, RecvTimeoutError, Sender};
+use std::thread::{self, JoinHandle};
+use std::time::{Duration, Instant};
+
+use serde_json::{Value, json};
+
+use super::client::{Answer, Client};
+use super::cluster::Cluster;
+use super::wait::{PATIENCE, wait_for};
+
+const VALUE_BYTES: u64 = 4096;
+/// The keys of one transaction, and of one read.
+const BATCH_KEYS: usize = 50;
+const BATCH_BYTES: u64 = BATCH_KEYS as u64 * VALUE_BYTES;
+
+/// Numbered keys in batches, and the values that they must have.
+pub(crate) struct Dataset {
+    /// Four characters of base64.
+    prefix: &'static str,
+    /// How often each batch was written. That is a part of its values.
+    writes: Vec<u32>,
+}
+
+impl Dataset {
+    /// A data set with at least so many bytes of values. Nothing is written yet.
+    pub(crate) fn new(prefix: &'static str, bytes: u64) -> Self {
+        Self { prefix, writes: vec![0; bytes.div_ceil(BATCH_BYTES) as usize] }
+    }
+
+    pub(crate) fn batches(&self) -> usize {
+        self.writes.len()
+    }
+
+    /// Writes new values to all keys.
+    pub(crate) fn write_all(&mut self, url: &str) {
+        for batch in 0..self.batches() {
+            self.write_batch(url, batch);
+        }
+    }
+
+    /// Writes new values to the keys of a batch, and returns the revision.
+    pub(crate) fn write_batch(&mut self, url: &str, batch: usize) -> u64 {
+        self.writes[batch] += 1;
+        revision(&post(url, "kv/txn", &self.transaction(batch)))
+    }
+
+    /// Checks that a member serves the last value of every key.
+    pub(crate) fn assert_stored(&self, url: &str) {
+        for batch in 0..self.batches() {
+            let range = json!({"key": self.key(batch, 0), "range_end": self.key(batch + 1, 0)});
+            let body = post(url, "kv/range", &range.to_string()).body;
+            let mut strings = body.split('"');
+            for place in 0..BATCH_KEYS {
+                let mut field = |name| strings.find(|it| *it == name).and_then(|_| strings.nth(1));
+                let key = self.key(batch, place);
+                assert_eq!(field("key"), Some(&*key), "at {url}");
+                assert_eq!(field("value"), Some(&*self.value(batch, place)), "{key} at {url}");
+            }
+        }
+    }
+
+    fn transaction(&self, batch: usize) -> String {
+        let puts = (0..BATCH_KEYS).map(|place| {
+            let (key, value) = (self.key(batch, place), self.value(batch, place));
+            format!(r#"{{"request_put":{{"key":"{key}","value":"{value}"}}}}"#)
+        });
+        format!(r#"{{"success":[{}]}}"#, puts.collect::<Vec<_>>().join(","))
+    }
+
+    fn key(&self, batch: usize, place: usize) -> String {
+        format!("{}{batch:08}{place:04}", self.prefix)
+    }
+
+    /// 273 times 15 bytes, and one more.
+    fn value(&self, batch: usize, place: usize) -> String {
+        format!("{}{:04}", self.key(batch, place), self.writes[batch]).repeat(273) + "AA=="
+    }
+}
+
+/// A client that writes new keys at a fixed rate, to one member after the other.
+pub(crate) struct PacedWriter {
+    /// The thread ends when this is dropped.
+    running: Sender<()>,
+    bytes: Arc<AtomicU64>,
+    thread: JoinHandle<Dataset>,
+}
+
+impl PacedWriter {
+    /// Starts to write to the members with these client URLs.
+    pub(crate) fn start(urls: Vec<String>, bytes_per_second: u64) -> Self {
+        let (running, stopped) = mpsc::channel();
+        let bytes = Arc::new(AtomicU64::new(0));
+        let acknowledged = Arc::clone(&bytes);
+        let interval = Duration::from_secs_f64(BATCH_BYTES as f64 / bytes_per_second as f64);
+        let thread = thread::spawn(move || {
+            let (mut data, mut urls) = (Dataset::new("pace", 0), urls.iter().cycle());
+            let mut due = Instant::now();
+            loop {
+                data.writes.push(1);
+                let body = data.transaction(data.batches() - 1);
+                wait_for("a member takes the write", || try_post(urls.next()?, "kv/txn", &body));
+                acknowledged.fetch_add(BATCH_BYTES, Ordering::Relaxed);
+                due += interval;
+                let pause = due.saturating_duration_since(Instant::now());
+                if stopped.recv_timeout(pause) != Err(RecvTimeoutError::Timeout) {
+                    return data;
+                }
+            }
+        });
+        Self { running, bytes, thread }
+    }
+
+    /// The bytes of values that were acknowledged so far.
+    pub(crate) fn bytes(&self) -> u64 {
+        self.bytes.load(Ordering::Relaxed)
+    }
+
+    /// Stops the client, and returns what was acknowledged.
+    pub(crate) fn stop(self) -> Dataset {
+        drop(self.running);
+        self.thread.join().expect("every write was acknowledged")
+    }
+}
+
+/// Compacts the history before a revision.
+pub(crate) fn compact(url: &str, revision: u64) {
+    post(url, "kv/compaction", &json!({"revision": revision, "physical": true}).to_string());
+}
+
+/// A member's hash of the history up to a revision, or of all of it for 0.
+pub(crate) fn hash(url: &str, revision: u64) -> Value {
+    let hash =
+        post(url, "maintenance/hashkv", &json!({"revision": revision}).to_string()).at("/hash");
+    assert!(!hash.is_null(), "{url} returns no hash");
+    hash
+}
+
+/// Checks that all members have the same history.
+pub(crate) fn assert_equal_hashes(cluster: &Cluster) {
+    let urls = cluster.client_urls();
+    // After a linearizable read, each member has at least the revision of the first.
+    let read = |url: &String| revision(&post(url, "kv/range", r#"{"key":"AA=="}"#));
+    let revision = urls.iter().map(read).min().expect("there are members");
+    let hashes: Vec<Value> = urls.iter().map(|url| hash(url, revision)).collect();
+    assert!(hashes.iter().all(|hash| *hash == hashes[0]), "the hashes differ: {hashes:?}");
+}
+
+fn revision(answer: &Answer) -> u64 {
+    answer.at("/header/revision").as_str().and_then(|text| text.parse().ok()).expect("a revision")
+}
+
+fn post(url: &str, path: &str, body: &str) -> Answer {
+    wait_for(&format!("{url} serves {path}"), || try_post(url, path, body))
+}
+
+/// `None` if the request may succeed later: there is no leader, or v3 is not enabled yet.
+fn try_post(url: &str, path: &str, body: &str) -> Option<Answer> {
+    let answer =
+        Client::with_patience(PATIENCE).post_json(&format!("{url}/v3/{path}"), body).ok()?;
+    (answer.status < 500).then(|| answer.ok())
+}

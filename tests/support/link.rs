@@ -1,0 +1,150 @@
+//! A slow network link between one member and the others, made of relays at the peer ports.
+//!
+//! The member connects to the others, and they connect to it, so every peer port needs a relay. A
+//! relay cannot tell which member has connected. But the others keep their connections to each
+//! other, so the link carries those that are opened after [`Link::throttle`].
+
+use std::io::{self, Read as _, Write as _};
+use std::net::{Shutdown, TcpListener, TcpStream};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::thread::{self, sleep};
+use std::time::{Duration, Instant};
+
+use super::cluster::Cluster;
+
+/// A direction makes up for so much lost time, because threads sleep longer than they ask for.
+const BURST: Duration = Duration::from_millis(20);
+
+/// The relays of a cluster that was made with [`Cluster::relayed`].
+#[derive(Clone, Default)]
+pub(crate) struct Link(Arc<Mutex<State>>);
+
+#[derive(Default)]
+struct State {
+    /// The member at the far end of the link.
+    member: Option<usize>,
+    bytes_per_second: u64,
+    /// From the member, and to it. All connections share them.
+    directions: [Direction; 2],
+    sockets: Vec<TcpStream>,
+}
+
+#[derive(Default)]
+struct Direction {
+    bytes: u64,
+    /// The direction stalls once it has carried so many bytes.
+    stall_at: Option<u64>,
+    busy_until: Option<Instant>,
+}
+
+const TO_MEMBER: usize = 1;
+
+impl Link {
+    /// Starts the relays, without any limit.
+    pub(crate) fn open(cluster: &Cluster) -> Self {
+        let link = Self::default();
+        for member in 0..cluster.size() {
+            let listener = TcpListener::bind(cluster.peer_address(member)).expect("a free port");
+            let (link, target) = (link.clone(), cluster.peer_listen_address(member));
+            thread::spawn(move || {
+                for client in listener.incoming().flatten() {
+                    // If the member is down, the client sees its connection closed.
+                    let _ = link.relay(client, member, &target);
+                }
+            });
+        }
+        link
+    }
+
+    /// Puts a stopped member at the far end of the link.
+    pub(crate) fn throttle(&self, member: usize, bytes_per_second: u64) {
+        let mut state = self.state();
+        (state.member, state.bytes_per_second) = (Some(member), bytes_per_second);
+    }
+
+    /// The bytes that the link has carried to the member.
+    pub(crate) fn delivered(&self) -> u64 {
+        self.state().directions[TO_MEMBER].bytes
+    }
+
+    /// Delivers no more than about so many bytes in all, until [`Self::resume`].
+    pub(crate) fn stall_at(&self, bytes: u64) {
+        self.state().directions[TO_MEMBER].stall_at = Some(bytes);
+    }
+
+    pub(crate) fn resume(&self) {
+        self.state().directions[TO_MEMBER].stall_at = None;
+    }
+
+    /// Closes all connections over the link. New ones can be opened.
+    pub(crate) fn cut(&self) {
+        self.state().sockets.drain(..).for_each(|socket| close(&socket));
+    }
+
+    fn relay(&self, client: TcpStream, member: usize, target: &str) -> io::Result<()> {
+        let server = TcpStream::connect(target)?;
+        let mut state = self.state();
+        let inbound = state.member.map(|far| usize::from(far == member));
+        if inbound.is_some() {
+            state.sockets.extend([client.try_clone()?, server.try_clone()?]);
+        }
+        let request = (client.try_clone()?, server.try_clone()?, inbound);
+        for (from, to, direction) in [request, (server, client, inbound.map(|it| 1 - it))] {
+            to.set_nodelay(true)?;
+            let link = self.clone();
+            thread::spawn(move || match link.copy(&from, &to, direction) {
+                Ok(()) => drop(to.shutdown(Shutdown::Write)),
+                Err(_) => [&from, &to].into_iter().for_each(close),
+            });
+        }
+        Ok(())
+    }
+
+    fn copy(
+        &self,
+        mut from: &TcpStream,
+        mut to: &TcpStream,
+        direction: Option<usize>,
+    ) -> io::Result<()> {
+        let mut buffer = vec![0; 32 << 10];
+        loop {
+            let length = from.read(&mut buffer)?;
+            if length == 0 {
+                return Ok(());
+            }
+            if let Some(direction) = direction {
+                self.await_turn(direction, length as u64);
+            }
+            to.write_all(&buffer[..length])?;
+        }
+    }
+
+    fn await_turn(&self, direction: usize, bytes: u64) {
+        while self.state().directions[direction].is_stalled() {
+            sleep(BURST);
+        }
+        let (mut state, now) = (self.state(), Instant::now());
+        let time = Duration::from_secs_f64(bytes as f64 / state.bytes_per_second as f64);
+        let direction = &mut state.directions[direction];
+        let end = direction.busy_until.unwrap_or(now).max(now - BURST) + time;
+        direction.busy_until = Some(end);
+        direction.bytes += bytes;
+        drop(state);
+        sleep(end.saturating_duration_since(now));
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Direction {
+    fn is_stalled(&self) -> bool {
+        self.stall_at.is_some_and(|limit| self.bytes >= limit)
+    }
+}
+
+fn close(socket: &TcpStream) {
+    // The other side may have closed it already.
+    let _ = socket.shutdown(Shutdown::Both);
+}
