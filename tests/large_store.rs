@@ -1,0 +1,257 @@
+//! Large stores are replicated, backed up and restarted in bounded memory and disk space.
+//!
+//! `QUORATE_LARGE_FULL=1` selects the full sizes, which need a release build and 15 GB of disk.
+//! `QUORATE_BINARY` names another binary to test.
+
+mod support;
+
+use std::fs;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::Path;
+use std::process::Command;
+
+use procfs::process::Process;
+
+use support::backup::{backup_command, restore_command};
+use support::chance::{Chance, number};
+use support::cluster::{Cluster, with_ulimits};
+use support::damage::overwrite;
+use support::dataset::{self, Dataset, PacedWriter};
+use support::link::Link;
+use support::refusal::refusal;
+use support::wait::{PATIENCE, wait_until, wait_within};
+use support::{binary, etcd};
+
+const MB: u64 = 1_000_000;
+const MIB: u64 = 1 << 20;
+/// The store that crosses the slow link.
+const TRANSFER_BYTES: u64 = 150 * MB;
+
+fn is_full_size() -> bool {
+    number("QUORATE_LARGE_FULL").is_some_and(|full| full > 0)
+}
+
+fn sized(default: u64, full: u64) -> u64 {
+    if is_full_size() { full } else { default }
+}
+
+/// Three members. One is stopped, has missed all data, and is at the far end of a slow link.
+struct Transfer {
+    cluster: Cluster,
+    link: Link,
+    data: Dataset,
+    follower: usize,
+}
+
+impl Transfer {
+    fn prepare(link_bytes_per_second: u64) -> Self {
+        // A busy machine must not cause an election, after which a second transfer is correct.
+        let mut cluster = Cluster::new(3).relayed().with_flags(&["-election-timeout", "3000"]);
+        let link = Link::open(&cluster);
+        cluster.start_all();
+        cluster.await_ready();
+        let leader = cluster.leader();
+        let (url, follower) = (cluster.url(leader, ""), (leader + 1) % 3);
+        let mut data = Dataset::new("data", TRANSFER_BYTES);
+        // Enabling v3 needs all members.
+        data.write_batch(&url, 0);
+        assert_eq!(cluster.terminate(follower).code(), Some(0));
+        data.write_all(&url);
+        link.throttle(follower, link_bytes_per_second);
+        Self { cluster, link, data, follower }
+    }
+
+    /// Starts the follower, and stalls the link once it has delivered a part of the store.
+    fn run_to_percent(&mut self, percent: u64) {
+        let bytes = TRANSFER_BYTES * percent / 100;
+        self.link.stall_at(bytes);
+        self.cluster.start(self.follower);
+        wait_until("the link delivers a part of the store", || self.link.delivered() >= bytes);
+        assert_eq!(self.cluster.installed_snapshots(self.follower), 0, "the transfer has ended");
+    }
+
+    /// Resumes the link, and waits until the follower has caught up with exactly one snapshot.
+    fn finish(&mut self) {
+        self.link.resume();
+        let Self { cluster, follower, .. } = self;
+        let url = cluster.url(*follower, "/v2/keys/?quorum=true");
+        wait_within(3 * PATIENCE, "the follower catches up", || {
+            assert!(cluster.installed_snapshots(*follower) <= 1, "one snapshot was not enough");
+            cluster.client.get(&url).ok().filter(|answer| answer.status == 200)
+        });
+        self.data.assert_stored(&cluster.url(*follower, ""));
+        assert_eq!(cluster.installed_snapshots(*follower), 1);
+    }
+}
+
+#[test]
+fn follower_catches_up_with_one_snapshot_over_a_slow_link_under_writes() {
+    let speedup = sized(4, 1);
+    let mut transfer = Transfer::prepare(speedup * 40 * MB / 8);
+    let leader = transfer.cluster.url(transfer.cluster.leader(), "");
+    let writer = PacedWriter::start(vec![leader], speedup * 17 * MB / 10);
+    // The link only stalls there if the machine is too slow for the rate of writes.
+    transfer.run_to_percent(70);
+    wait_until("more is written than a leader keeps in memory", || writer.bytes() > 33 * MIB);
+    transfer.finish();
+    writer.stop().assert_stored(&transfer.cluster.url(transfer.follower, ""));
+    dataset::assert_equal_hashes(&transfer.cluster);
+}
+
+fn assert_transfer_resumes(interrupt: impl FnOnce(&mut Transfer)) {
+    let mut transfer = Transfer::prepare(sized(40 * MB, 5 * MB));
+    transfer.run_to_percent(60);
+    interrupt(&mut transfer);
+    transfer.finish();
+    dataset::assert_equal_hashes(&transfer.cluster);
+    // A transfer that starts again needs 1.6 times the store.
+    let ratio = transfer.link.delivered() as f64 / TRANSFER_BYTES as f64;
+    println!("the link delivered {ratio:.2} times the store");
+    assert!(ratio < 1.3, "the transfer started again");
+}
+
+#[test]
+fn transfer_resumes_after_its_connections_are_cut() {
+    assert_transfer_resumes(|transfer| transfer.link.cut());
+}
+
+#[test]
+fn transfer_resumes_after_the_follower_is_killed() {
+    assert_transfer_resumes(|Transfer { cluster, follower, .. }| {
+        cluster.kill(*follower);
+        cluster.start(*follower);
+    });
+}
+
+fn heap_limit() -> u64 {
+    sized(192 * MIB, 1024 * MIB)
+}
+
+fn with_heap_limit(command: &Command) -> Command {
+    with_ulimits(command, &[format!("-d {}", heap_limit() / 1024)])
+}
+
+fn run_with_heap_limit(command: &Command) {
+    let output = with_heap_limit(command).output().expect("it can be started");
+    assert!(output.status.success(), "{command:?}: {output:?}");
+}
+
+/// Starts the only member, and returns its client URL.
+fn start_with_heap_limit(cluster: &mut Cluster) -> String {
+    let mut command = cluster.command(0);
+    command.args(["-initial-cluster", &cluster.list()]);
+    cluster.start_as(0, with_heap_limit(&command));
+    cluster.await_ready();
+    cluster.url(0, "")
+}
+
+/// Makes a new cluster from a file, and deletes the file.
+fn restore_with_heap_limit(file: &Path) -> Cluster {
+    let mut cluster = Cluster::new(1);
+    run_with_heap_limit(&restore_command(&cluster, 0, file));
+    fs::remove_file(file).expect("the file is removed");
+    start_with_heap_limit(&mut cluster);
+    cluster
+}
+
+#[test]
+fn store_of_four_times_the_heap_limit_is_served_backed_up_and_restarted() {
+    let mut cluster = Cluster::new(1);
+    let url = start_with_heap_limit(&mut cluster);
+    let mut data = Dataset::new("data", 4 * heap_limit());
+    data.write_all(&url);
+    let overwritten = (0..data.batches()).step_by(10).map(|batch| data.write_batch(&url, batch));
+    dataset::compact(&url, overwritten.max().expect("there are keys"));
+    data.assert_stored(&url);
+    let hash = dataset::hash(&url, 0);
+
+    let file = cluster.dir().join("backup");
+    run_with_heap_limit(&backup_command(&binary(), &url, &file));
+    assert_eq!(dataset::hash(&restore_with_heap_limit(&file).url(0, ""), 0), hash, "of the backup");
+
+    if let Some(program) = etcd::client_for("etcdctl snapshot save of a large store") {
+        let line = ["snapshot", "save", &file.to_string_lossy()];
+        let saved = etcd::etcdctl(&program, &cluster, "", &line);
+        assert!(saved.status.success(), "{saved:?}");
+        // This restore raises the revisions, so the hash differs.
+        data.assert_stored(&restore_with_heap_limit(&file).url(0, ""));
+    }
+
+    assert_eq!(cluster.terminate(0).code(), Some(0));
+    start_with_heap_limit(&mut cluster);
+    assert_eq!(dataset::hash(&url, 0), hash, "after the restart");
+}
+
+/// The bytes that are allocated below a path. Files may be deleted meanwhile.
+fn disk_use(path: &Path) -> u64 {
+    let entries = fs::read_dir(path).into_iter().flatten().flatten();
+    let below: u64 = entries.map(|entry| disk_use(&entry.path())).sum();
+    below + fs::metadata(path).map_or(0, |metadata| metadata.blocks() * 512)
+}
+
+fn anonymous_memory(id: u32) -> u64 {
+    let status = Process::new(id.cast_signed()).and_then(|process| process.status());
+    status.ok().and_then(|status| status.rssanon).expect("the member runs") * 1024
+}
+
+#[test]
+fn disk_use_and_memory_stay_bounded_under_overwrites_with_compaction() {
+    const ROUNDS: usize = 10;
+    const COMPACTIONS_PER_ROUND: usize = 10;
+    /// The log has a fixed size, which would dominate a small store.
+    const WAL_LIMIT: u64 = 320 * MIB;
+    let live = sized(100 * MB, 1000 * MB);
+    let mut cluster = Cluster::started(1);
+    let (url, dir, id) = (cluster.url(0, ""), cluster.data_dir(0), cluster.process(0).id());
+    let mut data = Dataset::new("data", live);
+    data.write_all(&url);
+
+    // In random order, old segments become garbage only in part, and have to be rewritten.
+    let (mut random, batches) = (Chance(1), data.batches());
+    let (mut disk, mut wal, mut memory) = (0, 0, [0; ROUNDS]);
+    for peak in &mut memory {
+        for _ in 0..COMPACTIONS_PER_ROUND {
+            let mut revision = 0;
+            for _ in 0..batches.div_ceil(COMPACTIONS_PER_ROUND) {
+                revision = data.write_batch(&url, random.below(batches));
+                *peak = anonymous_memory(id).max(*peak);
+            }
+            let apart = if is_full_size() { 0 } else { disk_use(&dir.join("quorate/wal")) };
+            (disk, wal) = (disk.max(disk_use(&dir).saturating_sub(apart)), wal.max(apart));
+            dataset::compact(&url, revision);
+        }
+    }
+    data.assert_stored(&url);
+
+    let (ratio, megabytes) = (disk as f64 / live as f64, memory.map(|bytes| bytes / MB));
+    println!("disk: {ratio:.2} times the live data, and {} MB of log apart", wal / MB);
+    println!("peak anonymous memory of each round, in MB: {megabytes:?}");
+    assert!(ratio < 2.5 && wal < WAL_LIMIT, "the data directory is too large");
+    let [early, late] = [&memory[..3], &memory[ROUNDS - 3..]].map(|it| it.iter().sum::<u64>() / 3);
+    assert!(late < early + early / 4 + 16 * MB, "the memory grows");
+}
+
+#[test]
+fn start_is_refused_with_the_file_name_if_a_segment_is_damaged() {
+    let mut cluster = Cluster::started(1);
+    Dataset::new("data", 100 * MB).write_all(&cluster.url(0, ""));
+    assert_eq!(cluster.terminate(0).code(), Some(0));
+
+    // Every checkpoint needs the oldest segment, so an earlier one cannot replace the last.
+    let files = fs::read_dir(cluster.data_dir(0).join("quorate/segments"));
+    let segments = files.expect("there are segments").flatten().filter_map(|file| {
+        let (path, metadata) = (file.path(), file.metadata().ok()?);
+        (path.extension()? == "seg" && metadata.len() > MIB)
+            .then_some((metadata.modified().ok()?, path))
+    });
+    let (_, segment) = segments.min().expect("there is a segment with values");
+    let bytes = fs::read(&segment).expect("the segment is read");
+    let middle = bytes.len() / 2;
+    overwrite(&segment, middle, &[!bytes[middle]]);
+
+    cluster.start(0);
+    assert_eq!(cluster.process(0).wait().code(), Some(1));
+    let message = refusal(&cluster.process(0).log()).join("\n");
+    let name = segment.file_name().expect("a file has a name").to_string_lossy();
+    assert!(message.contains(&*name), "{name} is not in: {message}");
+}
