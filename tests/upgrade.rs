@@ -1,24 +1,63 @@
 //! A rolling upgrade from an earlier release, while clients write.
 //!
-//! `QUORATE_EARLIER` is the path of that release's program. Without it, the test is left out.
+//! `QUORATE_EARLIER` is the path of that release's program. Without it, the tests are left out.
 
 use std::path::{Path, PathBuf};
 
-use crate::support::QUORATE;
+use crate::backup::restored;
+use crate::support::backup::backup_command;
 use crate::support::cluster::Cluster;
-use crate::support::left_out;
+use crate::support::dataset::{self, Dataset, PacedWriter};
 use crate::support::wait::wait_until;
 use crate::support::writer::{ACKED, Writer};
+use crate::support::{binary, left_out};
 
 const MEMBERS: [usize; 3] = [0, 1, 2];
+/// More bytes than a leader keeps for slow followers. A follower that misses them gets a snapshot.
+const LAG_BYTES: u64 = 48_000_000;
+
+fn earlier_release(test: &str) -> Option<PathBuf> {
+    let earlier = std::env::var_os("QUORATE_EARLIER").map(PathBuf::from);
+    if earlier.is_none() {
+        left_out(test, "QUORATE_EARLIER does not name the program of an earlier release");
+    }
+    earlier
+}
+
+fn start(cluster: &mut Cluster, member: usize, program: &Path) {
+    let mut command = cluster.command_of(program, member);
+    command.args(["-initial-cluster", &cluster.list()]);
+    cluster.start_as(member, command);
+}
+
+fn started(size: usize, program: &Path) -> Cluster {
+    // So that snapshots of the earlier release are read too.
+    let mut cluster = Cluster::new(size).with_flags(&["-snapshot-count", "100"]);
+    (0..size).for_each(|member| start(&mut cluster, member, program));
+    cluster.await_ready();
+    cluster
+}
 
 /// Restarts a member with another program, and waits until it takes part.
 fn replace(cluster: &mut Cluster, member: usize, program: &Path) {
     assert_eq!(cluster.terminate(member).code(), Some(0));
-    let mut command = cluster.command_of(program, member);
-    command.args(["-initial-cluster", &cluster.list()]);
-    cluster.start_as(member, command);
+    start(cluster, member, program);
     cluster.await_member(member);
+}
+
+/// Restarts a follower with a program, after so many writes that it needs a snapshot.
+fn replace_after_lag(cluster: &mut Cluster, member: usize, program: &Path, data: &mut Dataset) {
+    assert_eq!(cluster.terminate(member).code(), Some(0));
+    data.write_all(&cluster.url(cluster.leader(), ""));
+    start(cluster, member, program);
+    cluster.await_member(member);
+    wait_until("the member installs a snapshot", || cluster.installed_snapshots(member) > 0);
+}
+
+/// Whether the release that the first member runs has the v3 API, enabled or not.
+fn has_v3(cluster: &Cluster) -> bool {
+    let answer = cluster.client.post_json(&cluster.url(0, "/v3/kv/range"), r#"{"key":"aw=="}"#);
+    answer.expect("the member responds").status != 404
 }
 
 /// Whether a member takes a write of the v3 API.
@@ -33,25 +72,20 @@ fn takes_v3(cluster: &Cluster, member: usize) -> bool {
 #[ignore = "slow: runs in the gate"]
 fn an_earlier_release_is_replaced_one_by_one_under_a_continuous_writer() {
     let test = "an_earlier_release_is_replaced_one_by_one_under_a_continuous_writer";
-    let Some(earlier) = std::env::var_os("QUORATE_EARLIER").map(PathBuf::from) else {
-        return left_out(test, "QUORATE_EARLIER does not name the program of an earlier release");
-    };
-    let today = Path::new(QUORATE);
-    // So that snapshots of the earlier release are read too.
-    let mut cluster = Cluster::new(3).with_flags(&["-snapshot-count", "100"]);
-    for member in MEMBERS {
-        let mut command = cluster.command_of(&earlier, member);
-        command.args(["-initial-cluster", &cluster.list()]);
-        cluster.start_as(member, command);
-    }
-    cluster.await_ready();
+    let Some(earlier) = earlier_release(test) else { return };
+    let today = &binary();
+    let mut cluster = started(3, &earlier);
+    let earlier_has_v3 = has_v3(&cluster);
     let writer = Writer::start(&cluster.client_urls());
     cluster.put(0, "/before", "yes");
     for member in MEMBERS {
         // Until the last member was replaced, there is a way back.
         replace(&mut cluster, member, today);
         if member < 2 {
-            assert!(!takes_v3(&cluster, member), "an earlier release cannot apply that");
+            assert!(
+                earlier_has_v3 || !takes_v3(&cluster, member),
+                "an earlier release cannot apply that"
+            );
             replace(&mut cluster, member, &earlier);
             replace(&mut cluster, member, today);
         }
@@ -64,5 +98,74 @@ fn an_earlier_release_is_replaced_one_by_one_under_a_continuous_writer() {
             &cluster.get_local(member, &format!("{ACKED}?recursive=true&quorum=true")),
         );
         assert_eq!(cluster.get_quorum(member, "/before").at("/node/value"), "yes");
+    }
+}
+
+#[test]
+#[ignore = "slow: runs in the gate"]
+fn releases_exchange_snapshots_during_an_upgrade_under_v3_load() {
+    let test = "releases_exchange_snapshots_during_an_upgrade_under_v3_load";
+    let Some(earlier) = earlier_release(test) else { return };
+    let today = binary();
+    let mut cluster = started(3, &earlier);
+    if !has_v3(&cluster) {
+        return left_out(test, "the earlier release has no v3 API");
+    }
+    let mut data = Dataset::new("data", LAG_BYTES);
+    let writer = PacedWriter::start(cluster.client_urls(), 500_000);
+    let leader = cluster.leader();
+    let [first, last] = [1, 2].map(|offset| (leader + offset) % 3);
+
+    // Both other members run the earlier release, so its leader sends this snapshot.
+    replace_after_lag(&mut cluster, first, &today, &mut data);
+    data.assert_stored(&cluster.url(first, ""));
+    replace(&mut cluster, leader, &today);
+    // Now both other members run this release.
+    replace_after_lag(&mut cluster, last, &earlier, &mut data);
+    data.assert_stored(&cluster.url(last, ""));
+    replace(&mut cluster, last, &today);
+
+    let written = writer.stop();
+    for url in cluster.client_urls() {
+        data.assert_stored(&url);
+        written.assert_stored(&url);
+    }
+    dataset::assert_equal_hashes(&cluster);
+}
+
+#[test]
+#[ignore = "slow: runs in the gate"]
+fn directory_and_backup_of_an_earlier_release_open_whole() {
+    let test = "directory_and_backup_of_an_earlier_release_open_whole";
+    let Some(earlier) = earlier_release(test) else { return };
+    let mut cluster = started(1, &earlier);
+    let url = cluster.url(0, "");
+    for key in 0..250 {
+        cluster.put(0, &format!("/key{key}"), "value");
+    }
+    let v2_keys = cluster.await_equal("/").body;
+    let v3 = has_v3(&cluster).then(|| {
+        let mut data = Dataset::new("data", LAG_BYTES);
+        data.write_all(&url);
+        dataset::compact(&url, data.write_batch(&url, 0));
+        // So that there is history after the compaction too.
+        data.write_batch(&url, 1);
+        (data, dataset::hash(&url, 0))
+    });
+    let file = cluster.dir().join("backup");
+    let output = backup_command(&earlier, &url, &file).output().expect("it can be started");
+    assert!(output.status.success(), "{output:?}");
+
+    replace(&mut cluster, 0, &binary());
+    let mut from_backup = Cluster::new(1);
+    restored(&from_backup, 0, &file);
+    from_backup.start(0);
+    from_backup.await_ready();
+    for cluster in [cluster, from_backup] {
+        assert_eq!(cluster.await_equal("/").body, v2_keys);
+        if let Some((data, hash)) = &v3 {
+            data.assert_stored(&cluster.url(0, ""));
+            assert_eq!(dataset::hash(&cluster.url(0, ""), 0), *hash);
+        }
     }
 }
