@@ -39,7 +39,7 @@ fn format_does_not_change() {
         \x13\0\0\0\0\0\0\0";
     let segment = small_segment();
     assert_eq!(segment.bytes.escape_ascii().to_string(), expected.escape_ascii().to_string());
-    assert_eq!(segment.id.name(), "NAME");
+    assert_eq!(segment.id.name(), "04c3c644a7b58c94.seg");
     assert_eq!(SegmentId::parse(&segment.id.name()), Some(segment.id));
 }
 

@@ -77,12 +77,12 @@ fn version_2_is_for_data_that_earlier_releases_cannot_read() {
 #[test]
 fn a_later_version_is_told_from_damage() {
     let mut file = encode(OWNER, &snapshot(id(1, 1), b"x")).to_vec();
-    file[8] = 3;
+    file[8] = 4;
     assert_eq!(decode(&file.clone().into()), Err(SnapError::Damaged), "the CRC is of version 1");
     let content = file.len() - 4;
     let crc = crc32fast::hash(&file[..content]);
     file[content..].copy_from_slice(&crc.to_le_bytes());
-    assert_eq!(decode(&file.clone().into()), Err(SnapError::Version(3)));
+    assert_eq!(decode(&file.clone().into()), Err(SnapError::Version(4)));
     file[0] = 0;
     assert_eq!(decode(&file.into()), Err(SnapError::Magic));
     assert_eq!(decode(&Bytes::new()), Err(SnapError::Damaged));

@@ -53,7 +53,8 @@ fn snapshot_is_marked_when_the_database_has_v3_data() {
 #[test]
 fn a_database_has_an_end() {
     let mut decoder = SnapshotDecoder::new();
-    decoder.push(&encode_snapshot_body(&snapshot()));
+    let body = encode_snapshot_body(&snapshot());
+    decoder.push(&body[..end_of_message(&body)]);
     let chunk = vec![0; 64 << 20];
     let chunks = DATABASE_MAX / chunk.len() as u64;
     (0..chunks).for_each(|_| decoder.push(&chunk));
