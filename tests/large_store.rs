@@ -234,7 +234,8 @@ fn disk_use_and_memory_stay_bounded_under_overwrites_with_compaction() {
 #[test]
 fn start_is_refused_with_the_file_name_if_a_segment_is_damaged() {
     let mut cluster = Cluster::started(1);
-    Dataset::new("data", 100 * MB).write_all(&cluster.url(0, ""));
+    // So much that the log no longer begins with the first entry.
+    Dataset::new("data", 200 * MB).write_all(&cluster.url(0, ""));
     assert_eq!(cluster.terminate(0).code(), Some(0));
 
     // Every checkpoint needs the oldest segment, so an earlier one cannot replace the last.

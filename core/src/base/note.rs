@@ -346,6 +346,11 @@ pub enum Note {
         /// How far it is.
         status: TransferStatus,
     },
+    /// A segment is missing or damaged. The start uses an older snapshot, or the log.
+    SegmentDamaged {
+        /// The file, relative to the data directory.
+        path: String,
+    },
 }
 
 /// A member with data, to which the flags give other peer URLs than the cluster has for it.

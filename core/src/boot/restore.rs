@@ -268,8 +268,9 @@ impl Restore {
         }
         let choice = snap::choose(recovered.base, &recovered.marks, Vec::from_iter(readable));
         let choice = choice.map_err(|refusal| name_damaged(refusal, &damaged))?;
-        let mut notes: Vec<Note> =
-            choice.skipped.iter().map(|id| Note::SnapshotSkipped { last: *id }).collect();
+        let skipped = choice.skipped.iter().map(|id| Note::SnapshotSkipped { last: *id });
+        let causes = damaged.iter().map(|id| Note::SegmentDamaged { path: id.path() });
+        let mut notes: Vec<Note> = causes.chain(skipped).collect();
         let base = choice.snapshot.as_ref().map(|snapshot| snapshot.last).unwrap_or_default();
         let mut snapshot =
             choice.snapshot.map(|file| restore_state(file, &segments)).transpose()?;

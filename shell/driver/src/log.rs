@@ -62,6 +62,7 @@ pub(crate) fn told(note: &Note, names: Names<'_>) {
         | Note::SnapshotFailed { .. }
         | Note::SnapshotInstalled { .. }
         | Note::SnapshotSkipped { .. }
+        | Note::SegmentDamaged { .. }
         | Note::TornTail { .. }
         | Note::DiskFull { .. }
         | Note::NoFiles { .. }
@@ -190,6 +191,9 @@ fn storage(note: &Note) {
         Note::SnapshotSkipped { last } => {
             let index = last.index;
             warn!(index, "the snapshot at index {index} is missing or damaged: using an older one");
+        }
+        Note::SegmentDamaged { path } => {
+            warn!(path, "{path} is missing or damaged: check the disk")
         }
         Note::SnapshotInstalled { last } => info!(
             index = last.index,

@@ -48,7 +48,9 @@ impl<M: Machine> Settles for World<M> {
     }
 
     fn progress(&self) -> (bool, bool) {
-        (self.progress, self.clients_wait())
+        // Without writers of the v2 API, `missing_v3` demands the write.
+        let needs_no_write = !self.options.writes_v2() && self.options.writes_v3();
+        (self.progress || needs_no_write, self.clients_wait())
     }
 
     fn watch_due(&self) -> Option<String> {

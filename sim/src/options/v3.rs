@@ -25,6 +25,11 @@ impl Options {
         self
     }
 
+    /// Whether the run has clients of the v2 API that write.
+    pub(crate) const fn writes_v2(&self) -> bool {
+        self.registers + self.inserters + self.counters + self.ttl_writers > 0
+    }
+
     /// Whether the run has clients of the v3 API that write.
     pub(crate) const fn writes_v3(&self) -> bool {
         self.v3_registers + self.v3_counters + self.v3_leases > 0
