@@ -2,6 +2,7 @@
 //! `SIM_SEED=…` repeats one seed, and `SIM_<OPTION>=…` changes an option.
 
 use sim::chance::parse_seed;
+use sim::report::Report;
 use sim::runner::{Failure, sound_runs};
 use sim::scenario::Scenario;
 use sim::stats::Stats;
@@ -49,7 +50,12 @@ fn the_swarm_finds_nothing() {
     assert!(changed >= percent(30), "the leader changed in {changed} runs only");
     let crashed = runs_with(&|s| s.power_losses + s.kills > 0);
     assert!(crashed >= percent(30), "members crashed in {crashed} runs only");
-    let written = runs_with(&|s| s.acknowledged >= 100);
+    // Runs with tiny segments have only clients of the v3 API.
+    let writes = |report: &Report| match report.scenario.options.registers {
+        0 => report.stats.written_v3,
+        _ => report.stats.acknowledged,
+    };
+    let written = reports.iter().filter(|report| writes(report) >= 100).count() as u64;
     assert!(written >= percent(83), "100 writes were acknowledged in {written} runs only");
     for (at, (name, _)) in Stats::default().values().enumerate() {
         let seen = runs_with(&|s| s.values().nth(at).is_some_and(|v| v.1 > 0));
@@ -60,7 +66,7 @@ fn the_swarm_finds_nothing() {
         let rare =
             matches!(name, "undecided" | "torn_tails" | "stranded" | "untold" | "unknown_dropped");
         // Few clusters begin with one member, or shrink to one. Few leaders stay long enough to give
-        // a lost snapshot up.
+        // a lost snapshot up. Most damage is found by a start, not by a running member.
         let seldom = matches!(
             name,
             "leaders_removed"
@@ -68,6 +74,7 @@ fn the_swarm_finds_nothing() {
                 | "grown_to_two"
                 | "shrunk_to_one"
                 | "snapshots_given_up"
+                | "damage_exits"
         );
         let least = match (rare, seldom) {
             (true, _) => 0,

@@ -18,7 +18,7 @@ const FEW_RUNS: u64 = 10;
 
 /// Counters that these runs need not reach: what is rare by its nature, and what only the lockstep
 /// world has.
-const RARE: [&str; 14] = [
+const RARE: [&str; 15] = [
     "undecided",
     "torn_tails",
     "cleared",
@@ -33,6 +33,7 @@ const RARE: [&str; 14] = [
     "shrunk_to_one",
     "unknown_dropped",
     "snapshots_given_up",
+    "damage_exits",
 ];
 
 /// A percentage of the runs.

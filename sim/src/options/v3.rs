@@ -17,9 +17,12 @@ impl Options {
         }
     }
 
-    /// The same without clients of the v3 API.
+    /// The same without clients of the v3 API. If only those wrote, clients of the v2 API take over.
     #[must_use]
     pub const fn without_v3(mut self) -> Self {
+        if !self.writes_v2() {
+            self.registers = self.v3_registers;
+        }
         (self.v3_registers, self.v3_counters, self.v3_leases) = (0, 0, 0);
         (self.v3_historians, self.v3_watchers, self.v3_checkpoint_s) = (0, 0, 0);
         self
