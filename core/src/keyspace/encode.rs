@@ -28,11 +28,12 @@ mod decode;
 mod records;
 
 use alloc::vec::Vec;
+use core::borrow::Borrow;
 
 use bytes::Bytes;
 
 use super::image::{Image, State};
-use super::record::{Numbers, Record, Text};
+use super::record::{Numbers, Record};
 use crate::base::hide::Hide;
 use crate::base::tree::common_length;
 
@@ -53,6 +54,29 @@ impl Image {
         out
     }
 
+    /// The length of what [`encode`](Self::encode) returns. No value is read.
+    pub(crate) fn encoded_len(&self) -> u64 {
+        let mut counter = Counter(0);
+        Encoder::default().write_to(self, None, usize::MAX, &mut counter);
+        counter.0
+    }
+
+    /// Whether both have the same encoding, which is never in memory as a whole.
+    pub(crate) fn encodes_like(&self, other: &Self) -> bool {
+        const CHUNK: usize = 1 << 20;
+        // Equal keyspaces pause at the same places.
+        let mut sides = [self, other].map(|image| (image, Encoder::default()));
+        loop {
+            let [own, others] = sides.each_mut().map(|(image, encoder)| {
+                let mut chunk = Vec::new();
+                (encoder.write(image, None, CHUNK, &mut chunk), chunk)
+            });
+            if own != others || own.0 {
+                return own == others;
+            }
+        }
+    }
+
     /// Reads what [`encode`](Self::encode) has written.
     ///
     /// # Errors
@@ -67,15 +91,38 @@ impl Image {
     }
 }
 
-/// Writes one image, at once or in pieces.
+/// Writes one image, at once or in chunks.
 #[derive(Clone, Default)]
 pub(crate) struct Encoder {
-    /// The last record of the key with which the last piece has ended.
+    /// The last record of the key in which the last chunk has ended.
     last: Option<Record>,
+    /// The changes of that key that are not written yet.
+    changes: Changes<Record>,
 }
 
+/// Changes of one key that are to be written.
+#[derive(Clone)]
+struct Changes<R> {
+    /// The newest is the first.
+    left: Vec<R>,
+    /// The position and the revision of the change before them.
+    before: (u64, i64),
+}
+
+/// Takes the encoded bytes.
+trait Sink {
+    fn is_full(&self, enough: usize) -> bool;
+
+    fn put(&mut self, bytes: &[u8]);
+
+    fn put_value(&mut self, record: &Record, hide: Option<&dyn Hide>);
+}
+
+/// Counts bytes instead of keeping them.
+struct Counter(u64);
+
 impl Encoder {
-    /// Appends whole keys to `out`, until that has `enough` bytes. Returns true once all is written.
+    /// Appends whole records to `out`, until that has `enough` bytes. Returns true once all is written.
     /// Hidden keys have another order, so they are written at once.
     pub(crate) fn write(
         &mut self,
@@ -84,12 +131,28 @@ impl Encoder {
         enough: usize,
         out: &mut Vec<u8>,
     ) -> bool {
+        self.write_to(image, hide, enough, out)
+    }
+
+    fn write_to(
+        &mut self,
+        image: &Image,
+        hide: Option<&dyn Hide>,
+        enough: usize,
+        out: &mut impl Sink,
+    ) -> bool {
         let state = image.state();
         if self.last.is_none() {
-            out.push(VERSION);
+            out.put(&[VERSION]);
             number(out, state.revision.cast_unsigned());
             number(out, state.compacted.saturating_add(1).cast_unsigned());
             number(out, state.history.len_since(state.compacted));
+        }
+        if !self.changes.left.is_empty() {
+            self.changes.write(hide, enough, out);
+            if out.is_full(enough) {
+                return false;
+            }
         }
         let rest = state.keys.after(self.last.as_ref());
         if let Some(hide) = hide {
@@ -100,8 +163,8 @@ impl Encoder {
         } else {
             let before = self.last.as_ref().map_or(&[][..], |last| last.key());
             let rest = rest.map(|last| (last.key(), last));
-            if let Some(last) = keys(out, state, before, rest, None, enough) {
-                self.last = Some(last.clone());
+            if let Some(paused) = keys(out, state, before, rest, None, enough) {
+                *self = paused;
                 return false;
             }
         }
@@ -116,62 +179,47 @@ impl Encoder {
 }
 
 /// Writes the keys, each with its last record. Once `out` has `enough` bytes, pauses and returns the
-/// record of the last key.
+/// encoder that resumes there.
 fn keys<'a>(
-    out: &mut Vec<u8>,
+    out: &mut impl Sink,
     state: &'a State,
     mut key_before: &'a [u8],
     all: impl Iterator<Item = (&'a [u8], &'a Record)>,
     hide: Option<&dyn Hide>,
     enough: usize,
-) -> Option<&'a Record> {
-    let shown = |record: &'a Record| match hide {
-        Some(hide) => Text::Long(hide.value(&record.value()).into_owned().into()),
-        None => record.value(),
-    };
+) -> Option<Encoder> {
     let before_first = state.history.position_of(state.compacted) - 1;
-    let mut changes: Vec<&Record> = Vec::new();
+    let mut changes = Changes::<&Record>::default();
     for (key, latest) in all {
         let mut older = Some(latest);
         let is_change =
             |record: &&Record| record.mod_revision >= state.compacted && record.position > 0;
         while let Some(record) = older.filter(is_change) {
-            changes.push(record);
+            changes.left.push(record);
             // Most keys have one record. To look for another would take longer than all the rest.
             let change = state.history.get(record.position).filter(|_| record.depth > 0);
             older = change.and_then(|change| change.before());
         }
         let older = older.filter(|older| older.is_live());
-        if older.is_none() && changes.is_empty() {
+        if older.is_none() && changes.left.is_empty() {
             continue;
         }
         let common = common_length(key, key_before);
         number(out, common as u64);
         number(out, (key.len() - common) as u64 + 1);
-        out.extend_from_slice(&key[common..]);
+        out.put(&key[common..]);
         key_before = key;
         match older {
-            Some(record) => old_record(out, record, record.lease(), &shown(record)),
+            Some(record) => old_record(out, record, hide),
             None => number(out, 0),
         }
-        number(out, changes.len() as u64);
-        let mut last = (before_first, 0);
-        for record in changes.drain(..).rev() {
-            let this = (record.position, record.mod_revision);
-            number(out, this.0 - last.0);
-            number(out, this.1.abs_diff(last.1));
-            number(out, record.sub.into());
-            last = this;
-            if record.is_live() {
-                number(out, record.value_len() as u64 + 1);
-                out.extend_from_slice(&shown(record));
-                signed(out, record.lease());
-            } else {
-                number(out, 0);
-            }
-        }
-        if out.len() >= enough {
-            return Some(latest);
+        number(out, changes.left.len() as u64);
+        changes.before = (before_first, 0);
+        changes.write(hide, enough, out);
+        if out.is_full(enough) {
+            let left = changes.left.into_iter().cloned().collect();
+            let changes = Changes { left, before: changes.before };
+            return Some(Encoder { last: Some(latest.clone()), changes });
         }
     }
     number(out, 0);
@@ -179,26 +227,86 @@ fn keys<'a>(
     None
 }
 
-fn old_record(out: &mut Vec<u8>, numbers: &Numbers, lease: i64, value: &[u8]) {
-    let Numbers { version, create_revision, mod_revision, sub, .. } = *numbers;
+impl<R> Default for Changes<R> {
+    fn default() -> Self {
+        Self { left: Vec::new(), before: (0, 0) }
+    }
+}
+
+impl<R: Borrow<Record>> Changes<R> {
+    /// Writes at least one change, and more until `out` has `enough` bytes.
+    fn write(&mut self, hide: Option<&dyn Hide>, enough: usize, out: &mut impl Sink) {
+        while let Some(record) = self.left.pop() {
+            let record: &Record = record.borrow();
+            number(out, record.position - self.before.0);
+            number(out, record.mod_revision.abs_diff(self.before.1));
+            number(out, record.sub.into());
+            self.before = (record.position, record.mod_revision);
+            if record.is_live() {
+                number(out, record.value_len() as u64 + 1);
+                out.put_value(record, hide);
+                signed(out, record.lease());
+            } else {
+                number(out, 0);
+            }
+            if out.is_full(enough) {
+                return;
+            }
+        }
+    }
+}
+
+impl Sink for Vec<u8> {
+    fn is_full(&self, enough: usize) -> bool {
+        self.len() >= enough
+    }
+
+    fn put(&mut self, bytes: &[u8]) {
+        self.extend_from_slice(bytes);
+    }
+
+    fn put_value(&mut self, record: &Record, hide: Option<&dyn Hide>) {
+        match hide {
+            Some(hide) => self.put(&hide.value(&record.value())),
+            None => self.put(&record.value()),
+        }
+    }
+}
+
+impl Sink for Counter {
+    fn is_full(&self, _: usize) -> bool {
+        false
+    }
+
+    fn put(&mut self, bytes: &[u8]) {
+        self.0 += bytes.len() as u64;
+    }
+
+    fn put_value(&mut self, record: &Record, _: Option<&dyn Hide>) {
+        self.0 += record.value_len() as u64;
+    }
+}
+
+fn old_record(out: &mut impl Sink, record: &Record, hide: Option<&dyn Hide>) {
+    let Numbers { version, create_revision, mod_revision, sub, .. } = **record;
     for part in [version, create_revision, mod_revision] {
         number(out, part.cast_unsigned());
     }
     number(out, sub.into());
-    signed(out, lease);
-    number(out, value.len() as u64);
-    out.extend_from_slice(value);
+    signed(out, record.lease());
+    number(out, record.value_len() as u64);
+    out.put_value(record, hide);
 }
 
-fn number(out: &mut Vec<u8>, mut number: u64) {
+fn number(out: &mut impl Sink, mut number: u64) {
     while number >= 0x80 {
-        out.push(number as u8 | 0x80);
+        out.put(&[number as u8 | 0x80]);
         number >>= 7;
     }
-    out.push(number as u8);
+    out.put(&[number as u8]);
 }
 
-fn signed(out: &mut Vec<u8>, signed: i64) {
+fn signed(out: &mut impl Sink, signed: i64) {
     number(out, ((signed << 1) ^ (signed >> 63)).cast_unsigned());
 }
 

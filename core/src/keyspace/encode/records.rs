@@ -6,16 +6,20 @@
 //! wants to begin with them is told that they are compacted.
 
 use alloc::collections::BTreeMap;
-use alloc::vec::Vec;
+use core::fmt;
 
-use bytes::Bytes;
 use thiserror::Error;
 
-use super::{Damaged, VERSION, number, old_record, signed};
-use crate::keyspace::Image;
+use super::{Damaged, GREATEST_REVISION};
+use crate::base::tree::Tree;
+use crate::keyspace::builder::{Builder, Draft, Revisions};
 use crate::keyspace::lease::MAX_TTL;
-use crate::keyspace::record::Numbers;
+use crate::keyspace::record::{LONG_VALUE, Numbers, Text};
+use crate::keyspace::{Image, Lease};
 use crate::messages::kv::KeyValue;
+
+/// The greatest revision or version that a snapshot can hold, also as that of a compaction.
+const GREATEST: i64 = GREATEST_REVISION.cast_signed() - 1;
 
 /// Why records do not make a keyspace.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
@@ -33,40 +37,22 @@ pub enum Unfit {
     Whole(Damaged),
 }
 
-/// The records of a keyspace of etcd.
-#[derive(Debug)]
+/// The records of a keyspace of etcd. Long values are not copied, so they can stay in a mapped file.
 pub struct Records {
     compacted: i64,
-    keys: BTreeMap<Bytes, Versions>,
-    changes: u64,
+    builder: Builder,
     last: (i64, u32),
+    /// Whether a change of the compacted revision is not in the history.
+    lacks_compacted: bool,
     /// Each lease with the time that was granted, and what was left of it.
     leases: BTreeMap<i64, (i64, i64)>,
-}
-
-/// The records of one key.
-#[derive(Debug, Default)]
-struct Versions {
-    /// The one from before the history, if the key existed then.
-    older: Option<(u32, KeyValue)>,
-    /// Those in the history: the number and the place of the change, and the key after it.
-    changes: Vec<(u64, u32, KeyValue)>,
-}
-
-impl Versions {
-    /// The key as it is after the records so far, if it exists.
-    fn latest(&self) -> Option<&KeyValue> {
-        let older = self.older.as_ref().map(|(_, kv)| kv);
-        let latest = self.changes.last().map_or(older, |(_, _, kv)| Some(kv));
-        latest.filter(|kv| kv.version > 0)
-    }
 }
 
 impl Records {
     /// No records yet. `compacted` is the revision of the last compaction; −1 if there was none.
     pub fn new(compacted: i64) -> Self {
-        let (keys, leases) = (BTreeMap::new(), BTreeMap::new());
-        Self { compacted: compacted.max(-1), keys, changes: 0, last: (0, 0), leases }
+        let (builder, leases) = (Builder::new(), BTreeMap::new());
+        Self { compacted: compacted.max(-1), builder, last: (0, 0), lacks_compacted: false, leases }
     }
 
     /// Adds the next record: change `sub` of a revision. After a deletion, only the key counts.
@@ -80,36 +66,50 @@ impl Records {
         kv: KeyValue,
     ) -> Result<(), Unfit> {
         let wrong = |what| Err(Unfit::Record { revision, what });
-        let Ok(sub) = u32::try_from(sub) else { return wrong("has an impossible number") };
+        let (Ok(sub), ..=GREATEST) = (u32::try_from(sub), revision) else {
+            return wrong("has an impossible number");
+        };
         if revision < 1 || (revision, sub) <= self.last {
             return wrong("is out of order");
         }
-        self.last = (revision, sub);
-        if !deletes && (kv.mod_revision != revision || kv.version < 1) {
-            return wrong("contradicts its place");
-        }
-        let versions = self.keys.entry(kv.key.clone()).or_default();
-        let kv = match deletes {
+        let previous = core::mem::replace(&mut self.last, (revision, sub));
+        let KeyValue { key, create_revision, mod_revision, version, value, lease } = match deletes {
             true => KeyValue { key: kv.key, mod_revision: revision, ..KeyValue::default() },
             false => kv,
         };
+        if mod_revision != revision
+            || !(0..=revision).contains(&create_revision)
+            || !deletes && !(1..=GREATEST).contains(&version)
+        {
+            return wrong("contradicts its place");
+        }
+        let numbers = Numbers { create_revision, mod_revision, version, sub, ..Numbers::default() };
+        let value = if value.len() < LONG_VALUE { Text::Short(&value) } else { Text::Long(value) };
+        let draft = Draft { numbers, key: &key, value, lease };
         if revision <= self.compacted {
-            versions.older = (!deletes).then_some((sub, kv));
+            self.lacks_compacted |= !deletes && revision == self.compacted;
+            self.builder.add_older(draft);
             return Ok(());
         }
-        let before = versions.latest().map(|before| (before.create_revision, before.version));
-        let (created, version) = before.unwrap_or((revision, 0));
-        if !deletes && (kv.create_revision, kv.version - 1) != (created, version) {
+        if sub > 0 && previous != (revision, sub - 1) {
+            return wrong("follows a missing one");
+        }
+        let before = self.builder.latest(&key).filter(|before| before.is_live());
+        let before =
+            before.map_or((revision, 0), |before| (before.create_revision, before.version));
+        if !deletes && (create_revision, version - 1) != before {
             return wrong("does not follow the one before it of the same key");
         }
-        self.changes += 1;
-        versions.changes.push((self.changes, sub, kv));
+        self.builder.add_change(draft);
         Ok(())
     }
 
     /// Adds a lease. `remaining` is what was left of it at its last checkpoint; 0 if there was none.
     pub fn lease(&mut self, id: i64, granted: i64, remaining: i64) {
-        self.leases.insert(id, (granted, remaining));
+        // No key or request can name the ID 0, which means no lease.
+        if id != 0 {
+            self.leases.insert(id, (granted, remaining));
+        }
     }
 
     /// The keyspace. Also returns how many leases were missing that keys name. Such keys do not expire
@@ -117,65 +117,30 @@ impl Records {
     ///
     /// # Errors
     /// The records do not fit together.
-    pub fn finish(mut self) -> Result<(Image, usize), Unfit> {
-        let known = self.leases.len();
-        for lease in self.keys.values().filter_map(|key| key.latest()).map(|kv| kv.lease) {
-            if lease != 0 {
-                self.leases.entry(lease).or_insert((MAX_TTL, 0));
-            }
+    pub fn finish(self) -> Result<(Image, usize), Unfit> {
+        let Self { compacted, builder, last, lacks_compacted, mut leases } = self;
+        if compacted > GREATEST {
+            return Err(Unfit::Record { revision: compacted, what: "has an impossible number" });
         }
-        let missing = self.leases.len() - known;
-        let image = Image::decode(&self.encode()).map_err(Unfit::Whole)?;
-        Ok((image, missing))
-    }
-
-    /// The keyspace as bytes. What reads them also checks them.
-    fn encode(self) -> Vec<u8> {
-        let mut out = Vec::from([VERSION]);
+        let (known, mut attached) = (leases.len(), builder.attached());
+        for id in attached.keys() {
+            leases.entry(*id).or_insert((MAX_TTL, 0));
+        }
+        let missing = leases.len() - known;
+        let leases = leases.into_iter().map(|(id, (granted, remaining))| {
+            let keys = Tree::from_sorted(attached.remove(&id).unwrap_or_default());
+            Lease::new(id, granted, remaining, keys)
+        });
         // All keys up to the compacted revision may be gone.
-        let revision = self.last.0.max(self.compacted).max(1);
-        number(&mut out, revision.cast_unsigned());
-        number(&mut out, self.compacted.saturating_add(1).cast_unsigned());
-        number(&mut out, self.changes);
-        for (key, Versions { older, changes }) in self.keys {
-            if older.is_none() && changes.is_empty() {
-                continue;
-            }
-            number(&mut out, 0);
-            number(&mut out, key.len() as u64 + 1);
-            out.extend_from_slice(&key);
-            match older {
-                Some((sub, kv)) => {
-                    let KeyValue { create_revision, mod_revision, version, lease, value, .. } = kv;
-                    let known =
-                        Numbers { create_revision, mod_revision, version, ..Numbers::default() };
-                    old_record(&mut out, &Numbers { sub, ..known }, lease, &value);
-                }
-                None => number(&mut out, 0),
-            }
-            number(&mut out, changes.len() as u64);
-            let mut last = (0, 0);
-            for (place, sub, kv) in changes {
-                number(&mut out, place - last.0);
-                number(&mut out, kv.mod_revision.abs_diff(last.1));
-                number(&mut out, sub.into());
-                last = (place, kv.mod_revision);
-                if kv.version > 0 {
-                    number(&mut out, kv.value.len() as u64 + 1);
-                    out.extend_from_slice(&kv.value);
-                    signed(&mut out, kv.lease);
-                } else {
-                    number(&mut out, 0);
-                }
-            }
-        }
-        number(&mut out, 0);
-        number(&mut out, 0);
-        number(&mut out, self.leases.len() as u64);
-        for (id, (granted, remaining)) in self.leases {
-            [id, granted, remaining].into_iter().for_each(|part| signed(&mut out, part));
-        }
-        out
+        let last = last.0.max(compacted).max(1);
+        let swept = if lacks_compacted { compacted } else { compacted.max(0) - 1 };
+        Ok((builder.finish(Revisions { last, compacted, swept }, leases.collect()), missing))
+    }
+}
+
+impl fmt::Debug for Records {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Records").field("last", &self.last).finish_non_exhaustive()
     }
 }
 

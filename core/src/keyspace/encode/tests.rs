@@ -46,6 +46,41 @@ fn an_end_at_any_place_is_noticed() {
     );
 }
 
+#[test]
+fn encoder_pauses_within_the_versions_of_a_key() {
+    let mut keys = some_keyspace();
+    for _ in 0..50 {
+        let (key, value) = ("ab".into(), vec![7; 1000].into());
+        keys.put(&PutRequest { key, value, ..PutRequest::default() }).unwrap();
+    }
+    let image = keys.as_image();
+    assert_eq!(image.encoded_len(), image.encode().len() as u64);
+    for enough in [0, 1, 999, 2500] {
+        let (mut encoder, mut all, mut ended) = (Encoder::default(), Vec::new(), false);
+        while !ended {
+            let mut chunk = Vec::new();
+            ended = encoder.write(image, None, enough, &mut chunk);
+            assert!(chunk.len() < enough + 1100, "{} bytes for {enough}", chunk.len());
+            all.extend(chunk);
+        }
+        assert_eq!(all, image.encode());
+    }
+}
+
+#[test]
+fn comparison_finds_a_difference_after_the_first_chunk() {
+    let ending_with = |last: u8| {
+        let mut keys = Keyspace::new();
+        for byte in [1, 2, last] {
+            let (key, value) = ("a".into(), vec![byte; 1 << 20].into());
+            keys.put(&PutRequest { key, value, ..PutRequest::default() }).unwrap();
+        }
+        keys.image()
+    };
+    assert!(ending_with(3).encodes_like(&ending_with(3)));
+    assert!(!ending_with(3).encodes_like(&ending_with(4)));
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..Default::default() })]
 

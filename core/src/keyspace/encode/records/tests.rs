@@ -1,6 +1,7 @@
 use alloc::string::ToString as _;
 use alloc::vec::Vec;
 
+use bytes::Bytes;
 use proptest::prelude::*;
 
 use super::*;
@@ -154,4 +155,36 @@ fn a_key_keeps_the_lease_that_etcd_has_lost() {
     records.add((2, 0), false, kv).unwrap();
     let (image, missing) = records.finish().unwrap();
     assert_eq!((missing, image.lease(7).unwrap().granted_ttl()), (1, MAX_TTL));
+}
+
+fn first_version(revision: i64, value: Bytes) -> KeyValue {
+    let (create_revision, mod_revision) = (revision, revision);
+    let key = revision.to_string().into();
+    KeyValue { key, create_revision, mod_revision, version: 1, value, lease: 0 }
+}
+
+#[test]
+fn long_values_stay_in_the_database() {
+    let value = Bytes::from([7; LONG_VALUE].to_vec());
+    let mut records = Records::new(2);
+    for revision in [2, 3] {
+        records.add((revision, 0), false, first_version(revision, value.clone())).unwrap();
+    }
+    let (image, _) = records.finish().unwrap();
+    let places: Vec<_> = image.rows().map(|row| row.value().value.as_ptr()).collect();
+    assert_eq!(places, [value.as_ptr(); 2]);
+}
+
+#[test]
+fn records_are_refused_if_no_snapshot_could_hold_them() {
+    let kv = first_version(2, Bytes::new());
+    for (compacted, place, kv) in [
+        (-1, (2, 1), kv.clone()),
+        (2, (2, 0), KeyValue { create_revision: 3, ..kv.clone() }),
+        (2, (2, 0), KeyValue { version: i64::MAX, ..kv }),
+        (-1, (i64::MAX, 0), first_version(i64::MAX, Bytes::new())),
+    ] {
+        assert!(Records::new(compacted).add(place, false, kv).is_err(), "{place:?}");
+    }
+    assert!(Records::new(i64::MAX).finish().is_err());
 }
