@@ -20,6 +20,9 @@ pub const PAGE: usize = 4096;
 /// The most bytes of a bucket without a page of its own, as in bbolt.
 const INLINE_MAX: usize = PAGE / 4;
 
+/// A leaf grows until it has this many bytes of rows for each byte of padding.
+const ROWS_PER_PADDING: usize = 8;
+
 /// The page that lists unused pages. There are none.
 const FREELIST_AT: u64 = 2;
 /// The first page of a bucket.
@@ -157,7 +160,9 @@ impl<R: Iterator<Item: Row>> Tree<R> {
         let (mut rows, mut size) = (Vec::new(), HEAD);
         while let Some(row) = self.rows.peek() {
             let more = size_of_row(row);
-            if !rows.is_empty() && size + more > PAGE {
+            // A leaf may span several pages. With one row of 4 KiB each, half the file would be padding.
+            let room = size.next_multiple_of(PAGE) - size;
+            if more > room && room <= size / ROWS_PER_PADDING {
                 break;
             }
             size += more;

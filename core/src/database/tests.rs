@@ -38,6 +38,20 @@ fn the_smallest_database_never_changes() {
 const SMALLEST: u64 = 0x2e4b_9cb1_71a4_1b0a;
 
 #[test]
+fn database_has_little_padding_for_values_of_any_size() {
+    for len in [1400, 2100, 4096, 10_000] {
+        let mut keys = Keyspace::new();
+        for _ in 0..200 {
+            let (key, value) = ("a".into(), vec![7; len].into());
+            keys.put(&PutRequest { key, value, ..PutRequest::default() }).unwrap();
+        }
+        let size = contents(&keys).lay_out().size();
+        assert!(size < 200 * len as u64 * 5 / 4, "{size} bytes for values of {len}");
+        assert_eq!(written(&contents(&keys))["key"].len(), 200);
+    }
+}
+
+#[test]
 fn leases_are_in_the_order_of_their_bytes() {
     let mut keys = Keyspace::new();
     for id in [-5, 7, 300] {
