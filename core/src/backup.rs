@@ -29,10 +29,10 @@ use crate::base::time::Wall;
 use crate::base::time::rfc3339::Rfc3339;
 use crate::interface::View;
 
-pub use etcd::read_etcd;
+pub use etcd::{decode_etcd, read_etcd};
 pub use file::{Damage, PIECE, Pieces, Reader};
 pub use refusals::{absent, exists, unreadable, unwritable};
-pub use restore::{Restored, restore};
+pub use restore::{Restored, decode, restore, restore_state};
 
 /// The description of a backup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -28,7 +28,7 @@ use crate::base::id::Owner;
 use crate::raft::{Entry, HardState, Snapshot};
 use crate::storage::directory::Content;
 
-pub use compare::{Compared, compare};
+pub use compare::{Compared, compare, compare_with_state};
 pub use log::Cut;
 pub use source::{File, Folder, LAYOUTS, Layout, Source};
 pub use v3::V3Data;

@@ -15,8 +15,8 @@ use crate::base::place::Place;
 use crate::base::time::Duration;
 use crate::base::tls::Role;
 
-/// How long a member may send nothing. Before the backup begins, it asks the others and dumps its
-/// store.
+/// How long a member may send nothing. Before the backup begins, it asks the others and measures its
+/// store. The whole transfer has no time limit.
 const PATIENCE: Duration = Duration::from_secs(120);
 
 /// The members to ask, in the order of the flag.

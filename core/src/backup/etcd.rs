@@ -22,11 +22,19 @@ const UNIT: usize = 512;
 /// notice that these are gone, and not wait until the new cluster has as many.
 const RAISED: i64 = 1_000_000_000;
 
-/// Reads a snapshot of etcd. `name` is that of the file, for messages.
+/// As [`decode_etcd`], but returns the dump as bytes in memory.
 ///
 /// # Errors
 /// It is damaged, or has no checksum.
 pub fn read_etcd(name: &str, file: &Bytes) -> Result<(Head, Bytes), Refusal> {
+    decode_etcd(name, file).map(|(head, state)| (head, state.encode()))
+}
+
+/// Reads a snapshot of etcd. `name` is that of the file, for messages. Long values stay in `file`.
+///
+/// # Errors
+/// It is damaged, or has no checksum.
+pub fn decode_etcd(name: &str, file: &Bytes) -> Result<(Head, Dump), Refusal> {
     let damaged = |cause: &str| {
         refusals::unreadable(name, cause)
             .hint("take another one with 'etcdctl snapshot save', or import a member's directory")
@@ -42,7 +50,7 @@ pub fn read_etcd(name: &str, file: &Bytes) -> Result<(Head, Bytes), Refusal> {
     let v3 = V3 { keys: found.v3.keys.raised(RAISED), ..found.v3 };
     let store = Store::new().image();
     let store_index = store.index();
-    let dump = Dump { store, v3: Some(v3) }.encode();
+    let dump = Dump { store, v3: Some(v3) };
     let head = Head {
         id: hash.first_chunk().copied().unwrap_or_default(),
         member: MemberId(0),
@@ -50,7 +58,7 @@ pub fn read_etcd(name: &str, file: &Bytes) -> Result<(Head, Bytes), Refusal> {
         last: LogId { term: 1, index: found.index.max(1) },
         store_index,
         taken: Wall::from_unix_nanos(0),
-        len: dump.len() as u64,
+        len: dump.encoded_len(),
     };
     Ok((head, dump))
 }

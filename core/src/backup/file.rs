@@ -15,6 +15,7 @@ use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use super::Head;
 use crate::base::id::{ClusterId, LogId, MemberId};
 use crate::base::time::Wall;
+use crate::storage::dump::{Chunks, Dump};
 use crate::storage::wal::cursor::Cursor;
 
 const MAGIC: [u8; 8] = *b"QUORBKP\n";
@@ -66,7 +67,10 @@ pub enum Damage {
 #[derive(Debug)]
 pub struct Pieces {
     head: Option<Head>,
+    /// Bytes of the dump that are encoded, but not sent.
     dump: Bytes,
+    /// The rest of the dump.
+    chunks: Option<Chunks>,
     crc: crc32fast::Hasher,
 }
 
@@ -74,13 +78,19 @@ impl Pieces {
     /// A backup with this dump. Its length replaces the one in `head`.
     pub fn new(head: Head, dump: Bytes) -> Self {
         let head = Some(Head { len: dump.len() as u64, ..head });
-        Self { head, dump, crc: crc32fast::Hasher::new() }
+        Self { head, dump, chunks: None, crc: crc32fast::Hasher::new() }
     }
 
-    fn sealed(&mut self, bytes: &[u8]) -> Bytes {
-        let mut out = Vec::with_capacity(bytes.len() + CRC);
-        out.put_slice(bytes);
-        self.crc.update(bytes);
+    /// A backup that encodes `state` as its pieces are taken, so the dump is never in memory as a
+    /// whole. The length of the dump replaces the one in `head`: see [`Dump::encoded_len`] for the cost.
+    pub fn streaming(head: Head, state: Dump) -> Self {
+        let chunks = Chunks::new(state);
+        let head = Some(Head { len: chunks.size(), ..head });
+        Self { head, dump: Bytes::new(), chunks: Some(chunks), crc: crc32fast::Hasher::new() }
+    }
+
+    fn sealed(&mut self, mut out: Vec<u8>) -> Bytes {
+        self.crc.update(&out);
         let crc = self.crc.clone().finalize().to_le_bytes();
         self.crc.update(&crc);
         out.put_slice(&crc);
@@ -93,13 +103,17 @@ impl Iterator for Pieces {
 
     fn next(&mut self) -> Option<Bytes> {
         if let Some(head) = self.head.take() {
-            return Some(self.sealed(&encode(&head)));
+            return Some(self.sealed(encode(&head)));
         }
-        if self.dump.is_empty() {
-            return None;
+        let mut piece = Vec::with_capacity(PIECE + CRC);
+        while piece.len() < PIECE {
+            if self.dump.is_empty() {
+                let Some(chunk) = self.chunks.as_mut().and_then(Chunks::next) else { break };
+                self.dump = chunk;
+            }
+            piece.put((&mut self.dump).take(PIECE - piece.len()));
         }
-        let piece = self.dump.split_to(PIECE.min(self.dump.len()));
-        Some(self.sealed(&piece))
+        (!piece.is_empty()).then(|| self.sealed(piece))
     }
 }
 
@@ -155,6 +169,11 @@ impl Reader {
             }
             self.take(wanted)?;
         }
+    }
+
+    /// Returns the verified bytes of the dump that were kept so far, and keeps them no longer.
+    pub fn drain(&mut self) -> Bytes {
+        self.kept.as_mut().map(|kept| kept.split().freeze()).unwrap_or_default()
     }
 
     /// Returns the head, and the dump if it was kept, once the file has ended.

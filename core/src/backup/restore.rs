@@ -33,13 +33,41 @@ pub struct Restored {
     pub store_index: u64,
 }
 
+/// Reads the dump of a backup. Long values stay in `dump`.
+///
+/// # Errors
+/// The dump is invalid.
+pub fn decode(head: &Head, dump: &Bytes) -> Result<Dump, Refusal> {
+    Dump::decode_shared(dump).map_err(|cause| refusals::no_dump(head, &cause))
+}
+
+/// As [`restore_state`], but with all data in memory: the snapshot of the result is complete.
+///
+/// # Errors
+/// As for [`restore_state`].
+pub fn restore(head: &Head, dump: &[u8], config: &Config) -> Result<Restored, Refusal> {
+    let state = Dump::decode(dump).map_err(|cause| refusals::no_dump(head, &cause))?;
+    let (mut restored, state) = restore_state(head, state, config)?;
+    if let Some(snapshot) = &mut restored.content.snapshot {
+        snapshot.data = state.encode();
+    }
+    Ok(restored)
+}
+
 /// Makes the data directory of the member that `config` describes: the one named by `-name` in
 /// `-initial-cluster`, with `-initial-cluster-token`. If `-initial-advertise-peer-urls` is given,
 /// it must match the list.
 ///
+/// The snapshot of the result has no data. Its state is returned beside it, for
+/// [`Making::with_state`](crate::storage::directory::Making::with_state).
+///
 /// # Errors
 /// The list is invalid, or does not fit this member; or the dump is invalid.
-pub fn restore(head: &Head, dump: &[u8], config: &Config) -> Result<Restored, Refusal> {
+pub fn restore_state(
+    head: &Head,
+    state: Dump,
+    config: &Config,
+) -> Result<(Restored, Dump), Refusal> {
     let first = config.bootstrap()?;
     let Members::New(list) = first.members else { return Err(refusals::no_list()) };
     let list = InitialCluster::parse(&list)?;
@@ -52,8 +80,7 @@ pub fn restore(head: &Head, dump: &[u8], config: &Config) -> Result<Restored, Re
     if cluster == head.cluster {
         return Err(refusals::same_cluster(cluster));
     }
-    let Dump { store: image, v3 } =
-        Dump::decode(dump).map_err(|cause| refusals::no_dump(head, &cause))?;
+    let Dump { store: image, v3 } = state;
     if image.index() != head.store_index {
         return Err(refusals::no_dump(head, "its store index does not match its header"));
     }
@@ -66,15 +93,14 @@ pub fn restore(head: &Head, dump: &[u8], config: &Config) -> Result<Restored, Re
     let hard_state = HardState { term: head.last.term, vote: None, commit: head.last.index };
     let voters = members.iter().map(|member| member.id).collect();
     let conf = ConfState { voters, learners: Vec::new() };
-    let snapshot =
-        Snapshot { last: head.last, conf, data: Dump { store: image.clone(), v3 }.encode() };
+    let snapshot = Snapshot { last: head.last, conf, data: Bytes::new() };
     let content = Content {
         owner: Owner { member: own, cluster },
         hard_state,
         snapshot: Some(snapshot),
         entries: Vec::new(),
     };
-    Ok(Restored { content, store_index: image.index() })
+    Ok((Restored { content, store_index: image.index() }, Dump { store: image, v3 }))
 }
 
 /// The token from which all IDs are made. The ID of the backup makes it unique.

@@ -16,6 +16,8 @@ use crate::cluster::Cluster;
 use crate::cluster::list::InitialCluster;
 use crate::config::{Config, Settings};
 use crate::entry::conf_change::ConfChange;
+use crate::keyspace::Keyspace;
+use crate::messages::kv::PutRequest;
 use crate::storage::dump::Dump;
 use crate::store::{Image, Store, Ttl};
 
@@ -259,4 +261,38 @@ fn a_snapshot_of_etcd_is_a_backup_too() {
         let refusal = read_etcd("s", &Bytes::from(file[..len].to_vec())).unwrap_err();
         assert!(refusal.message.contains(cause) && refusal.hints.len() == 2, "{refusal:?}");
     }
+}
+
+fn large_state() -> Dump {
+    let database = include_bytes!("../../tests/data/etcd-3.4.23/both/db");
+    let mut v3 = crate::storage::etcd::read(&Bytes::from_static(database)).unwrap().v3;
+    let (mut store, mut keys) = (Store::new(), Keyspace::from_image(v3.keys));
+    for number in 0..100 {
+        store.set(&format!("/1/{number}"), Some(b"\"v2\""), Ttl::default()).unwrap();
+        let (key, value) = ("hot".into(), alloc::vec![number; 3000].into());
+        keys.put(&PutRequest { key, value, ..PutRequest::default() }).unwrap();
+    }
+    v3.keys = keys.image();
+    Dump { store: store.image(), v3: Some(v3) }
+}
+
+#[test]
+fn streamed_backup_equals_one_of_the_encoded_dump() {
+    for state in [Dump::default(), Dump { v3: None, ..large_state() }, large_state()] {
+        let dump = state.encode();
+        assert_eq!(state.encoded_len(), dump.len() as u64);
+        let streamed: Vec<u8> = Pieces::streaming(head(1), state).flatten().collect();
+        assert!(streamed == file(&dump));
+    }
+}
+
+#[test]
+fn reader_keeps_nothing_that_was_drained() {
+    let dump = large_state().encode();
+    let (mut reader, mut drained) = (Reader::keeping(), Vec::new());
+    for chunk in file(&dump).chunks(50_000) {
+        reader.push(chunk).unwrap();
+        drained.extend(reader.drain());
+    }
+    assert!(drained == dump && reader.finish().unwrap().1.is_empty());
 }

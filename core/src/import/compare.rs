@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 use super::Imported;
 use crate::base::id::Owner;
 use crate::raft::{Entry, Snapshot};
-use crate::storage::dump::{Dump, V3};
+use crate::storage::dump::Dump;
 use crate::storage::wal::Recovered;
 
 /// The result of a comparison.
@@ -23,6 +23,16 @@ pub struct Compared {
 
 /// Compares the two. `snapshots` are the readable ones of Quorate's directory that its log marks.
 pub fn compare(etcd: &Imported, log: &Recovered, snapshots: &[(Owner, Snapshot)]) -> Compared {
+    compare_with_state(etcd, None, log, snapshots)
+}
+
+/// As [`compare`], for the result of [`Source::finish_with_state`](super::Source::finish_with_state).
+pub fn compare_with_state(
+    etcd: &Imported,
+    state: Option<&Dump>,
+    log: &Recovered,
+    snapshots: &[(Owner, Snapshot)],
+) -> Compared {
     let mut differences = Vec::new();
     if log.owner != etcd.owner {
         differences.push(format!(
@@ -43,7 +53,10 @@ pub fn compare(etcd: &Imported, log: &Recovered, snapshots: &[(Owner, Snapshot)]
             etcd.hard_state.term, log.hard_state.term
         ));
     }
-    let own = |index: u64| log.entries.iter().find(|entry| entry.index == index);
+    let own = |index: u64| {
+        let place = log.entries.binary_search_by_key(&index, |entry| entry.index);
+        log.entries.get(place.ok()?)
+    };
     let differs = |entry: &&Entry| own(entry.index).is_some_and(|own| own != *entry);
     if let Some(entry) = etcd.entries.iter().find(differs) {
         differences.push(format!("entry {} differs", entry.index));
@@ -51,7 +64,7 @@ pub fn compare(etcd: &Imported, log: &Recovered, snapshots: &[(Owner, Snapshot)]
     if let Some(theirs) = &etcd.snapshot {
         let same = snapshots.iter().find(|(_, own)| own.last == theirs.last);
         match same {
-            Some((_, own)) => differences.extend(snapshot_differs(theirs, own)),
+            Some((_, own)) => differences.extend(snapshot_differs(theirs, state, own)),
             None if log.base.index <= theirs.last.index && last == etcd.last_index() => {
                 differences.push(format!("the snapshot at index {} is missing", theirs.last.index));
             }
@@ -62,13 +75,21 @@ pub fn compare(etcd: &Imported, log: &Recovered, snapshots: &[(Owner, Snapshot)]
     Compared { differences, common: last.min(etcd.last_index()), last }
 }
 
-fn snapshot_differs(theirs: &Snapshot, own: &Snapshot) -> Option<String> {
-    let sections = |V3 { keys, users, alarms }: V3| (keys.encode(), users.encode(), alarms);
-    let content = |snapshot: &Snapshot| {
-        let dump = Dump::decode(&snapshot.data).ok()?;
-        Some((dump.store.digest(), dump.v3.map(sections)))
-    };
-    let differs =
-        own.last != theirs.last || own.conf != theirs.conf || content(own) != content(theirs);
-    differs.then(|| format!("the snapshot at index {} differs", theirs.last.index))
+fn snapshot_differs(theirs: &Snapshot, state: Option<&Dump>, own: &Snapshot) -> Option<String> {
+    let decode = |snapshot: &Snapshot| Dump::decode_shared(&snapshot.data).ok();
+    let states = state.cloned().or_else(|| decode(theirs)).zip(decode(own));
+    let is_equal = own.conf == theirs.conf && states.is_some_and(|(a, b)| are_equal(&a, &b));
+    (!is_equal).then(|| format!("the snapshot at index {} differs", theirs.last.index))
+}
+
+fn are_equal(one: &Dump, other: &Dump) -> bool {
+    one.store.digest() == other.store.digest()
+        && match (&one.v3, &other.v3) {
+            (Some(one), Some(other)) => {
+                one.alarms == other.alarms
+                    && one.users.encode() == other.users.encode()
+                    && one.keys.encodes_like(&other.keys)
+            }
+            (one, other) => one.is_none() && other.is_none(),
+        }
 }

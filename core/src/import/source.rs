@@ -14,6 +14,7 @@ use crate::base::id::{LogId, MemberId};
 use crate::entry::conf_change::ConfChange;
 use crate::entry::request::Request;
 use crate::raft::{Entry, EntryKind, Snapshot};
+use crate::storage::dump::Dump;
 use crate::storage::etcd::{self, Found};
 
 /// Where a release keeps its files, relative to the data directory.
@@ -176,12 +177,27 @@ impl Source {
         self.log.saved.contains(&id) && id.index <= self.log.hard_state.commit
     }
 
-    /// Returns the member.
+    /// As [`finish_with_state`](Self::finish_with_state), but with all data in memory: the snapshot of
+    /// the result is complete.
+    ///
+    /// # Errors
+    /// As for [`finish_with_state`](Self::finish_with_state).
+    pub fn finish(self) -> Result<Imported, Refusal> {
+        let (mut imported, state) = self.finish_with_state()?;
+        if let (Some(snapshot), Some(state)) = (&mut imported.snapshot, state) {
+            snapshot.data = state.encode();
+        }
+        Ok(imported)
+    }
+
+    /// Returns the member. If it has v3 data, its snapshot has no data, and the state is returned beside
+    /// it, for [`Making::with_state`](crate::storage::directory::Making::with_state). Long values stay
+    /// in the database that was fed.
     ///
     /// # Errors
     /// Log, snapshots and database do not fit together, or have something that Quorate cannot carry
     /// out.
-    pub fn finish(self) -> Result<Imported, Refusal> {
+    pub fn finish_with_state(self) -> Result<(Imported, Option<Dump>), Refusal> {
         let Self { log, mut snapshot, unreadable, database, .. } = self;
         let EtcdLog { owner, mut hard_state, mut entries, cut, .. } = log;
         let owner = owner.ok_or_else(refusals::no_owner)?;
@@ -197,15 +213,15 @@ impl Source {
         let is_used = |found: &Found| found.is_used() || entries.iter().any(v3::is_v3);
         let database = database.filter(is_used);
         entries.iter().try_for_each(|entry| can_be_carried_out(entry, database.is_some()))?;
-        let mut data = None;
+        let (mut state, mut data) = (None, None);
         if let Some(found) = database {
-            let (joined, joined_data) =
+            let (joined, joined_state, joined_data) =
                 v3::join(owner.cluster, snapshot.as_ref(), &mut entries, found)?;
             // What the database has was committed, even if the log does not say so yet.
             hard_state.commit = hard_state.commit.max(joined.last.index);
-            (snapshot, data) = (Some(joined), Some(joined_data));
+            (snapshot, state, data) = (Some(joined), Some(joined_state), Some(joined_data));
         }
-        Ok(Imported { owner, hard_state, snapshot, entries, cut, v3: data })
+        Ok((Imported { owner, hard_state, snapshot, entries, cut, v3: data }, state))
     }
 }
 

@@ -13,7 +13,7 @@ use prost::Message as _;
 use super::refusals;
 use crate::auth;
 use crate::base::error::Refusal;
-use crate::base::id::{ClusterId, LogId};
+use crate::base::id::ClusterId;
 use crate::cluster::Cluster;
 use crate::cluster::record::Meaning;
 use crate::entry::command::ClockNews;
@@ -46,7 +46,7 @@ pub(super) fn is_v3(entry: &Entry) -> bool {
 }
 
 /// Makes a snapshot of the database and of the v2 store at the same entry. Removes the entries up to
-/// there from the log.
+/// there from the log. The snapshot has no data: its state is returned beside it.
 ///
 /// # Errors
 /// The database does not fit the log.
@@ -55,7 +55,7 @@ pub(super) fn join(
     before: Option<&Snapshot>,
     entries: &mut Vec<Entry>,
     found: Found,
-) -> Result<(Snapshot, V3Data), Refusal> {
+) -> Result<(Snapshot, Dump, V3Data), Refusal> {
     let base = before.map(|snapshot| snapshot.last).unwrap_or_default();
     // No snapshot ends before the first entry, which is always a change of the members.
     let until = found.index.max(1);
@@ -78,7 +78,8 @@ pub(super) fn join(
     let mut state = Applied::new(before).map_err(|cause| refusals::foreign(base.index, &cause))?;
     entries.drain(..rest).for_each(|entry| state.apply(&entry));
     entries.iter_mut().for_each(|entry| hash_password(cluster, entry));
-    Ok((state.snapshot(last, found), data))
+    let snapshot = Snapshot { last, conf: (&state.conf).into(), data: Bytes::new() };
+    Ok((snapshot, Dump { store: state.store.image(), v3: Some(found.v3) }, data))
 }
 
 /// The state of the v2 API while the log is applied to it.
@@ -131,11 +132,6 @@ impl Applied {
         if meaning != Meaning::Stale {
             self.store.apply(command);
         }
-    }
-
-    fn snapshot(self, last: LogId, found: Found) -> Snapshot {
-        let dump = Dump { store: self.store.image(), v3: Some(found.v3) };
-        Snapshot { last, conf: (&self.conf).into(), data: dump.encode() }
     }
 }
 

@@ -11,7 +11,8 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::disk_state::ROOT;
-use super::snap::{self, SaveEvent, Saver};
+use super::dump::Dump;
+use super::snap::{self, Pieces, SaveEvent, Saver};
 use super::wal::{self, Batch, Wal, place};
 use crate::base::disk::{DiskError, Done, Op, Replace, Script, Ticket};
 use crate::base::error::Refusal;
@@ -21,6 +22,9 @@ use crate::raft::{Entry, HardState, Snapshot};
 
 /// Entries go into batches of about this many bytes.
 const BATCH: usize = 4 << 20;
+
+/// A state is encoded, written and synced in chunks of about this many bytes.
+const CHUNK: usize = 8 << 20;
 
 /// The content of a data directory, except its identity, which every directory gets for itself.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -43,6 +47,8 @@ pub struct Making {
     segment_bytes: u64,
     /// Where the log will be, if not in the directory.
     wal_dir: Option<String>,
+    /// The state of the snapshot, if that has no data.
+    state: Option<Dump>,
     step: Step,
 }
 
@@ -51,7 +57,7 @@ enum Step {
     Locking(Ticket),
     Identity(Replace),
     LogPlace(Replace),
-    Snapshot(Saver),
+    Snapshot(Saver, Option<Pieces>),
     Log(Box<Wal>, Ticket),
     Directories(BTreeSet<Ticket>),
     Over,
@@ -69,13 +75,21 @@ impl Making {
         let ticket = script.ticket();
         script.push(Op::Lock { ticket });
         let step = Step::Locking(ticket);
-        Self { content, entropy, segment_bytes, wal_dir: None, step }
+        Self { content, entropy, segment_bytes, wal_dir: None, state: None, step }
     }
 
     /// Records that the log is in `wal_dir`. The platform must write it there.
     #[must_use]
     pub fn with_log_in(mut self, wal_dir: Option<&str>) -> Self {
         self.wal_dir = wal_dir.map(Into::into);
+        self
+    }
+
+    /// Has the snapshot written with `state`, if there is one, in place of its data. The state is encoded
+    /// in chunks, so it may be larger than the memory.
+    #[must_use]
+    pub fn with_state(mut self, state: Option<Dump>) -> Self {
+        self.state = state;
         self
     }
 
@@ -106,10 +120,10 @@ impl Making {
                     Step::LogPlace(file)
                 }
             }
-            Step::Snapshot(mut saver) => match saver.handle(done, script) {
+            Step::Snapshot(mut saver, rest) => match saver.handle(done, script) {
                 SaveEvent::Saved(id) => self.log(id, script),
                 SaveEvent::Failed(error) => return Err(failed(&error)),
-                SaveEvent::Progress | SaveEvent::Unrelated => Step::Snapshot(saver),
+                SaveEvent::Progress | SaveEvent::Unrelated => write_chunk(saver, rest, script),
             },
             Step::Log(mut wal, last) => match wal.handle(done, script) {
                 wal::Event::Durable(ticket) if ticket == last => directories(script),
@@ -132,14 +146,16 @@ impl Making {
         Ok(false)
     }
 
-    fn snapshot(&self, script: &mut Script) -> Step {
-        match &self.content.snapshot {
-            None => self.log(LogId::default(), script),
-            Some(snapshot) => {
-                script.push(Op::MakeDir { path: snap::DIR.into() });
-                Step::Snapshot(Saver::start(self.content.owner, snapshot, script))
-            }
-        }
+    fn snapshot(&mut self, script: &mut Script) -> Step {
+        let Content { owner, snapshot: Some(snapshot), .. } = &self.content else {
+            return self.log(LogId::default(), script);
+        };
+        script.push(Op::MakeDir { path: snap::DIR.into() });
+        let Some(state) = self.state.take() else {
+            return Step::Snapshot(Saver::start(*owner, snapshot, script), None);
+        };
+        let pieces = Pieces::new(*owner, snapshot.last, snapshot.conf.clone(), state);
+        write_chunk(Saver::create(snapshot.last, script), Some(pieces), script)
     }
 
     fn log(&self, base: LogId, script: &mut Script) -> Step {
@@ -159,6 +175,16 @@ impl Making {
             rest = later;
         }
     }
+}
+
+/// Writes the next chunk of a snapshot, once the one before it is durable.
+fn write_chunk(mut saver: Saver, mut rest: Option<Pieces>, script: &mut Script) -> Step {
+    if let Some(pieces) = rest.take_if(|_| saver.wants_piece()) {
+        let piece = pieces.encode(CHUNK);
+        saver.write(&piece, script);
+        rest = piece.rest;
+    }
+    Step::Snapshot(saver, rest)
 }
 
 /// How many entries go into one batch: at least one, if there is one.

@@ -6,6 +6,7 @@
 //! the content. The data of a [checkpoint](super::checkpoint) begins with a byte 2 instead, and has the
 //! section `manifest` in place of `keys`.
 
+mod chunks;
 mod section;
 
 use alloc::format;
@@ -23,6 +24,7 @@ use crate::entry::veil::Veil;
 use crate::keyspace;
 use crate::store;
 use crate::users;
+pub(crate) use chunks::Chunks;
 pub(super) use section::Section;
 
 /// The first byte of a dump with sections. That of JSON is a brace.

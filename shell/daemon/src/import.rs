@@ -8,7 +8,7 @@ mod quorate_dir;
 use std::process::ExitCode;
 
 use quorate_core::base::error::Refusal;
-use quorate_core::import::{Compared, Imported, V3Data, compare};
+use quorate_core::import::{Compared, Imported, V3Data, compare_with_state};
 
 use crate::ending::run;
 use crate::flags::Parsed;
@@ -30,14 +30,16 @@ fn work(parsed: &Parsed) -> Result<Vec<String>, Refusal> {
     let wal_dir = wal_dir_of(to, wal_dir);
     let etcd = EtcdDir::open(from, parsed.own("from-wal-dir").filter(|dir| !dir.is_empty()))?;
     if parsed.own_is_set("check") {
-        let imported = etcd.read()?;
+        let (imported, state) = etcd.read()?;
         let log = quorate_dir::read(to, wal_dir.as_deref())?;
-        return told(from, to, &compare(&imported, &log.recovered, &log.snapshots));
+        let compared =
+            compare_with_state(&imported, state.as_ref(), &log.recovered, &log.snapshots);
+        return told(from, to, &compared);
     }
     let made = NewDir::vacant(to, wal_dir.as_deref(), "importing")?;
-    let imported = etcd.read()?;
+    let (imported, state) = etcd.read()?;
     let lines = describe(&imported, to);
-    made.make(imported.into())?;
+    made.make(imported.into(), state)?;
     Ok(lines)
 }
 

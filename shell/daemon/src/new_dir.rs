@@ -14,6 +14,7 @@ use quorate_core::base::disk::{Op, Script};
 use quorate_core::base::error::Refusal;
 use quorate_core::storage::directory::{Content, Making};
 use quorate_core::storage::disk_state::{ROOT, is_vacant};
+use quorate_core::storage::dump::Dump;
 use quorate_core::storage::wal::SEGMENT_BYTES;
 use quorate_ctl::progress::{Progress, Unit};
 use quorate_shell::{Executor, Files as _};
@@ -57,15 +58,20 @@ impl<'a> NewDir<'a> {
         Ok(Self { dir, wal_dir, staging, within })
     }
 
+    /// An existing directory on the file system that will hold the data.
+    pub(crate) fn file_system(&self) -> &Path {
+        nearest_dir(&self.staging)
+    }
+
     /// Writes the directory, and moves it to its place. If that fails, the staging directory is
-    /// deleted, so that the next attempt finds none.
+    /// deleted, so that the next attempt finds none. For `state`, see [`Making::with_state`].
     ///
     /// # Errors
     /// The disk failed, or another process was faster.
-    pub(crate) fn make(self, content: Content) -> Result<(), Refusal> {
+    pub(crate) fn make(self, content: Content, state: Option<Dump>) -> Result<(), Refusal> {
         self.create_staging()?;
         let made = self
-            .write(content)
+            .write(content, state)
             .and_then(|()| self.move_there().map_err(|error| failed(self.dir, &error)));
         if made.is_err() {
             // The first error is the one to report.
@@ -85,18 +91,22 @@ impl<'a> NewDir<'a> {
         })
     }
 
-    fn write(&self, content: Content) -> Result<(), Refusal> {
+    fn write(&self, content: Content, state: Option<Dump>) -> Result<(), Refusal> {
+        let mut announced = state.as_ref().map_or(0, Dump::encoded_len);
         let files = DataDir::new(self.staging.clone()).with_log(self.wal_dir);
         let mut executor = Executor::new(files);
         let mut script = Script::default();
         let mut making = Making::begin(content, Tokio::random(), SEGMENT_BYTES, &mut script)
-            .with_log_in(self.wal_dir);
+            .with_log_in(self.wal_dir)
+            .with_state(state);
         let mut ended = false;
-        let bar = bar("writing", 0);
+        let bar = bar("writing", announced);
         while !ended {
             let mut dones = Vec::new();
             let ops: Vec<Op> = script.drain().collect();
-            bar.inc_length(ops.iter().map(written).sum());
+            let bytes: u64 = ops.iter().map(written).sum();
+            bar.inc_length(bytes.saturating_sub(announced));
+            announced = announced.saturating_sub(bytes);
             let ops = ops.into_iter().inspect(|op| bar.inc(written(op)));
             executor.run(ops, &mut |done| dones.push(done));
             assert!(!dones.is_empty(), "no disk operation is under way");
@@ -139,6 +149,11 @@ pub(crate) fn parent(path: &Path) -> &Path {
     path.parent().filter(|path| !path.as_os_str().is_empty()).unwrap_or_else(|| Path::new("."))
 }
 
+/// `path`, or the nearest directory above it that exists.
+pub(crate) fn nearest_dir(path: &Path) -> &Path {
+    path.ancestors().find(|path| path.is_dir()).unwrap_or_else(|| Path::new("."))
+}
+
 /// The progress of reading or writing so many bytes.
 pub(crate) fn bar(what: &'static str, bytes: u64) -> Progress {
     Progress::new(what, Unit::Bytes, bytes)
@@ -167,7 +182,12 @@ fn failed(dir: &str, error: &impl Display) -> Refusal {
 #[cfg(test)]
 mod tests {
     use quorate_core::base::id::{ClusterId, LogId, MemberId, Owner};
+    use quorate_core::keyspace::Keyspace;
+    use quorate_core::messages::kv::PutRequest;
     use quorate_core::raft::{ConfState, HardState, Snapshot};
+    use quorate_core::storage::dump::V3;
+    use quorate_core::storage::snap;
+    use quorate_core::users::Users;
 
     use super::*;
 
@@ -194,18 +214,35 @@ mod tests {
             // Another program comes in between.
             let theirs = dir.join(ROOT).join("theirs");
             fs::create_dir_all(&theirs).unwrap();
-            let refusal = new.make(content()).unwrap_err();
+            let refusal = new.make(content(), None).unwrap_err();
             assert!(
                 refusal.message.starts_with("cannot create the data directory "),
                 "{refusal:?}"
             );
             assert!(theirs.exists());
             fs::remove_dir_all(dir.join(ROOT)).unwrap();
-            vacant().unwrap().make(content()).unwrap();
+            vacant().unwrap().make(content(), None).unwrap();
             assert!(dir.join(ROOT).exists());
             for left in [above.path(), dir.as_path()] {
                 assert_eq!(fs::read_dir(left).unwrap().count(), 1, "nothing else is left");
             }
         }
+    }
+
+    #[test]
+    fn state_of_several_chunks_becomes_the_snapshot() {
+        let mut keys = Keyspace::new();
+        for byte in 0..10 {
+            let (key, value) = ("hot".into(), vec![byte; 1 << 20].into());
+            keys.put(&PutRequest { key, value, ..PutRequest::default() }).unwrap();
+        }
+        let v3 = V3 { keys: keys.image(), users: Users::new().image(), alarms: <_>::default() };
+        let state = Dump { v3: Some(v3), ..Dump::default() };
+        let dir = tempfile::tempdir().unwrap();
+        let new = NewDir::vacant(dir.path().to_str().unwrap(), None, "restoring").unwrap();
+        new.make(content(), Some(state.clone())).unwrap();
+        let file = fs::read_dir(dir.path().join(snap::DIR)).unwrap().next().unwrap().unwrap();
+        let (_, snapshot) = snap::decode(&fs::read(file.path()).unwrap().into()).unwrap();
+        assert!(snapshot.data == state.encode());
     }
 }

@@ -18,6 +18,7 @@ use std::borrow::Cow;
 use std::future::Future;
 use std::io;
 use std::path::PathBuf;
+use std::pin::Pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant as StdInstant, SystemTime};
 
@@ -210,13 +211,21 @@ impl Platform for Tokio {
         if matches!(task, Task::EncodePiece { .. }) {
             self.sleep(BETWEEN_PIECES).await;
         }
-        let (sender, receiver) = tokio::sync::oneshot::channel();
-        self.runtime.spawn_blocking(move || drop(sender.send(task.run())));
-        match receiver.await {
-            Ok(computed) => computed,
-            // The task has panicked, which is a bug. Standard error has the message.
-            Err(_) => std::future::pending().await,
-        }
+        self.run_blocking(|| task.run()).await
+    }
+
+    fn run_blocking<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Pin<Box<dyn Future<Output = T> + Send>> {
+        let running = self.runtime.spawn_blocking(work);
+        Box::pin(async {
+            match running.await {
+                Ok(result) => result,
+                // The work has panicked, which is a bug. Standard error has the message.
+                Err(_) => std::future::pending().await,
+            }
+        })
     }
 
     fn vitals(&self) -> Option<Vitals> {

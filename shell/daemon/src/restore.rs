@@ -3,7 +3,8 @@
 //! `quorate_core::backup` decides what the directory holds. This module reads and writes the files.
 
 use std::fs::File;
-use std::io::Read as _;
+use std::io::{self, Read as _, Write as _};
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use quorate_core::Config;
@@ -14,11 +15,18 @@ use quorate_core::storage::dump::Dump;
 
 use crate::ending::run;
 use crate::flags::Parsed;
+use crate::mapping::map;
 use crate::new_dir::{NewDir, bar};
 use crate::platform::{Tokio, settle_wal_dir};
 
 /// The number of bytes that are read at a time.
 const CHUNK: usize = 1 << 20;
+
+/// Backups up to this size stay in memory, and need no temporary file.
+const IN_MEMORY: usize = if cfg!(test) { CHUNK } else { 8 << 20 };
+
+/// Where `-check` puts its temporary file unless `TMPDIR` is set. `/tmp` is often in memory.
+const TMPDIR: &str = "/var/tmp";
 
 pub(crate) fn main(parsed: &Parsed) -> ExitCode {
     run(parsed, work)
@@ -29,18 +37,18 @@ fn work(parsed: &Parsed) -> Result<Vec<String>, Refusal> {
     let from = from
         .ok_or_else(|| backup::absent("restore", "from", "a file written by 'quorate backup'"))?;
     if parsed.own_is_set("check") {
-        let (head, dump) = read(from)?;
-        let sound = Dump::decode(&dump).map(drop);
-        sound.map_err(|cause| backup::unreadable(from, &cause))?;
+        let dir = std::env::var_os("TMPDIR").filter(|dir| !dir.is_empty());
+        let dir = dir.map_or_else(|| TMPDIR.into(), PathBuf::from);
+        let (head, _) = read(from, Spool::new(&dir, "TMPDIR"))?;
         return Ok(vec![format!("{from} is {head}"), "it is intact".to_owned()]);
     }
     let mut config = Config::validate(parsed.settings.clone(), Tokio::random())?;
     settle_wal_dir(&mut config);
     let dir = NewDir::vacant(&config.data_dir, config.storage.wal_dir.as_deref(), "restoring")?;
-    let (head, dump) = read(from)?;
-    let Restored { content, store_index } = backup::restore(&head, &dump, &config)?;
+    let (head, state) = read(from, Spool::new(dir.file_system(), "-data-dir"))?;
+    let (Restored { content, store_index }, state) = backup::restore_state(&head, state, &config)?;
     let owner = content.owner;
-    dir.make(content)?;
+    dir.make(content, Some(state))?;
     let dir = &config.data_dir;
     Ok(vec![
         format!("{from} is {head}"),
@@ -52,11 +60,13 @@ fn work(parsed: &Parsed) -> Result<Vec<String>, Refusal> {
     ])
 }
 
-fn read(path: &str) -> Result<(Head, bytes::Bytes), Refusal> {
-    let unreadable = |error: std::io::Error| backup::unreadable(path, &error.to_string());
+/// Reads a backup, or a snapshot of etcd. The long values of a large one stay in a mapped file.
+fn read(path: &str, mut spool: Spool<'_>) -> Result<(Head, Dump), Refusal> {
+    let unreadable = |error: io::Error| backup::unreadable(path, &error.to_string());
     let mut file = File::open(path).map_err(unreadable)?;
     let bar = bar("reading", file.metadata().map_err(unreadable)?.len());
     let (mut reader, mut chunk) = (Reader::keeping(), vec![0; CHUNK]);
+    let mut total = 0;
     loop {
         let len = file.read(&mut chunk).map_err(unreadable)?;
         if len == 0 {
@@ -65,17 +75,89 @@ fn read(path: &str) -> Result<(Head, bytes::Bytes), Refusal> {
         bar.inc(len as u64);
         match reader.push(&chunk[..len]) {
             Err(Damage::Foreign) if is_of_etcd(&chunk[..len]) => {
-                let file = std::fs::read(path).map_err(unreadable)?;
-                return backup::read_etcd(path, &file.into());
+                return backup::decode_etcd(path, &map(&file).map_err(unreadable)?);
             }
             pushed => pushed.map_err(|damage| damage.of(path))?,
         }
+        total += len;
+        if total > IN_MEMORY {
+            spool.append(&reader.drain()).map_err(|error| spool.failed(&error))?;
+        }
     }
     bar.finish_and_clear();
-    reader.finish().map_err(|damage| damage.of(path))
+    let (head, mut dump) = reader.finish().map_err(|damage| damage.of(path))?;
+    if let Some(file) = &spool.file {
+        dump = map(file).map_err(|error| spool.failed(&error))?;
+    }
+    Ok((head, backup::decode(&head, &dump)?))
+}
+
+/// A temporary file for the dump. The backup itself cannot be mapped for it, because checksums
+/// interrupt its values. The file has no name, so it is gone however the process ends.
+struct Spool<'a> {
+    dir: &'a Path,
+    /// The flag or variable that chooses the directory.
+    setting: &'static str,
+    file: Option<File>,
+}
+
+impl<'a> Spool<'a> {
+    const fn new(dir: &'a Path, setting: &'static str) -> Self {
+        Self { dir, setting, file: None }
+    }
+
+    fn append(&mut self, bytes: &[u8]) -> io::Result<()> {
+        match &mut self.file {
+            Some(file) => file.write_all(bytes),
+            none => none.insert(tempfile::tempfile_in(self.dir)?).write_all(bytes),
+        }
+    }
+
+    fn failed(&self, error: &io::Error) -> Refusal {
+        let (dir, setting) = (self.dir.display(), self.setting);
+        Refusal::new(format!("cannot keep a temporary copy of the backup in {dir}: {error}"))
+            .hint("-check needs free space for one copy of the backup, and a restore for two")
+            .hint(format!("nothing was changed; free space, or use another {setting}"))
+    }
 }
 
 /// Whether a file begins like a snapshot of etcd.
 fn is_of_etcd(start: &[u8]) -> bool {
     Database::open(start).is_ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_core::backup::Pieces;
+    use quorate_core::store::{Store, Ttl};
+
+    use super::*;
+
+    /// Writes a backup with a value of `len` bytes. Returns its path and its dump.
+    fn backup_in(dir: &Path, len: usize) -> (String, Vec<u8>) {
+        let mut store = Store::new();
+        store.set("/1/a", Some(&vec![b'x'; len]), Ttl::default()).unwrap();
+        let dump = Dump { store: store.image(), v3: None }.encode();
+        let (member, cluster, last, taken) = Default::default();
+        let head = Head { id: [1; 16], member, cluster, last, store_index: 1, taken, len: 0 };
+        let path = dir.join(len.to_string());
+        std::fs::write(&path, Pieces::new(head, dump.clone()).collect::<Vec<_>>().concat())
+            .unwrap();
+        (path.display().to_string(), dump.into())
+    }
+
+    #[test]
+    fn only_a_large_backup_needs_a_temporary_file() {
+        let dir = tempfile::tempdir().unwrap();
+        let absent = dir.path().join("absent");
+        let (small, _) = backup_in(dir.path(), 10);
+        read(&small, Spool::new(&absent, "TMPDIR")).unwrap();
+
+        let (large, dump) = backup_in(dir.path(), IN_MEMORY);
+        let refusal = read(&large, Spool::new(&absent, "TMPDIR")).unwrap_err();
+        assert!(refusal.message.starts_with("cannot keep a temporary copy"), "{refusal:?}");
+        let (_, state) = read(&large, Spool::new(dir.path(), "TMPDIR")).unwrap();
+        assert!(state.encode() == dump);
+        assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 2, "nothing is left");
+    }
 }

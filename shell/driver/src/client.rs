@@ -11,6 +11,7 @@ mod keys;
 mod observe;
 mod page;
 mod port;
+mod read_ahead;
 mod v3;
 mod watch;
 

@@ -3,6 +3,7 @@
 use std::future::Future;
 use std::io;
 use std::net::IpAddr;
+use std::pin::Pin;
 use std::time::Duration;
 
 use quorate_core::base::disk::{Done, Op};
@@ -81,6 +82,15 @@ pub trait Platform: Clone + Send + Sync + 'static {
 
     /// Carries out a long computation without holding up other tasks.
     fn compute(&self, task: Task) -> impl Future<Output = Computed> + Send;
+
+    /// Runs `work`, which takes long or may wait for the disk, on a thread that serves no connection.
+    /// The default runs it in place, which suits a simulation.
+    fn run_blocking<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Pin<Box<dyn Future<Output = T> + Send>> {
+        Box::pin(async { work() })
+    }
 
     /// Statistics of this process, if the system provides them.
     fn vitals(&self) -> Option<Vitals> {

@@ -3,13 +3,15 @@
 use std::fs::File;
 use std::path::{Path, PathBuf};
 
-use quorate_core::base::disk::{DirEntry, DiskError};
+use quorate_core::base::disk::DirEntry;
 use quorate_core::base::error::Refusal;
 use quorate_core::import::{Folder, Imported, LAYOUTS, Source};
+use quorate_core::storage::dump::Dump;
 use quorate_shell::Files as _;
 use rustix::fs::{FlockOperation, fcntl_lock, flock};
 use rustix::io::Errno;
 
+use crate::mapping::map;
 use crate::new_dir::bar;
 use crate::platform::DataDir;
 
@@ -46,7 +48,8 @@ impl EtcdDir {
         Ok(etcd)
     }
 
-    pub(super) fn read(&self) -> Result<Imported, Refusal> {
+    /// The member, and its state if it has v3 data. The files are mapped, so they may be of any size.
+    pub(super) fn read(&self) -> Result<(Imported, Option<Dump>), Refusal> {
         let mut source = Source::new(&list(&self.wal)?, &list(&self.snap)?)?;
         let bar = bar("reading", source.len());
         while let Some(file) = source.next_file() {
@@ -54,13 +57,15 @@ impl EtcdDir {
                 Folder::Wal => &self.wal,
                 Folder::Snap => &self.snap,
             };
-            let bytes = DataDir::new(folder.clone()).read(&file.name);
-            let bytes = bytes.map_err(|error| unreadable(&error))?;
+            let path = folder.join(&file.name);
+            let bytes = File::open(&path).and_then(|file| map(&file));
+            let bytes =
+                bytes.map_err(|error| unreadable(&format!("{}: {error}", path.display())))?;
             source.feed(&bytes)?;
             bar.inc(bytes.len() as u64);
         }
         bar.finish_and_clear();
-        source.finish()
+        source.finish_with_state()
     }
 
     /// etcd locks each segment that it may write to: with `flock` in 2.x, with an open file
@@ -84,10 +89,9 @@ impl EtcdDir {
 }
 
 fn list(dir: &Path) -> Result<Vec<DirEntry>, Refusal> {
-    DataDir::new(dir.into()).list("").map_err(|error| unreadable(&error))
+    DataDir::new(dir.into()).list("").map_err(|error| unreadable(&error.message))
 }
 
-fn unreadable(error: &DiskError) -> Refusal {
-    Refusal::new(format!("cannot read etcd's data directory: {}", error.message))
-        .hint("nothing was imported")
+fn unreadable(cause: &str) -> Refusal {
+    Refusal::new(format!("cannot read etcd's data directory: {cause}")).hint("nothing was imported")
 }

@@ -8,27 +8,28 @@ use quorate_core::api::v2::read::admit;
 use quorate_core::backup::{self, Head as Label, Pieces};
 use quorate_core::base::http::{Head, Reply};
 use quorate_core::cluster::record::MEMBERS;
-use quorate_core::interface::{self, Computed, Request, Task};
+use quorate_core::interface::{self, Request};
 use quorate_core::store::{Command, Verb};
 use tokio::sync::OwnedSemaphorePermit;
 use tracing::info;
 
 use super::port::Port;
+use super::read_ahead::ReadAhead;
 use crate::http::{Answer, Broken, Parts, Streamed};
 use crate::platform::{Caller, Platform};
 
-/// How many backups may run at a time. Each holds a dump of the store.
+/// How many backups may run at a time. Each keeps the keys as they were when it began.
 pub(super) const AT_A_TIME: usize = 1;
 
 /// A backup as parts of a body.
-struct BackupBody {
-    pieces: Pieces,
+struct BackupBody<P> {
+    pieces: ReadAhead<P, Pieces>,
     _room: OwnedSemaphorePermit,
 }
 
-impl Parts for BackupBody {
-    fn poll_part(&mut self, _: &mut Context<'_>) -> Poll<Option<Result<Bytes, Broken>>> {
-        Poll::Ready(self.pieces.next().map(Ok))
+impl<P: Platform> Parts for BackupBody<P> {
+    fn poll_part(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Bytes, Broken>>> {
+        self.pieces.poll_next(cx).map(|piece| piece.map(Ok))
     }
 }
 
@@ -46,16 +47,13 @@ impl<P: Platform> Port<P> {
             }
         }
         let view = self.view(admit).await?;
-        let task = Task::Encode(view.dump());
-        let Computed::Encoded(dump) = self.platform.compute(task).await else {
-            return Err(backup::not_encoded());
-        };
-        let taken = self.platform.wall();
-        let label = Label::of(&view, dump.len(), self.platform.entropy(), taken);
+        let (state, taken) = (view.dump(), self.platform.wall());
+        let label = Label::of(&view, 0, self.platform.entropy(), taken);
         let label = label.ok_or_else(backup::no_id)?;
         let to = caller.address.map(|address| address.to_string()).unwrap_or_default();
         info!(to, "sending {label}");
-        let pieces = Pieces::new(label, dump);
+        let pieces = self.platform.run_blocking(move || Pieces::streaming(label, state)).await;
+        let pieces = ReadAhead::new(self.platform.clone(), pieces);
         let streamed = Streamed {
             parts: Box::new(BackupBody { pieces, _room: room }),
             length: None,

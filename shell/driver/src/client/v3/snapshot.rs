@@ -8,16 +8,18 @@ use quorate_core::interface::{Computed, Task, View};
 use tokio::sync::OwnedSemaphorePermit;
 use tracing::info;
 
-use super::{Answers, Ending, Ready, Terms};
+use super::{Answers, Ending, Terms};
 use crate::client::port::Port;
+use crate::client::read_ahead::ReadAhead;
 use crate::platform::Platform;
 
 /// How many snapshots may be sent at a time. Each keeps the keys as they were when it began.
 pub(in crate::client) const AT_A_TIME: usize = 4;
 
 /// The answers to a client that takes a snapshot.
-pub(super) struct Snapshot {
-    answers: Ready<snapshot::Snapshot>,
+pub(super) struct Snapshot<P> {
+    answers: ReadAhead<P, snapshot::Snapshot>,
+    ending: Ending,
     _room: OwnedSemaphorePermit,
 }
 
@@ -29,7 +31,7 @@ impl<P: Platform> Port<P> {
         request: Request,
         terms: &Terms,
         ending: Ending,
-    ) -> Result<Snapshot, Status> {
+    ) -> Result<Snapshot<P>, Status> {
         self.unary(request, terms).await?;
         let room = Arc::clone(&self.snapshots).try_acquire_owned().map_err(|_| {
             let text = format!("{AT_A_TIME} snapshots are being taken from this member");
@@ -42,13 +44,16 @@ impl<P: Platform> Port<P> {
         };
         let to = terms.address.map(|address| address.to_string()).unwrap_or_default();
         info!(to, "sending a snapshot for etcd: revision {revision}, {} bytes", file.size());
-        let answers = Ready::new(snapshot::Snapshot::new(file), ending);
-        Ok(Snapshot { answers, _room: room })
+        let answers = ReadAhead::new(self.platform.clone(), snapshot::Snapshot::new(file));
+        Ok(Snapshot { answers, ending, _room: room })
     }
 }
 
-impl Answers for Snapshot {
+impl<P: Platform> Answers for Snapshot<P> {
     fn poll_answer(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Answer, Status>>> {
-        self.answers.poll_answer(cx)
+        if let Poll::Ready(status) = self.ending.poll(cx) {
+            return Poll::Ready(Some(Err(status)));
+        }
+        self.answers.poll_next(cx).map(|answer| answer.map(Ok))
     }
 }

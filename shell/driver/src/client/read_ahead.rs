@@ -1,0 +1,54 @@
+//! Produces the chunks of a long response on another thread, one batch ahead of the client.
+//!
+//! A chunk of stored values may wait for the disk. On a thread that serves connections, that would delay
+//! other clients and the loop.
+
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
+use std::vec;
+
+use crate::platform::Platform;
+
+/// Chunks in a batch. With chunks of 32 or 64 KiB, the change of threads costs little beside the work.
+const BATCH: usize = 16;
+
+/// A batch that is being produced, and the iterator after it.
+type Batch<I> = Pin<Box<dyn Future<Output = (Vec<<I as Iterator>::Item>, Option<I>)> + Send>>;
+
+/// The items of an iterator, of which at most two batches are in memory.
+pub(super) struct ReadAhead<P, I: Iterator> {
+    platform: P,
+    ready: vec::IntoIter<I::Item>,
+    next: Option<Batch<I>>,
+}
+
+impl<P: Platform, I: Iterator<Item: Send> + Send + 'static> ReadAhead<P, I> {
+    pub(super) fn new(platform: P, chunks: I) -> Self {
+        let next = Some(produce(&platform, chunks));
+        Self { platform, ready: Vec::new().into_iter(), next }
+    }
+
+    pub(super) fn poll_next(&mut self, cx: &mut Context<'_>) -> Poll<Option<I::Item>> {
+        if let Some(chunk) = self.ready.next() {
+            return Poll::Ready(Some(chunk));
+        }
+        let Some(next) = &mut self.next else { return Poll::Ready(None) };
+        let (batch, rest) = ready!(next.as_mut().poll(cx));
+        self.ready = batch.into_iter();
+        self.next = rest.map(|rest| produce(&self.platform, rest));
+        // Other tasks get their turn between batches, even if the client is never slow.
+        cx.waker().wake_by_ref();
+        Poll::Pending
+    }
+}
+
+fn produce<I: Iterator<Item: Send> + Send + 'static>(
+    platform: &impl Platform,
+    mut chunks: I,
+) -> Batch<I> {
+    platform.run_blocking(move || {
+        let batch: Vec<_> = chunks.by_ref().take(BATCH).collect();
+        let rest = (batch.len() == BATCH).then_some(chunks);
+        (batch, rest)
+    })
+}
