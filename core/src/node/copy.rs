@@ -52,6 +52,13 @@ impl MemberCopy {
         postcard::to_allocvec(self).expect("a member has nothing that cannot be written")
     }
 
+    /// About how many bytes the [state](Self::state) and [the rest](Self::encode) take when they are
+    /// written. The rest has the entries of the log that are in memory.
+    pub fn bytes(&self) -> u64 {
+        let rest = postcard::serialize_with_flavor(self, postcard::ser_flavors::Size::default());
+        self.state().bytes() + rest.unwrap_or_default() as u64
+    }
+
     /// Reads what [`encode`](Self::encode) has written, and adds the replicated state.
     ///
     /// # Errors

@@ -20,6 +20,7 @@ use tracing::{info, warn};
 
 use files::Files;
 
+use crate::memory;
 use crate::platform::Tokio;
 
 pub(crate) use files::{SUFFIX, list};
@@ -33,6 +34,14 @@ const PAUSE: Duration = Duration::from_millis(100);
 
 /// A new file begins after this part of all that a recording may take.
 const FILES: u64 = 4;
+
+/// The largest state that a file can begin with. A frame holds less than 4 GiB, and an encoded state
+/// can be larger than its estimate.
+const STATE_MAX: u64 = 1 << 30;
+
+/// The state may take the memory divided by this. Its copies take up to five times its size as it is
+/// written, and the member needs the rest.
+const MEMORY_PER_STATE: u64 = 10;
 
 /// Switches a recording on and off.
 #[derive(Clone, Debug, Default)]
@@ -62,6 +71,8 @@ pub(crate) struct Recorded {
     dir: PathBuf,
     /// The most that the recording may take, in bytes.
     limit: u64,
+    /// The largest state that can be recorded, in bytes.
+    state_limit: u64,
     veil: Veil,
     files: Option<Files>,
     /// Writes down what happens. `None` while nothing is recorded, or until the files have caught up.
@@ -85,6 +96,7 @@ impl Recorded {
             name: config.name.clone(),
             dir,
             limit: recording.bytes,
+            state_limit: state_limit(memory::usable()),
             veil: Veil::new(Tokio::random(), !recording.values),
             files: None,
             tape: None,
@@ -106,7 +118,7 @@ impl Recorded {
         match (&self.files, self.switch.is_on()) {
             (None, false) => {}
             (None, true) => {
-                if let Some(copy) = self.node.copy()
+                if let Some(copy) = self.copy()
                     && self.open()
                 {
                     self.begin(now, copy, false);
@@ -124,6 +136,24 @@ impl Recorded {
             }
             (Some(_), true) => self.go_on(now),
         }
+    }
+
+    /// A copy of the member to begin a file with. If the state is too large for that, the recording is
+    /// switched off.
+    fn copy(&self) -> Option<MemberCopy> {
+        let copy = self.node.copy()?;
+        let (bytes, limit) = (copy.bytes(), self.state_limit);
+        if bytes <= limit {
+            return Some(copy);
+        }
+        warn!(
+            bytes,
+            limit,
+            "cannot record this member: each file begins with a copy of the store and the recent log, \
+             which is made in memory; they have {bytes} bytes, and at most {limit} fit"
+        );
+        self.switch.set(false);
+        None
     }
 
     /// Opens the directory. Returns whether it can be written.
@@ -150,14 +180,14 @@ impl Recorded {
                     self.pass_on(now);
                 }
                 if self.written >= self.limit / FILES
-                    && let Some(copy) = self.node.copy()
+                    && let Some(copy) = self.copy()
                 {
                     self.pass_on(now);
                     self.begin(now, copy, true);
                 }
             }
             None if files.are_idle() => {
-                if let Some(copy) = self.node.copy() {
+                if let Some(copy) = self.copy() {
                     self.begin(now, copy, false);
                 }
             }
@@ -190,6 +220,11 @@ impl Recorded {
             self.tape = None;
         }
     }
+}
+
+/// The largest state that can be recorded if this process may use `memory` bytes.
+fn state_limit(memory: Option<u64>) -> u64 {
+    memory.map_or(STATE_MAX, |memory| STATE_MAX.min(memory / MEMORY_PER_STATE))
 }
 
 impl Machine for Recorded {
