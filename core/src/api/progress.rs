@@ -10,6 +10,7 @@ use crate::base::http::Reply;
 use crate::base::json::{Fields, Writer};
 use crate::base::reply;
 use crate::base::time::rfc3339::Rfc3339;
+use crate::base::transfer::TransferStatus;
 use crate::interface::progress;
 use crate::interface::response::failure_text;
 use crate::interface::stats::Stats;
@@ -80,6 +81,18 @@ fn of_member(
     if let Some(hurdle) = member.hurdle {
         fields.plain_string("waitsFor", hurdle.words());
     }
+    if let Some(transfer) = view.transfers.outgoing(member.id) {
+        fields.value("transfer", |w| w.object(|fields| of_transfer(fields, transfer)));
+    }
+}
+
+fn of_transfer(fields: &mut Fields<'_>, transfer: &TransferStatus) {
+    fields.uint("index", transfer.index);
+    fields.uint("received", transfer.received);
+    fields.uint("total", transfer.total);
+    if let Some(failure) = &transfer.failure {
+        fields.string("failure", failure.as_bytes());
+    }
 }
 
 fn not_leader(view: &View) -> Reply {
@@ -142,6 +155,19 @@ mod tests {
         let reply = reply(&progress(Some(Hurdle::Lags(Lag::Behind))), &view, &stats);
         let wanted = r#"{"leader":"8211f1d0f64f3269","term":2,"committed":8,"last":9,"members":[{"id":"b0b","name":"n2","role":"learner","match":3,"behind":6,"fed":"probe","healthy":false,"waitsFor":"it must catch up with the log"},{"id":"8211f1d0f64f3269","name":"n1","role":"voter","match":9,"behind":0,"fed":"log","healthy":true}]}"#;
         assert_eq!((reply.status, text(&reply).trim_end()), (200, wanted));
+    }
+
+    #[test]
+    fn leader_shows_the_transfer_to_a_member() {
+        let failure = Some("cannot write \"a\"".into());
+        let transfer = TransferStatus { index: 7, received: 20, total: 50, failure };
+        let mut view = view();
+        view.transfers.outgoing.push((OTHER, transfer.clone()));
+        let reply = reply(&progress(None), &view, &Stats::new(Now::default()));
+        let body: serde_json::Value = serde_json::from_slice(&reply.body).unwrap();
+        let of = |place: usize| body["members"][place]["transfer"].clone();
+        assert_eq!(serde_json::from_value::<TransferStatus>(of(0)).unwrap(), transfer);
+        assert!(of(1).is_null());
     }
 
     #[test]

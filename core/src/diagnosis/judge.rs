@@ -10,6 +10,7 @@ use alloc::vec::Vec;
 use serde::Serialize;
 
 use super::report::{MemberReport, Report};
+use super::said::Said;
 use crate::base::time::Wall;
 use crate::base::time::rfc3339;
 
@@ -60,7 +61,7 @@ impl Findings {
 }
 
 /// All findings, the worst first.
-pub(super) fn findings(report: &Report, now: Wall) -> Vec<Finding> {
+pub(super) fn findings(report: &Report, leader: Option<&Said>, now: Wall) -> Vec<Finding> {
     let now_s = now.unix_nanos() / 1_000_000_000;
     let mut found = Findings(Vec::new());
     if report.members.is_empty() {
@@ -69,6 +70,10 @@ pub(super) fn findings(report: &Report, now: Wall) -> Vec<Finding> {
     }
     quorum::judge(report, &mut found);
     for member in &report.members {
+        let followed = leader.and_then(|leader| leader.followed(&member.id));
+        if let Some(transfer) = followed.and_then(|followed| followed.transfer.as_ref()) {
+            member::judge_transfer(member, transfer, &mut found);
+        }
         member::judge(member, &mut found);
         if let Some(condition) = &member.condition {
             member::judge_condition(member.label(), condition, now_s, &mut found);

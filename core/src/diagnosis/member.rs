@@ -13,9 +13,7 @@ pub(super) fn member(listed: &Listed, visits: &[Visit], leader: Option<&Said>) -
         Ok(said) => said.vars.raft.id == listed.id,
         Err(_) => false,
     };
-    let progress = leader.and_then(|leader| leader.progress.as_ref());
-    let followed =
-        progress.and_then(|progress| progress.members.iter().find(|member| member.id == listed.id));
+    let followed = leader.and_then(|leader| leader.followed(&listed.id));
     let learner = followed.is_some_and(|followed| followed.role == "learner");
     let mut report = MemberReport {
         id: listed.id.clone(),
@@ -34,7 +32,13 @@ pub(super) fn member(listed: &Listed, visits: &[Visit], leader: Option<&Said>) -
         visit.and_then(|visit| Some((&visit.url, visit.outcome.as_ref().ok()?)))
     else {
         if listed.name.is_empty() && listed.client_urls.is_empty() {
-            report.role = Role::Unstarted;
+            // A new member publishes its name and URLs only after it has installed its snapshot.
+            report.role = match followed.and_then(|followed| followed.transfer.as_ref()) {
+                None => Role::Unstarted,
+                Some(_) if !report.heard => Role::Silent,
+                Some(_) if learner => Role::Learner,
+                Some(_) => Role::Follower,
+            };
         }
         return report;
     };

@@ -135,7 +135,7 @@ pub struct MemberReport {
 }
 
 impl MemberReport {
-    /// Whether it has answered.
+    /// Whether it has answered. A new member that fetches a snapshot answers only the leader.
     pub fn answers(&self) -> bool {
         !matches!(self.role, Role::Silent | Role::Unstarted)
     }
@@ -191,7 +191,7 @@ pub(super) fn of(visits: &[Visit], now: Wall) -> Report {
     if report.members.is_empty() {
         report.waiting = said().filter_map(|(visit, said)| waiting(visit, said)).collect();
     }
-    report.findings = judge::findings(&report, now);
+    report.findings = judge::findings(&report, leader, now);
     report.well = report.findings.iter().all(|finding| finding.severity == Severity::Advice);
     report
 }

@@ -7,6 +7,7 @@ use serde::Deserialize;
 
 use super::metrics::Metrics;
 use crate::base::http::Answer;
+use crate::base::transfer::TransferStatus;
 use crate::interface::condition::Condition;
 
 /// The answers of one URL. What a member does not serve is empty.
@@ -85,9 +86,15 @@ pub(super) struct Followed {
     pub(super) behind: Option<u64>,
     pub(super) healthy: bool,
     pub(super) waits_for: String,
+    pub(super) transfer: Option<TransferStatus>,
 }
 
 impl Said {
+    /// A member as this one sees it, if this one leads.
+    pub(super) fn followed(&self, id: &str) -> Option<&Followed> {
+        self.progress.as_ref()?.members.iter().find(|member| member.id == id)
+    }
+
     /// Takes the answer for `path` into account.
     pub(super) fn take(&mut self, path: &str, answer: &Answer) {
         if let Some(id) = answer.header("x-etcd-cluster-id") {

@@ -234,3 +234,43 @@ fn members_that_wait_for_each_other_need_no_new_cluster() {
     assert!(first.what.starts_with("the cluster has not formed yet: 1 of 3"), "{first:?}");
     assert_eq!(first.remedy, "start infra2 and infra3. All members need the same -initial-cluster");
 }
+
+/// A cluster with a fourth member, a learner that has not published its name yet.
+fn with_new_learner(healthy: bool, transfer: &Value) -> Report {
+    survey(|member| {
+        let mut answers = answers(member, 1, &well());
+        let followed =
+            json!({"id": "4", "role": "learner", "healthy": healthy, "transfer": transfer});
+        let listed = json!({"id": "4", "peerURLs": ["http://10.0.0.4:2380"]});
+        for (place, added) in [(0, listed), (5, followed)] {
+            let mut body: Value = serde_json::from_slice(&answers[place].body).unwrap();
+            body["members"].as_array_mut().unwrap().push(added);
+            answers[place].body = body.to_string().into();
+        }
+        Ok(answers)
+    })
+}
+
+#[test]
+fn new_learner_shows_its_transfer_and_is_not_called_unstarted() {
+    let running = json!({"index": 9, "received": 120_000_000, "total": 2_000_000_000});
+    let mut failing = running.clone();
+    failing["failure"] = "its disk is full".into();
+    let progress = "the leader's snapshot: 120 of 2000 MB (6 %)";
+    for (healthy, transfer, role, well, what) in [
+        (true, &running, Role::Learner, true, format!("4 is fetching {progress}")),
+        (
+            true,
+            &failing,
+            Role::Learner,
+            false,
+            format!("4 cannot fetch {progress}: its disk is full"),
+        ),
+        (false, &running, Role::Silent, false, format!("4 has stopped fetching {progress}")),
+    ] {
+        let report = with_new_learner(healthy, transfer);
+        let found: Vec<&String> = report.findings.iter().map(|finding| &finding.what).collect();
+        assert_eq!((report.members[0].role, report.well, found), (role, well, vec![&what]));
+    }
+    assert_eq!(with_new_learner(false, &Value::Null).members[0].role, Role::Unstarted);
+}

@@ -5,6 +5,7 @@ use alloc::string::ToString as _;
 
 use super::{Findings, Severity};
 use crate::base::time::rfc3339;
+use crate::base::transfer::TransferStatus;
 use crate::diagnosis::report::{MemberReport, Role};
 use crate::interface::condition::Condition;
 
@@ -37,8 +38,8 @@ pub(super) fn judge(member: &MemberReport, found: &mut Findings) {
     if let Some(alarm) = member.illness.strip_prefix("ALARM ") {
         let remedy = match alarm {
             "NOSPACE" => {
-                "compact and delete keys, or raise -quota-backend-bytes; then run etcdctl alarm \
-                 disarm"
+                "compact and delete keys, or raise -quota-backend-bytes or the memory, as its log \
+                 says; then run etcdctl alarm disarm"
             }
             _ => "replace the members with damaged data; then run etcdctl alarm disarm",
         };
@@ -82,6 +83,25 @@ pub(super) fn judge(member: &MemberReport, found: &mut Findings) {
             "raise LimitNOFILE= or ulimit -n before it refuses clients",
         );
     }
+}
+
+pub(super) fn judge_transfer(
+    member: &MemberReport,
+    transfer: &TransferStatus,
+    found: &mut Findings,
+) {
+    let (severity, verb, remedy) = if transfer.failure.is_some() {
+        (Severity::Warning, "cannot fetch", "fix the cause; the transfer is retried by itself")
+    } else if member.is_there() {
+        (Severity::Advice, "is fetching", "wait: it catches up once the transfer is complete")
+    } else {
+        (Severity::Warning, "has stopped fetching", "start it, or check its network and its log")
+    };
+    found.add(
+        severity,
+        format!("{} {verb} the leader's snapshot: {transfer}", member.label()),
+        remedy,
+    );
 }
 
 pub(super) fn judge_condition(name: &str, condition: &Condition, now_s: i64, found: &mut Findings) {
