@@ -280,7 +280,8 @@ pub enum Note {
     },
     /// The log has space again.
     DiskRecovered,
-    /// The store has reached its limit: writes that would make it larger are refused.
+    /// The store has reached a limit: writes that would make it larger are refused. If the limit is not
+    /// the quota, both numbers are about the part of the store that stays in memory.
     StoreFull {
         /// Its approximate size in bytes.
         bytes: u64,
@@ -289,13 +290,13 @@ pub enum Note {
     },
     /// The store is well below its limit again.
     StoreHasRoom,
-    /// The store has reached its limit, or most of it.
+    /// The store has reached a limit, or most of it. The numbers are as in [`Note::StoreFull`].
     StoreFilling {
         /// Its approximate size in bytes.
         bytes: u64,
         /// The limit in bytes.
         limit: u64,
-        /// The prefixes whose keys take the most memory, each with their approximate size in bytes.
+        /// The prefixes whose keys take the most space, each with their approximate size in bytes.
         largest: Vec<(String, u64)>,
     },
     /// A peer was refused.

@@ -24,6 +24,7 @@ pub struct Settings {
     doubts: BTreeMap<String, char>,
     etcd_dir: Option<String>,
     memory: Option<u64>,
+    disk: Option<u64>,
     literal_dir: Option<String>,
 }
 
@@ -60,6 +61,7 @@ impl Settings {
             etcd_dir: None,
             literal_dir: None,
             memory: None,
+            disk: None,
         }
     }
 
@@ -125,6 +127,21 @@ impl Settings {
 
     pub(crate) fn memory(&self) -> Option<u64> {
         self.memory
+    }
+
+    /// The data directory, given or derived from the name.
+    pub fn data_dir(&self) -> String {
+        self.value("data-dir")
+    }
+
+    /// Records the size in bytes of the file system with the data directory. The default quota then
+    /// follows it. Call this only if the process can map files of any size.
+    pub fn disk_found(&mut self, bytes: u64) {
+        self.disk = Some(bytes);
+    }
+
+    pub(super) fn disk(&self) -> Option<u64> {
+        self.disk
     }
 
     pub(super) fn take_etcd_dir(&mut self) -> Option<String> {

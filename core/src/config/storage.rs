@@ -19,7 +19,8 @@ pub struct Storage {
     pub snapshots: usize,
     /// `-max-wals`: how many log files are kept, even if nothing needs them.
     pub segments: usize,
-    /// `-quota-backend-bytes`: how many bytes of memory the store may take; `None` for no limit.
+    /// `-quota-backend-bytes`: how many bytes the store may take, in memory and on disk together;
+    /// `None` for no limit.
     pub quota: Option<u64>,
 }
 
@@ -37,7 +38,7 @@ impl Storage {
             wal_dir: Some(settings.value("wal-dir")).filter(|dir| !dir.is_empty()),
             snapshots: count("max-snapshots").max(SNAPSHOTS_MIN),
             segments: count("max-wals"),
-            quota: limit(quota, settings.memory()),
+            quota: limit(quota, settings.memory(), settings.disk()),
         }
     }
 }
@@ -51,16 +52,17 @@ impl Default for Storage {
 /// The limit if the machine's memory is unknown: etcd's default.
 const UNKNOWN: u64 = 2 << 30;
 
-/// If no limit is given, the store may take the memory divided by this. A member that receives a
-/// snapshot holds the old store, the new one and the snapshot at the same time. The rest is for the
-/// log and for clients.
+/// If no limit is given, the store may take the disk or the memory divided by this, whichever is more.
+/// The rest is for the log, for data that a compaction has not freed yet, and for a snapshot that is
+/// being received.
 const PART: u64 = 4;
 
-/// The limit in bytes for a value of `-quota-backend-bytes`, if this process may use `memory`
-/// bytes; `None` for no limit.
-fn limit(given: i64, memory: Option<u64>) -> Option<u64> {
+/// The limit in bytes for a value of `-quota-backend-bytes`, if this process may use `memory` bytes, and
+/// its file system has `disk` bytes; `None` for no limit.
+fn limit(given: i64, memory: Option<u64>, disk: Option<u64>) -> Option<u64> {
     match given {
-        0 => Some(memory.map_or(UNKNOWN, |memory| memory / PART)),
+        // If the memory is unknown, only this limit keeps the index from outgrowing it.
+        0 => Some(memory.map_or(UNKNOWN, |memory| memory.max(disk.unwrap_or(0)) / PART)),
         _ => u64::try_from(given).ok(),
     }
 }
@@ -71,9 +73,12 @@ mod tests {
 
     #[test]
     fn the_limit_follows_from_the_flag_and_the_machine() {
-        assert_eq!(limit(0, Some(8 << 30)), Some(2 << 30));
-        assert_eq!(limit(0, None), Some(2 << 30));
-        assert_eq!(limit(1000, Some(8 << 30)), Some(1000));
-        assert_eq!(limit(-1, Some(8 << 30)), None);
+        let (memory, disk) = (Some(16 << 30), Some(100 << 30));
+        assert_eq!(limit(0, memory, disk), Some(25 << 30));
+        assert_eq!(limit(0, memory, Some(1 << 30)), Some(4 << 30));
+        assert_eq!(limit(0, memory, None), Some(4 << 30));
+        assert_eq!(limit(0, None, disk), Some(2 << 30));
+        assert_eq!(limit(1000, memory, disk), Some(1000));
+        assert_eq!(limit(-1, memory, disk), None);
     }
 }

@@ -1,4 +1,4 @@
-//! Finds the prefixes whose keys take the most memory.
+//! Finds the prefixes whose keys take the most space.
 
 use alloc::collections::BTreeMap;
 use alloc::string::String;
@@ -26,7 +26,7 @@ const RECORD: usize = 200;
 /// The path below which the store has the keys of the v2 API, and the one that clients see.
 const V2_KEYS: (&str, &str) = ("/1", "/v2/keys");
 
-/// The prefixes of both APIs whose keys take the most memory, each with the approximate number of
+/// The prefixes of both APIs whose keys take the most space, each with the approximate number of
 /// bytes. Old revisions count too.
 pub(super) fn largest(keys: &keyspace::Image, store: &store::Image) -> Vec<(String, u64)> {
     let revisions = keys.revision().saturating_sub(keys.compacted().max(0));

@@ -109,6 +109,16 @@ impl Image {
         self.0.size.total.saturating_sub(self.0.size.on_disk)
     }
 
+    /// The [index bytes](Self::index_bytes) that only the next compaction frees: those among the
+    /// [`unreadable_bytes`](Self::unreadable_bytes), and those of the compacted revision's deletions.
+    pub(crate) fn lingering_index_bytes(&self) -> (u64, u64) {
+        let compacted = self.compacted();
+        let last = || self.changes(compacted).take_while(|change| change.revision() == compacted);
+        let in_index = |record: &Record| record.bytes() - record.disk_bytes();
+        let deletions = last().map(Change::after).filter(|after| !after.is_live());
+        (last().filter_map(Change::before).map(in_index).sum(), deletions.map(in_index).sum())
+    }
+
     /// The changes from a revision on, in their order. Those from the compacted revision on are
     /// always there. Older ones are there until they are swept.
     pub fn changes(&self, revision: i64) -> impl Iterator<Item = &Change> {

@@ -1,7 +1,8 @@
-//! The size limit of the store.
+//! The size limits of the store.
 //!
-//! The store is kept in memory. If a member needs more memory than there is, the system kills it,
-//! and again after each start. So writes that would make the store too large are refused.
+//! The quota limits the whole store. A second limit, which no flag lifts, holds for the part that stays
+//! on the heap: the v2 store, and the index of the v3 keys. If a member needs more memory than there is,
+//! the system kills it, and again after each start. So writes that would exceed either limit are refused.
 //!
 //! The member that receives the request decides, by what it has applied, before it proposes the
 //! write. Once a write is in the log, all members carry it out, whatever their limits are.
@@ -38,14 +39,27 @@ const REPORTS: Duration = Duration::from_secs(3600);
 /// The same for a store that is full.
 const REPORTS_FULL: Duration = Duration::from_secs(60);
 
-/// The limit of one member, and whether it was reached.
+/// The share of the usable memory that the store may take on the heap. A member that installs a snapshot
+/// holds two indexes, and the rest is for the log and for clients.
+const HEAP_PERCENT: u64 = 40;
+
+/// The limits of one member, and whether one was reached.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Quota {
     limit: Option<u64>,
+    /// The store on the heap, as of the last turn. `None` if the usable memory is unknown.
+    heap: Option<Usage>,
     standing: QuotaState,
-    /// When it was last reported what takes the memory, and when because the store was full.
+    /// When the largest prefixes were last reported, and when because the store was full.
     reported: Option<Instant>,
     reported_full: Option<Instant>,
+}
+
+/// A size and its limit, in bytes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Usage {
+    pub(super) bytes: u64,
+    pub(super) limit: u64,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -58,27 +72,53 @@ enum QuotaState {
 
 impl Quota {
     pub(crate) const fn new(limit: Option<u64>) -> Self {
-        Self { limit, standing: QuotaState::Within, reported: None, reported_full: None }
+        let standing = QuotaState::Within;
+        Self { limit, heap: None, standing, reported: None, reported_full: None }
     }
 
-    pub(crate) const fn limit(&self) -> Option<u64> {
-        self.limit
+    /// Records how many bytes of the store stay on the heap, and how many the process may use.
+    ///
+    /// `deletions` are the bytes among them that record the deletions of the compacted revision. They take
+    /// about as much as the deleted keys did, and the compaction that frees them needs a later write. So
+    /// they are discounted, but only enough to leave room for that write.
+    pub(super) fn observe_heap(&mut self, bytes: u64, deletions: u64, memory: Option<u64>) {
+        self.heap = memory.map(|memory| {
+            let limit = memory / 100 * HEAP_PERCENT;
+            Usage { bytes: bytes.saturating_sub(deletions.min(limit / 5)), limit }
+        });
     }
 
-    /// Whether the store is well below its limit.
+    /// Each limit, with what counts against it. `bytes` is the size of all keys.
+    fn usages(&self, bytes: u64) -> impl Iterator<Item = Usage> {
+        self.limit.map(|limit| Usage { bytes, limit }).into_iter().chain(self.heap)
+    }
+
+    /// The limit of which the largest share is used.
+    pub(super) fn fullest(&self, bytes: u64) -> Option<Usage> {
+        let share =
+            |usage: &Usage| (u128::from(usage.bytes) << 32) / u128::from(usage.limit.max(1));
+        self.usages(bytes).max_by_key(share)
+    }
+
+    /// Whether the store can grow by so many bytes.
+    fn fits(&self, bytes: u64, growth: u64) -> bool {
+        self.usages(bytes).all(|usage| usage.bytes.saturating_add(growth) <= usage.limit)
+    }
+
+    /// Whether the store is well below its limits.
     pub(crate) fn has_room(&self, bytes: u64) -> bool {
-        self.limit.is_none_or(|limit| bytes <= limit / 10 * 9)
+        self.usages(bytes).all(|usage| usage.bytes <= usage.limit / 10 * 9)
     }
 
-    /// Whether to report what takes the memory: if the store has just become full, or if it has 80 %
-    /// of its limit. Neither is reported often. To be called before [`news`](Self::news).
+    /// Whether to report the largest prefixes: if the store has just become full, or if it has 80 %
+    /// of a limit. Neither is reported often. To be called before [`news`](Self::news).
     pub(crate) fn is_filling(&mut self, now: Instant, bytes: u64) -> bool {
-        let Some(limit) = self.limit else { return false };
         let is_due =
             |last: Option<Instant>, pause| last.is_none_or(|last| now.since(last) >= pause);
         let is_full = matches!(self.standing, QuotaState::Reached) && !self.has_room(bytes);
         let reports_full = is_full && is_due(self.reported_full, REPORTS_FULL);
-        let reports = reports_full || bytes >= limit / 10 * 8 && is_due(self.reported, REPORTS);
+        let is_near = self.usages(bytes).any(|usage| usage.bytes >= usage.limit / 10 * 8);
+        let reports = reports_full || is_near && is_due(self.reported, REPORTS);
         if reports {
             self.reported = Some(now);
         }
@@ -90,11 +130,9 @@ impl Quota {
 
     /// Whether a request may be proposed. `besides` are the bytes of the keys of the v3 API.
     pub(crate) fn admits(&mut self, store: &Image, besides: u64, asked: &Command) -> bool {
-        let Some(limit) = self.limit else { return true };
         let value: &[u8] = if asked.dir { &[] } else { &asked.value };
         let bytes = store.bytes().saturating_add(besides);
-        let most = Image::most_growth(asked.path.len() + NEW_NAME.len(), value.len());
-        if bytes.saturating_add(most) <= limit {
+        if self.fits(bytes, Image::most_growth(asked.path.len() + NEW_NAME.len(), value.len())) {
             // Most stores have room, so nobody has to look for what is there now.
             return true;
         }
@@ -104,19 +142,20 @@ impl Quota {
             Verb::Post => store.growth(&[&asked.path, NEW_NAME].concat(), value),
             _ => 0,
         };
-        self.judge(growth == 0 || bytes.saturating_add(growth) <= limit)
+        self.judge(growth == 0 || self.fits(bytes, growth))
     }
 
     /// Whether a request of the v3 API may be proposed. `bytes` is the size of all keys.
     pub(crate) fn admits_v3(&mut self, bytes: u64, proposal: &Proposal) -> bool {
-        let Some(limit) = self.limit else { return true };
         // Most stores have room for the largest request, so its size need not be known.
+        let is_half_empty = self.usages(bytes).all(|usage| usage.bytes <= usage.limit / 2);
+        // Long values count on the heap too: they are there until the next checkpoint.
         let growth = || match proposal {
             Proposal::Put(request) => request.encoded_len(),
             Proposal::Txn(request) => request.encoded_len(),
             _ => 0,
         };
-        self.judge(bytes <= limit / 2 || !grows(proposal) || bytes + growth() as u64 <= limit)
+        self.judge(is_half_empty || !grows(proposal) || self.fits(bytes, growth() as u64))
     }
 
     const fn judge(&mut self, fits: bool) -> bool {
@@ -129,10 +168,12 @@ impl Quota {
     /// Returns a note when the store has become full, and when it has room again. `bytes` is the size
     /// of all keys.
     pub(crate) fn news(&mut self, bytes: u64) -> Option<Note> {
-        let limit = self.limit?;
         match self.standing {
             QuotaState::Reached => {
                 self.standing = QuotaState::Told;
+                // The limit with the fewest free bytes is the one that has refused the write.
+                let free = |usage: &Usage| usage.limit.saturating_sub(usage.bytes);
+                let Usage { bytes, limit } = self.usages(bytes).min_by_key(free)?;
                 Some(Note::StoreFull { bytes, limit })
             }
             // Only at 90 %, so that there is no note each time a key is deleted and written again.
@@ -176,7 +217,8 @@ mod tests {
     use bytes::Bytes;
 
     use super::*;
-    use crate::messages::kv::{DeleteRangeRequest, PutRequest};
+    use crate::keyspace::Keyspace;
+    use crate::messages::kv::{CompactionRequest, DeleteRangeRequest, PutRequest};
     use crate::store::{Store, Ttl};
 
     fn asked(verb: Verb, path: &str, len: usize) -> Command {
@@ -280,5 +322,47 @@ mod tests {
         assert!(quota.admits(store.as_image(), 0, &asked(Verb::Put, "/1/new", 0)));
         assert_eq!(quota.news(store.as_image().bytes()), Some(Note::StoreHasRoom));
         assert_eq!(quota.news(store.as_image().bytes()), None);
+    }
+
+    #[test]
+    fn writes_are_refused_at_the_memory_limit_whatever_the_quota() {
+        let put = Proposal::Put(PutRequest { key: "a".into(), ..PutRequest::default() });
+        let delete = Proposal::DeleteRange(DeleteRangeRequest::default());
+        let (store, memory, total) = (Store::new().image(), Some(100_000), 5_000_000);
+        for limit in [None, Some(1 << 40)] {
+            let mut quota = Quota::new(limit);
+            quota.observe_heap(30_000, 0, memory);
+            assert!(quota.admits_v3(total, &put), "values on disk do not count");
+            assert!(!quota.is_filling(Instant::default(), total));
+
+            quota.observe_heap(40_000, 0, memory);
+            assert!(!quota.admits_v3(total, &put) && !quota.has_room(total));
+            assert!(!quota.admits(&store, total, &asked(Verb::Put, "/1/new", 0)));
+            assert!(quota.admits_v3(total, &delete));
+            assert!(quota.is_filling(Instant::default(), total));
+            assert_eq!(quota.fullest(total), Some(Usage { bytes: 40_000, limit: 40_000 }));
+            assert_eq!(quota.news(total), Some(Note::StoreFull { bytes: 40_000, limit: 40_000 }));
+
+            quota.observe_heap(36_000, 0, memory);
+            assert_eq!(quota.news(total), Some(Note::StoreHasRoom));
+        }
+    }
+
+    #[test]
+    fn full_index_has_room_after_its_keys_are_deleted_and_compacted() {
+        let mut keys = Keyspace::new();
+        for byte in 1..=100 {
+            let key = alloc::vec![byte].into();
+            keys.put(&PutRequest { key, ..PutRequest::default() }).unwrap();
+        }
+        let memory = Some(keys.as_image().index_bytes() * 100 / HEAP_PERCENT);
+        let (key, range_end) = ("\0".into(), "\0".into());
+        keys.delete_range(&DeleteRangeRequest { key, range_end, ..DeleteRangeRequest::default() });
+        keys.compact(&CompactionRequest { revision: 102, physical: false }).unwrap();
+        while keys.sweep(100) {}
+        let (unreadable, deletions) = keys.as_image().lingering_index_bytes();
+        let mut quota = Quota::new(None);
+        quota.observe_heap(keys.as_image().index_bytes() - unreadable, deletions, memory);
+        assert!(quota.has_room(0));
     }
 }

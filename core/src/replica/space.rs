@@ -1,4 +1,4 @@
-//! What a member does when the store comes near its quota, and when it has room again.
+//! What a member does when the store comes near a limit, and when it has room again.
 //!
 //! A member that refuses a write for lack of space raises the alarm `NOSPACE`, after which all members
 //! refuse what makes the store larger. Once there is room, it ends the alarm. If it cannot, because it
@@ -10,6 +10,7 @@ use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
 use super::Replica;
+use super::quota::Usage;
 use crate::base::id::MemberId;
 use crate::base::note::Note;
 use crate::base::time::{Duration, Instant};
@@ -30,6 +31,8 @@ pub(super) struct Space {
     /// The revision of the last compaction, and the bytes that only the next one frees. They do not
     /// count: otherwise a store whose keys were all deleted could stay full.
     unreadable: (i64, u64),
+    /// The part of those bytes that stays on the heap, and the bytes of that revision's deletions.
+    lingering: (u64, u64),
 }
 
 impl Space {
@@ -39,7 +42,7 @@ impl Space {
 }
 
 impl Replica {
-    /// About how many bytes of memory the keys of both APIs take, as far as the quota counts them.
+    /// About how many bytes the keys of both APIs take, as far as the quota counts them.
     pub(super) fn bytes(&self) -> u64 {
         let (store, keys) = (self.state.store.as_image(), self.state.keys.as_image());
         store.bytes().saturating_add(keys.bytes().saturating_sub(self.space.unreadable.1))
@@ -50,7 +53,12 @@ impl Replica {
         let keys = self.state.keys.as_image();
         if self.space.unreadable.0 != keys.compacted() {
             self.space.unreadable = (keys.compacted(), keys.unreadable_bytes());
+            self.space.lingering = keys.lingering_index_bytes();
         }
+        let (unreadable, deletions) = self.space.lingering;
+        let index = keys.index_bytes().saturating_sub(unreadable);
+        let heap = self.state.store.as_image().bytes().saturating_add(index);
+        self.quota.observe_heap(heap, deletions, self.config.first_start.memory());
         let bytes = self.bytes();
         let is_news = self.quota.is_filling(now, bytes);
         self.quota.news(bytes).into_iter().for_each(|note| fx.note(note));
@@ -62,11 +70,11 @@ impl Replica {
         self.end_alarms(now, bytes);
     }
 
-    /// Reports which prefixes take the most memory.
+    /// Reports which prefixes take the most space.
     pub(super) fn found_largest(&mut self, largest: Vec<(String, u64)>, fx: &mut Effects<'_>) {
         self.space.finds = false;
-        if let Some(limit) = self.quota.limit() {
-            fx.note(Note::StoreFilling { bytes: self.bytes(), limit, largest });
+        if let Some(Usage { bytes, limit }) = self.quota.fullest(self.bytes()) {
+            fx.note(Note::StoreFilling { bytes, limit, largest });
         }
     }
 

@@ -25,6 +25,12 @@ pub(crate) fn usable() -> Option<u64> {
     machine.into_iter().chain(groups).chain(own).min()
 }
 
+/// Whether mapped files count against a limit, as they do under `ulimit -v`.
+pub(crate) fn limits_mappings() -> bool {
+    let limits = Process::myself().and_then(|process| process.limits());
+    limits.is_ok_and(|limits| matches!(limits.max_address_space.soft_limit, LimitValue::Value(_)))
+}
+
 /// The lowest limit of the control groups that `/proc/self/cgroup` names, and of their ancestors.
 /// In a container the names are often the host's, and only the mount itself exists.
 fn of_groups(named: &str, mount: &Path) -> Option<u64> {

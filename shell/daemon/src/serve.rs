@@ -13,11 +13,13 @@ use quorate_core::config::environment_proxy::EnvironmentProxy;
 use quorate_core::config::{Config, Recording, Settings};
 use quorate_core::interface::Exit;
 use quorate_shell::{Driver, Options, Platform as _, ReadinessListener, Stopper};
+use rustix::fs::statvfs;
 use tokio::runtime::{Builder, Runtime};
 use tracing::{Instrument as _, Span, info};
 
 use crate::ending::{print_exit, refuse};
 use crate::flags::{self, Command, Parsed};
+use crate::new_dir::nearest_dir;
 use crate::notify::Manager;
 use crate::platform::{Tokio, settle_wal_dir};
 use crate::recording::{Recorded, Switch};
@@ -101,11 +103,16 @@ pub(crate) fn print_config(parsed: &Parsed, json: bool) -> ExitCode {
     }
 }
 
-/// Notes how much memory there is, and which directories exist that the user may have meant: etcd's
+/// Notes the size of the memory and the disk, and directories that the user may have meant: etcd's
 /// data where this member would start without any, or a name that contains copied characters.
 pub(crate) fn look_around(settings: &mut Settings) {
     if let Some(bytes) = memory::usable() {
         settings.memory_found(bytes);
+    }
+    if !memory::limits_mappings()
+        && let Ok(disk) = statvfs(nearest_dir(Path::new(&settings.data_dir())))
+    {
+        settings.disk_found(disk.f_blocks.saturating_mul(disk.f_frsize));
     }
     if let Some(dir) = settings.etcd_dir().filter(|dir| Path::new(dir).is_dir()) {
         settings.etcd_dir_found(dir);

@@ -5,6 +5,7 @@
 
 mod effects;
 mod inbox;
+mod memory_limit;
 mod replies;
 #[cfg(test)]
 mod tests;

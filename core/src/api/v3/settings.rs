@@ -25,7 +25,7 @@ pub struct Settings {
     pub password_cost: u32,
     /// How this member makes signed tokens, if the driver has keys for them.
     pub signed_tokens: Option<Terms>,
-    /// `-quota-backend-bytes`: how many bytes of memory the store may take; `None` for no limit.
+    /// `-quota-backend-bytes`: how many bytes the store may take; `None` for no limit.
     pub quota: Option<u64>,
 }
 

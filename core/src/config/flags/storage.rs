@@ -48,8 +48,9 @@ pub const STORAGE: &[Flag] = &[
         "N",
         Grammar::Integer,
         "0",
-        "Maximum size of the store in memory, in bytes. Writes that would exceed it are refused. 0 \
-         means a quarter of the memory that this process may use; a negative number means no \
-         limit.",
+        "Maximum size of the store, in bytes. Writes that would exceed it are refused. 0 means a \
+         quarter of the file system with the data directory, or of the usable memory if that is \
+         more; a negative number means no limit. In any case, the part of the store that stays in \
+         memory may take 40 percent of the usable memory.",
     ),
 ];

@@ -54,7 +54,7 @@ impl KeySizes {
             let beginnings = ["etcd_mvcc_", DEBUGGING];
             beginnings.map(|beginning| make.counter(&format!("{beginning}{name}"), help))
         };
-        let size = "Bytes of memory that the keys of both APIs take.";
+        let size = "Bytes that the keys of both APIs take.";
         Self {
             bytes: [
                 "etcd_mvcc_db_total_size_in_bytes",
@@ -64,7 +64,7 @@ impl KeySizes {
             .map(|name| make.gauge(name, size)),
             quota: make.gauge(
                 "etcd_server_quota_backend_bytes",
-                "Bytes of memory that the keys may take; 0 for no limit.",
+                "Bytes that the keys may take; 0 for no limit.",
             ),
             keys: gauge("keys_total", "Keys of the v3 API."),
             revision: gauge("current_revision", "The revision of the last change."),

@@ -148,7 +148,9 @@ impl<P: Platform> Effects<P> {
             Output::Publish(view) => self.shared.published.publish(view),
             Output::Note(note) => {
                 self.shared.counted.note(now, &note);
-                log::told(&note, Names::new(&self.shared));
+                if !super::memory_limit::log(&note, self.shared.options.v3.quota) {
+                    log::told(&note, Names::new(&self.shared));
+                }
                 if let Some(listener) = &self.listener {
                     readiness::tell(listener, &note);
                 }

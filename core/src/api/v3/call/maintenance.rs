@@ -13,8 +13,8 @@ use crate::messages::maintenance::{
     DowngradeAction, DowngradeRequest, HashKvResponse, HashResponse, StatusResponse,
 };
 
-/// The state of this member. The size is that of all keys in memory, which the quota limits: there is
-/// no file that could hold unused space.
+/// The state of this member. The size is that of all keys and values, which the quota limits. Unused
+/// space in files does not count: the member frees it by itself.
 pub(super) fn status(view: &View, quota: Option<u64>) -> StatusResponse {
     let number = |bytes| i64::try_from(bytes).unwrap_or(i64::MAX);
     let size = number(view.bytes());
