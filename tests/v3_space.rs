@@ -71,7 +71,7 @@ fn a_full_store_takes_what_makes_room_and_writes_again_by_itself() {
     assert_eq!(cluster.client.get(&cluster.url(0, "/health")).expect("answered").status, 503);
     wait_until("the log names what takes the memory", || {
         let log = cluster.process(0).log();
-        log.contains("of its limit, -quota-backend-bytes; most memory is taken by /big/ (")
+        log.contains("of its limit, -quota-backend-bytes; most space is taken by /big/ (")
     });
 
     // The alarm outlasts a restart, and so does the knowledge that nobody has asked for it.

@@ -524,6 +524,8 @@ impl Replica {
         if !self.publishes() || !core::mem::take(&mut self.changed) {
             return;
         }
+        let mut keys = self.state.keys.image();
+        keys.transfers = self.snapshots.transfers().map(Arc::new);
         fx.out.push(Output::Publish(Arc::new(View {
             member: Some(self.owner.member),
             cluster_id: Some(self.owner.cluster),
@@ -543,7 +545,7 @@ impl Replica {
             cluster: self.members().clone(),
             auth: self.state.auth.clone(),
             store: self.state.store.image(),
-            keys: self.state.keys.image(),
+            keys,
             users: self.state.users.image(),
             alarms: self.state.alarms.clone(),
             has_v3: self.state.has_v3,
@@ -553,7 +555,6 @@ impl Replica {
             applied: self.raft.applied_index(),
             term: self.raft.term(),
             leader: self.raft.leader(),
-            transfers: self.snapshots.transfers(),
         })));
     }
 

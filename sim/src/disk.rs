@@ -18,6 +18,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use quorate_core::base::disk::{DiskError, DiskErrorKind, Done, FileId, Found, Op, Ticket};
+use quorate_core::storage::checkpoint::SEGMENT_DIR;
 
 pub use crash::Damage;
 pub(crate) use system::{FAILED, NO_FILES, NO_SPACE};
@@ -35,6 +36,13 @@ pub struct Disk {
     unopened: BTreeMap<FileId, DiskError>,
     poisoned: BTreeMap<Inode, DiskError>,
     poisoned_paths: BTreeMap<Arc<str>, DiskError>,
+}
+
+/// Whether an operation ends together with the one before it, without a draw of its own. A start lists
+/// the segments right after the snapshots. All delays come from one stream, so a draw for this would move
+/// every recorded scenario with a restart off its path.
+pub(crate) fn takes_no_time(op: &Op) -> bool {
+    matches!(op, Op::List { path, .. } if **path == *SEGMENT_DIR)
 }
 
 /// The ticket of an operation that has one.

@@ -81,7 +81,7 @@ fn of_member(
     if let Some(hurdle) = member.hurdle {
         fields.plain_string("waitsFor", hurdle.words());
     }
-    if let Some(transfer) = view.transfers.outgoing(member.id) {
+    if let Some(transfer) = view.transfers().outgoing(member.id) {
         fields.value("transfer", |w| w.object(|fields| of_transfer(fields, transfer)));
     }
 }
@@ -119,6 +119,7 @@ mod tests {
     use crate::base::id::MemberId;
     use crate::base::member::Member;
     use crate::base::time::Now;
+    use crate::base::transfer::Transfers;
     use crate::interface::Failure;
     use crate::interface::progress::{Hurdle, MemberProgress, Progress};
     use crate::raft::{Followed, Lag};
@@ -162,7 +163,8 @@ mod tests {
         let failure = Some("cannot write \"a\"".into());
         let transfer = TransferStatus { index: 7, received: 20, total: 50, failure };
         let mut view = view();
-        view.transfers.outgoing.push((OTHER, transfer.clone()));
+        let outgoing = vec![(OTHER, transfer.clone())];
+        view.keys.transfers = Some(Transfers { outgoing, ..Transfers::default() }.into());
         let reply = reply(&progress(None), &view, &Stats::new(Now::default()));
         let body: serde_json::Value = serde_json::from_slice(&reply.body).unwrap();
         let of = |place: usize| body["members"][place]["transfer"].clone();

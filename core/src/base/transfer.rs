@@ -1,9 +1,15 @@
-//! The progress of a checkpoint transfer, for operators.
+//! The checkpoint transfers of a member, as its operators and its peers see them.
 
+use alloc::collections::BTreeMap;
 use alloc::string::String;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
 use core::fmt;
 
+use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+
+use super::id::MemberId;
 
 /// The part of a member in a transfer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,5 +47,39 @@ impl fmt::Display for TransferStatus {
             None => f.write_str("not started")?,
         }
         self.failure.iter().try_for_each(|failure| write!(f, ": {failure}"))
+    }
+}
+
+/// The checkpoint transfers that a member takes part in.
+#[derive(Clone, Debug, Default)]
+pub struct Transfers {
+    pub(crate) incoming: Option<TransferStatus>,
+    /// The offered file whose damage has ended the incoming transfer.
+    pub(crate) damaged: Option<String>,
+    pub(crate) outgoing: Vec<(MemberId, TransferStatus)>,
+    /// The files that the followers in `outgoing` may fetch, by name.
+    pub(crate) offered: Option<Arc<BTreeMap<String, Bytes>>>,
+    /// Bytes of the entries that this member has applied since its start.
+    pub(crate) applied_bytes: u64,
+}
+
+impl Transfers {
+    /// Those of a member that takes part in none.
+    pub(crate) const NONE: &Self = &Self {
+        incoming: None,
+        damaged: None,
+        outgoing: Vec::new(),
+        offered: None,
+        applied_bytes: 0,
+    };
+
+    /// The transfer from the leader to this member. One that has failed stays until the next begins.
+    pub const fn incoming(&self) -> Option<&TransferStatus> {
+        self.incoming.as_ref()
+    }
+
+    /// The transfer from this member to a follower, as the follower has last reported it.
+    pub fn outgoing(&self, to: MemberId) -> Option<&TransferStatus> {
+        self.outgoing.iter().find(|(peer, _)| *peer == to).map(|(_, status)| status)
     }
 }

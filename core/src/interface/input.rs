@@ -132,7 +132,7 @@ pub enum Computed {
     Verified(bool),
     /// The checksum of the v3 keyspace, or why there is none.
     HashedKeys(Result<KvHash, keyspace::Error>),
-    /// The prefixes whose keys take the most memory, each with their approximate size in bytes.
+    /// The prefixes whose keys take the most space, each with their approximate size in bytes.
     Largest(Vec<(String, u64)>),
     /// The next piece of a snapshot file.
     Piece(Piece),

@@ -127,7 +127,7 @@ pub enum Task {
     },
     /// Lay out the database of a snapshot: [`database::Contents::lay_out`].
     LayOut(database::Contents),
-    /// Find the prefixes whose keys take the most memory.
+    /// Find the prefixes whose keys take the most space.
     FindLargest {
         /// The keyspace of the v3 API.
         keys: keyspace::Image,

@@ -6,13 +6,14 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 
+use super::Stamp;
 use super::v3::Tally;
-use super::{Stamp, Transfers};
 use crate::alarms::Alarms;
 use crate::auth::Auth;
 use crate::base::id::{ClusterId, MemberId};
 use crate::base::member::Member;
 use crate::base::time::ExpiryClock;
+use crate::base::transfer::Transfers;
 use crate::cluster::Cluster;
 use crate::cluster::boots::Known;
 use crate::cluster::identity::Introduction;
@@ -71,14 +72,17 @@ pub struct View {
     pub term: u64,
     /// The leader, if it is known.
     pub leader: Option<MemberId>,
-    /// The checkpoint transfers from and to this member.
-    pub transfers: Transfers,
 }
 
 impl View {
     /// This member's introduction to `peer`, with what it has recorded of that peer's past.
     pub fn said_to(&self, peer: MemberId) -> Introduction {
         Introduction { evidence: self.peers.get(&peer).copied(), ..self.said }
+    }
+
+    /// The checkpoint transfers from and to this member.
+    pub fn transfers(&self) -> &Transfers {
+        self.keys.transfers.as_deref().unwrap_or(Transfers::NONE)
     }
 
     /// This member as the peer protocol sees it. `None` before the boot decision.
@@ -144,7 +148,6 @@ impl View {
             applied: 0,
             term: 0,
             leader: None,
-            transfers: Transfers::default(),
         }
     }
 }

@@ -7,12 +7,18 @@ use super::Change;
 use super::history::History;
 use super::lease::Lease;
 use super::record::Record;
+use crate::base::transfer::Transfers;
 use crate::base::tree::Tree;
 
 /// A version of the keyspace, structurally shared with the keyspace that it was taken from. It never
 /// changes. Cloning is O(1).
 #[derive(Clone)]
-pub struct Image(Arc<State>);
+pub struct Image {
+    state: Arc<State>,
+    /// In a published view, the member's checkpoint transfers. They travel here because the view cannot
+    /// get another field: programs for earlier releases build it with a struct literal.
+    pub(crate) transfers: Option<Arc<Transfers>>,
+}
 
 /// The content of an image.
 #[derive(Clone)]
@@ -65,31 +71,31 @@ impl Image {
     }
 
     pub(super) fn new(state: State) -> Self {
-        Self(Arc::new(state))
+        Self { state: Arc::new(state), transfers: None }
     }
 
     pub(super) fn state(&self) -> &State {
-        &self.0
+        &self.state
     }
 
     /// The state, for writing in place. If other images share it, it is copied first.
     pub(super) fn state_mut(&mut self) -> &mut State {
-        Arc::make_mut(&mut self.0)
+        Arc::make_mut(&mut self.state)
     }
 
     /// The revision of the last change; 1 before the first one.
     pub fn revision(&self) -> i64 {
-        self.0.revision
+        self.state.revision
     }
 
     /// The first revision that can be read: that of the last compaction. −1 before the first one.
     pub fn compacted(&self) -> i64 {
-        self.0.compacted
+        self.state.compacted
     }
 
     /// How many keys exist.
     pub fn len(&self) -> usize {
-        self.0.keys.live()
+        self.state.keys.live()
     }
 
     /// Whether no key exists.
@@ -100,13 +106,13 @@ impl Image {
     /// About how many bytes the keys take, with their values and history. What a compaction has
     /// freed counts until it is swept. So members can differ for a while.
     pub fn bytes(&self) -> u64 {
-        self.0.size.total
+        self.state.size.total
     }
 
     /// The part of [`bytes`](Self::bytes) that always stays in memory: keys, short values, and the
     /// structures that find them. The rest are long values, which checkpoints move to the disk.
     pub fn index_bytes(&self) -> u64 {
-        self.0.size.total.saturating_sub(self.0.size.on_disk)
+        self.state.size.total.saturating_sub(self.state.size.on_disk)
     }
 
     /// The [index bytes](Self::index_bytes) that only the next compaction frees: those among the
@@ -122,13 +128,13 @@ impl Image {
     /// The changes from a revision on, in their order. Those from the compacted revision on are
     /// always there. Older ones are there until they are swept.
     pub fn changes(&self, revision: i64) -> impl Iterator<Item = &Change> {
-        self.0.history.since(revision)
+        self.state.history.since(revision)
     }
 }
 
 impl fmt::Debug for Image {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (revision, compacted) = (&self.0.revision, &self.0.compacted);
+        let (revision, compacted) = (&self.state.revision, &self.state.compacted);
         f.debug_struct("Image")
             .field("revision", revision)
             .field("compacted", compacted)

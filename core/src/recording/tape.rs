@@ -110,7 +110,11 @@ impl Piece {
     pub fn len(&self) -> usize {
         match self {
             Self::Events(events) => events.len(),
-            Self::Start(_) | Self::Large(_) => 0,
+            Self::Large(input) => match &**input {
+                Input::Http { result: Ok(answer), .. } => answer.body.len(),
+                _ => 0,
+            },
+            Self::Start(_) => 0,
         }
     }
 

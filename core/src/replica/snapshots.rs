@@ -28,7 +28,8 @@ use crate::base::http::Answer;
 use crate::base::id::{CallId, LogId};
 use crate::base::note::Note;
 use crate::base::time::Instant;
-use crate::interface::{Computed, Effects, Exit, Transfers};
+use crate::base::transfer::Transfers;
+use crate::interface::{Computed, Effects, Exit};
 use crate::keyspace::Dropped;
 use crate::keyspace::segment::SegmentId;
 use crate::raft::{ConfState, Log, Snapshot};
@@ -127,7 +128,8 @@ impl Snapshots {
     /// Makes a snapshot from the disk or from the leader the base of the next one. Returns its state.
     pub(super) fn continue_from(&mut self, last: LogId, conf: ConfState, content: Loaded) -> Dump {
         let Loaded { dump, catalog, dropped, len } = content;
-        self.schedule.saved(len, catalog.as_ref(), &dropped);
+        let dropped_bytes = dropped.iter().map(|record| u64::from(record.bytes)).sum();
+        self.schedule.saved(len, catalog.as_ref(), dropped_bytes);
         self.newest = Some(Saved { last, conf, catalog: catalog.map(Arc::new) });
         self.dropped = dropped;
         self.unmapped.clear();
@@ -167,20 +169,20 @@ impl Snapshots {
         self.dropped.fill(Dropped::default());
     }
 
-    /// The transfers, for the view.
-    pub(super) fn transfers(&self) -> Transfers {
+    /// The transfers, if there are any, for the view.
+    pub(super) fn transfers(&self) -> Option<Transfers> {
         let failed = self.failed_download.as_ref();
         let incoming = match &self.job {
             Job::Downloading(download) => Some(download.status()),
             _ => failed.map(|report| &report.status),
         };
-        Transfers {
+        (incoming.is_some() || !self.uploads.is_empty()).then(|| Transfers {
             incoming: incoming.cloned(),
             damaged: failed.and_then(|report| report.damaged.clone()),
             outgoing: self.uploads.statuses(),
             offered: self.uploads.offered_files(),
             applied_bytes: self.applied_bytes,
-        }
+        })
     }
 
     fn catalog(&self) -> Option<&Catalog> {

@@ -154,7 +154,7 @@ impl Making {
         let Some(state) = self.state.take() else {
             return Step::Snapshot(Saver::start(*owner, snapshot, script), None);
         };
-        let pieces = Pieces::new(*owner, snapshot.last, snapshot.conf.clone(), state);
+        let pieces = Pieces::new(*owner, snapshot.last, snapshot.conf.clone(), state, None);
         write_chunk(Saver::create(snapshot.last, script), Some(pieces), script)
     }
 

@@ -9,8 +9,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use quorate_core::base::note::Note;
 use quorate_core::base::time::{Instant, Now};
 use quorate_core::base::timer::Timer;
+use quorate_core::base::transfer::Direction;
 use quorate_core::config::{Config, Recording};
 use quorate_core::interface::{Input, Output};
 use quorate_core::node::Node;
@@ -142,9 +144,14 @@ impl Recorded {
     /// switched off.
     fn copy(&self) -> Option<MemberCopy> {
         let copy = self.node.copy()?;
-        let (bytes, limit) = (copy.bytes(), self.state_limit);
+        self.admits(copy.bytes()).then_some(copy)
+    }
+
+    /// Whether a state of this size can be recorded. If not, the recording is switched off.
+    fn admits(&self, bytes: u64) -> bool {
+        let limit = self.state_limit;
         if bytes <= limit {
-            return Some(copy);
+            return true;
         }
         warn!(
             bytes,
@@ -153,7 +160,7 @@ impl Recorded {
              which is made in memory; they have {bytes} bytes, and at most {limit} fit"
         );
         self.switch.set(false);
-        None
+        false
     }
 
     /// Opens the directory. Returns whether it can be written.
@@ -222,6 +229,16 @@ impl Recorded {
     }
 }
 
+/// The size of the checkpoint, if the output is about one that this member fetches.
+const fn incoming_bytes(output: &Output) -> Option<u64> {
+    match output {
+        Output::Note(Note::CheckpointTransfer {
+            direction: Direction::Receiving, status, ..
+        }) => Some(status.total),
+        _ => None,
+    }
+}
+
 /// The largest state that can be recorded if this process may use `memory` bytes.
 fn state_limit(memory: Option<u64>) -> u64 {
     memory.map_or(STATE_MAX, |memory| STATE_MAX.min(memory / MEMORY_PER_STATE))
@@ -237,6 +254,10 @@ impl Machine for Recorded {
         self.node.handle(now, input, out);
         if let Some(tape) = &mut self.tape {
             tape.outputs(&out[before..]);
+            // The recording would get a copy of the state that the member is about to fetch.
+            if let Some(bytes) = out[before..].iter().find_map(incoming_bytes) {
+                self.admits(bytes);
+            }
         } else if self.switch.is_on()
             && out[before..].iter().any(|output| matches!(output, Output::Route(_)))
         {

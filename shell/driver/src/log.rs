@@ -228,7 +228,7 @@ fn storage(note: &Note) {
         Note::StoreFilling { bytes, limit, largest } => warn!(
             bytes,
             limit,
-            "the store holds {}% of its limit, -quota-backend-bytes; most memory is taken by {}",
+            "the store holds {}% of its limit, -quota-backend-bytes; most space is taken by {}",
             bytes.saturating_mul(100) / (*limit).max(1),
             prefixes(largest)
         ),
@@ -237,7 +237,7 @@ fn storage(note: &Note) {
     }
 }
 
-/// The prefixes that take the most memory, with their sizes.
+/// The prefixes that take the most space, with their sizes.
 fn prefixes(largest: &[(String, u64)]) -> String {
     if largest.is_empty() {
         return "keys without a common prefix".into();

@@ -250,8 +250,9 @@ impl<M: Machine> World<M> {
     fn disk_op(&mut self, process: Process, op: Op) {
         let sync = matches!(op, Op::Sync { .. } | Op::SyncDir { .. });
         let mean = if sync { self.options.disk_sync_us } else { self.options.disk_op_us };
-        let mut takes = self.chances.disk.wait(mean * 1000);
-        if self.healthy.is_none() && self.chances.disk.hit(self.options.stall_ppm) {
+        let is_instant = disk::takes_no_time(&op);
+        let mut takes = if is_instant { 0 } else { self.chances.disk.wait(mean * 1000) };
+        if !is_instant && self.healthy.is_none() && self.chances.disk.hit(self.options.stall_ppm) {
             self.stats.stalls += 1;
             takes += self.chances.disk.wait(self.options.stall_ms * MS);
         }

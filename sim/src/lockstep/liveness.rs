@@ -48,9 +48,7 @@ impl<M: Machine> Settles for World<M> {
     }
 
     fn progress(&self) -> (bool, bool) {
-        // Without writers of the v2 API, `missing_v3` demands the write.
-        let needs_no_write = !self.options.writes_v2() && self.options.writes_v3();
-        (self.progress || needs_no_write, self.clients_wait())
+        (self.progress, self.clients_wait())
     }
 
     fn watch_due(&self) -> Option<String> {
@@ -70,6 +68,8 @@ impl<M: Machine> World<M> {
         self.calm_since = self.time;
         self.healthy = Some(healthy.clone());
         self.quiet = true;
+        // Without writers of the v2 API, only `missing_v3` demands a write.
+        self.progress |= !self.options.writes_v2() && self.options.writes_v3();
         calm::put_right(self, &healthy);
         self.drop_requests();
         self.drop_requests_v3();

@@ -70,6 +70,10 @@ async fn carry_out(
             executor.push(ops);
         }
         let takes = match executor.next() {
+            Some(Step::Op(op)) if crate::disk::takes_no_time(op) => {
+                executor.advance(&mut report);
+                continue;
+            }
             Some(step) => world.lock().disk_takes(process, is_sync(step)),
             None => match batches.recv().await {
                 Some(ops) => {

@@ -12,8 +12,8 @@ use crate::wire::transfer::{APPLIED_BYTES, Report, requested_range};
 pub(super) fn status(view: &View) -> Reply {
     let report = Report {
         member: view.member.unwrap_or_default(),
-        status: view.transfers.incoming.clone().unwrap_or_default(),
-        damaged: view.transfers.damaged.clone(),
+        status: view.transfers().incoming.clone().unwrap_or_default(),
+        damaged: view.transfers().damaged.clone(),
     };
     reply::json(200, serde_json::to_vec(&report).unwrap_or_default().into())
 }
@@ -22,7 +22,7 @@ pub(super) fn status(view: &View) -> Reply {
 pub(super) fn chunk(head: &Head, name: &str, view: &View) -> Result<Reply, Reply> {
     let not_offered = || reply::text(404, "this file is not offered\n");
     let from = view.local().ok_or_else(not_offered)?.check_download(head)?;
-    let transfers = &view.transfers;
+    let transfers = view.transfers();
     let offered = transfers.offered.as_ref().filter(|_| transfers.outgoing(from).is_some());
     let file = offered.and_then(|files| files.get(name)).ok_or_else(not_offered)?;
     let range = requested_range(&head.query).filter(|range| range.end <= file.len());

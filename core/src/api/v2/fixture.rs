@@ -52,7 +52,6 @@ pub(crate) fn view() -> View {
         applied: 4,
         term: 2,
         leader: Some(MEMBER),
-        transfers: crate::interface::Transfers::default(),
     }
 }
 

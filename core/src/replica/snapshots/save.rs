@@ -42,8 +42,10 @@ pub(super) struct Schedule {
     size: u64,
     /// Bytes of its segments.
     segment_bytes: u64,
-    /// Bytes of records that can be dropped before segments need rewriting.
+    /// Bytes of garbage that they can take before they need rewriting.
     room_for_garbage: i64,
+    /// Bytes of the records that were dropped since.
+    dropped_bytes: u64,
     /// Whether the last attempt has failed for lack of space or descriptors.
     has_failed: bool,
     /// Nothing is written before this time.
@@ -56,9 +58,10 @@ pub(super) struct Schedule {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Draft {
     pub(super) saved: Saved,
-    /// The bytes of all applied entries, and the number of dropped records, when it began.
+    /// When it began: the bytes of all applied entries, and the number and bytes of dropped records.
     applied_bytes: u64,
     dropped: usize,
+    dropped_bytes: u64,
     /// Bytes of its file.
     size: u64,
     new_segments: Vec<SegmentId>,
@@ -82,17 +85,17 @@ impl Schedule {
         self.due = index;
     }
 
-    /// Records a snapshot file of `size` bytes. Its catalog does not list the `dropped` records yet.
-    pub(super) fn saved(&mut self, size: u64, catalog: Option<&Catalog>, dropped: &[Dropped]) {
+    /// Records a snapshot file of `size` bytes. Its catalog does not list `dropped_bytes` yet.
+    pub(super) fn saved(&mut self, size: u64, catalog: Option<&Catalog>, dropped_bytes: u64) {
         self.size = size;
         self.segment_bytes = catalog.map_or(0, Catalog::len);
         self.room_for_garbage = catalog.map_or(0, Catalog::room_for_garbage);
         self.has_failed = false;
-        dropped.iter().for_each(|record| self.dropped(*record));
+        self.dropped_bytes = dropped_bytes;
     }
 
     pub(super) fn dropped(&mut self, record: Dropped) {
-        self.room_for_garbage -= i64::from(record.bytes);
+        self.dropped_bytes += u64::from(record.bytes);
     }
 }
 
@@ -128,6 +131,7 @@ impl Replica {
             saved,
             applied_bytes: self.snapshots.applied_bytes,
             dropped: self.snapshots.dropped.len(),
+            dropped_bytes: self.snapshots.schedule.dropped_bytes,
             size: 0,
             new_segments: Vec::new(),
         });
@@ -192,7 +196,7 @@ impl Replica {
     fn can_free_space(&self) -> bool {
         let schedule = &self.snapshots.schedule;
         let worthwhile = self.config.bounds.log_bytes.max(schedule.size);
-        let excess = u64::try_from(-schedule.room_for_garbage).unwrap_or(0);
+        let excess = schedule.dropped_bytes.saturating_sub_signed(schedule.room_for_garbage);
         let obsolete = self.snapshots.files.obsolete_bytes();
         // A member that has not caught up may have the segments of a transfer that will resume. During a
         // sweep, more is still to come.
@@ -356,7 +360,8 @@ impl Replica {
             snapshots.dropped.clear();
         }
         snapshots.schedule.applied_bytes = draft.applied_bytes;
-        snapshots.schedule.saved(draft.size, draft.saved.catalog.as_deref(), &snapshots.dropped);
+        let dropped_bytes = snapshots.schedule.dropped_bytes - draft.dropped_bytes;
+        snapshots.schedule.saved(draft.size, draft.saved.catalog.as_deref(), dropped_bytes);
         snapshots.newest = Some(draft.saved);
         snapshots.unmapped = draft.new_segments;
         self.mark(Mark::Saved(last), fx);
