@@ -389,6 +389,9 @@ impl Replica {
                 }
                 self.stamp_forwarded(now, entries);
             }
+            if matches!(message.body, Body::Snapshot(_)) {
+                self.note_snapshot_sender(from, message.term);
+            }
             self.raft.step(now, message);
         }
     }

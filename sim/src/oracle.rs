@@ -25,6 +25,7 @@ mod snapshots;
 pub mod state_equality;
 mod swapped_directories;
 mod token;
+mod transfers;
 pub mod ttl;
 pub mod v3;
 mod violation;
@@ -37,11 +38,13 @@ use std::collections::BTreeSet;
 
 use quorate_core::base::id::{CallId, LogId, MemberId};
 use quorate_core::base::note::Note;
+use quorate_core::base::transfer::TransferStatus;
 use quorate_core::cluster::identity::Introduction;
 use quorate_core::interface::{Exit, Stamp, Task, View};
 use quorate_core::raft::{Body, Message};
 use quorate_core::store;
 use quorate_core::store::{Command, Watch};
+use quorate_core::wire::transfer::FILE_PREFIX;
 
 pub use violation::{Kind, Violation};
 
@@ -71,6 +74,7 @@ pub struct Oracles {
     swapped_directories: swapped_directories::SwappedDirectories,
     incarnations: incarnations::Incarnations,
     repetition: repetition::Repetition,
+    transfers: transfers::Transfers,
     keyspaces: v3::Keyspaces,
     /// Whether a restored member has broken a promise that it could no longer know about.
     untold: bool,
@@ -101,6 +105,7 @@ impl Oracles {
             swapped_directories: swapped_directories::SwappedDirectories::new(members),
             incarnations: incarnations::Incarnations::new(members),
             repetition: repetition::Repetition::new(members),
+            transfers: transfers::Transfers::default(),
             keyspaces: v3::Keyspaces::new(members),
             untold: false,
             time: 0,
@@ -228,6 +233,37 @@ impl Oracles {
         }
         let applied = machine.standing().map_or(0, |now| now.applied);
         self.state.dumps(node, applied, machine)
+    }
+
+    /// A snapshot of a term has reached a member.
+    pub fn offered(&mut self, node: usize, term: u64) {
+        self.transfers.offered(node, term);
+    }
+
+    /// A member calls another server.
+    ///
+    /// # Errors
+    /// The promise that is broken.
+    pub fn calls<M: Machine>(&self, node: usize, machine: &M, url: &str) -> Result<(), Violation> {
+        match machine.standing() {
+            Some(now) if url.contains(FILE_PREFIX) => self.transfers.fetches(node, now.term),
+            _ => Ok(()),
+        }
+    }
+
+    /// A member reports on its download. The simulator has damaged data `damages` times so far.
+    ///
+    /// # Errors
+    /// The promise that is broken.
+    pub fn downloads<M: Machine>(
+        &mut self,
+        node: usize,
+        machine: &M,
+        status: &TransferStatus,
+        damages: u64,
+    ) -> Result<(), Violation> {
+        let term = machine.standing().map_or(0, |now| now.term);
+        self.transfers.reported(node, status, term, damages)
     }
 
     /// A member sent a message.

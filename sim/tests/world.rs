@@ -18,7 +18,7 @@ const FEW_RUNS: u64 = 10;
 
 /// Counters that these runs need not reach: what is rare by its nature, and what only the lockstep
 /// world has.
-const RARE: [&str; 15] = [
+const RARE: [&str; 16] = [
     "undecided",
     "torn_tails",
     "cleared",
@@ -34,6 +34,7 @@ const RARE: [&str; 15] = [
     "unknown_dropped",
     "snapshots_given_up",
     "damage_exits",
+    "transfers_interrupted",
 ];
 
 /// A percentage of the runs.

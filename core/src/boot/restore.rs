@@ -48,6 +48,8 @@ enum Reading {
         asked: Candidate,
         found: Material,
     },
+    /// The snapshot before the chosen one, which tells which segments it needs.
+    Fallback(Ticket, Material),
     /// The segments of a sound snapshot file.
     Segments {
         verifier: Verifier,
@@ -66,6 +68,8 @@ struct Material {
     segments: BTreeMap<SegmentId, Bytes>,
     /// The segments that have made a newer snapshot useless.
     damaged: BTreeSet<SegmentId>,
+    /// The segments of the snapshot before the sound one. `None` if that cannot be read.
+    fallback: Option<Vec<SegmentId>>,
 }
 
 /// What was read from disk.
@@ -153,8 +157,10 @@ impl Restore {
             return Ok(None);
         }
         // The verifier of a snapshot that was given up may have asked for more missing segments.
-        let is_stale = matches!(&self.reading, Some(Reading::Snapshots { ticket, .. }) if *ticket != done.ticket);
-        if is_stale && is_absent(done) {
+        if let Some(Reading::Snapshots { ticket, .. }) = &self.reading
+            && *ticket != done.ticket
+            && is_absent(done)
+        {
             return Ok(None);
         }
         let found = done.result.clone().map_err(|error| self.unreadable(&error))?;
@@ -186,6 +192,13 @@ impl Restore {
                 let mut verifier = Verifier::default();
                 verifier.add(checkpoint::listed_segments(&snapshot.data), io);
                 self.verify(verifier, snapshot, found, io.script())
+            }
+            (Some(Reading::Fallback(ticket, found)), Found::Bytes(bytes))
+                if ticket == done.ticket =>
+            {
+                let older = snap::decode(&bytes).ok();
+                let fallback = older.map(|(_, older)| checkpoint::listed_segments(&older.data));
+                self.finish(Material { fallback, ..found }, script).map(Some)
             }
             (reading, _) => {
                 self.reading = reading;
@@ -223,8 +236,9 @@ impl Restore {
         let known = |candidate: &Candidate| recovered.marks.contains(&candidate.id);
         let waiting = snap::candidates(snapshots).into_iter().filter(known).collect();
         let (segments, damaged) = Default::default();
+        let fallback = Some(Vec::new());
         self.read_snapshot(
-            Material { recovered, waiting, readable: None, segments, damaged },
+            Material { recovered, waiting, readable: None, segments, damaged, fallback },
             script,
         )
     }
@@ -238,8 +252,14 @@ impl Restore {
         script: &mut Script,
     ) -> Result<Option<Loaded>, Refusal> {
         if verifier.is_done() {
-            let found = Material { readable: Some(snapshot), segments: verifier.take(), ..found };
-            return self.finish(found, script).map(Some);
+            let mut found =
+                Material { readable: Some(snapshot), segments: verifier.take(), ..found };
+            let has_segments = self.listings[2].1.as_ref().is_some_and(|files| !files.is_empty());
+            let Some(older) = found.waiting.pop_front().filter(|_| has_segments) else {
+                return self.finish(found, script).map(Some);
+            };
+            self.reading = Some(Reading::Fallback(read(older.path, script), found));
+            return Ok(None);
         }
         self.reading = Some(Reading::Segments { verifier, snapshot, found });
         Ok(None)
@@ -260,7 +280,7 @@ impl Restore {
     }
 
     fn finish(&self, found: Material, script: &mut Script) -> Result<Loaded, Refusal> {
-        let Material { mut recovered, readable, segments, damaged, .. } = found;
+        let Material { mut recovered, readable, segments, damaged, fallback, .. } = found;
         if is_blank(&recovered) {
             let segments = self.listings[0].1.iter().flatten();
             let path = |entry: &DirEntry| Arc::from(format!("{}/{}", wal::DIR, entry.name));
@@ -296,6 +316,7 @@ impl Restore {
         let listing = self.listings[2].1.as_deref().unwrap_or_default();
         let catalog = snapshot.as_ref().and_then(|restored| restored.content.catalog.as_ref());
         let mut segments = SegmentFiles::new(listing, catalog, script);
+        segments.set_previous(fallback);
         if !choice.skipped.is_empty() {
             segments.keep_all();
         }

@@ -57,12 +57,19 @@ const UNKNOWN: u64 = 2 << 30;
 /// being received.
 const PART: u64 = 4;
 
+/// The most that the size of the disk allows by default. Each segment is a memory mapping, twice during a
+/// transfer, and Linux gives a process 65,530 of them (`vm.max_map_count`).
+const OF_DISK_MAX: u64 = 64 << 30;
+
 /// The limit in bytes for a value of `-quota-backend-bytes`, if this process may use `memory` bytes, and
 /// its file system has `disk` bytes; `None` for no limit.
 fn limit(given: i64, memory: Option<u64>, disk: Option<u64>) -> Option<u64> {
     match given {
         // If the memory is unknown, only this limit keeps the index from outgrowing it.
-        0 => Some(memory.map_or(UNKNOWN, |memory| memory.max(disk.unwrap_or(0)) / PART)),
+        0 => {
+            let of_disk = (disk.unwrap_or(0) / PART).min(OF_DISK_MAX);
+            Some(memory.map_or(UNKNOWN, |memory| of_disk.max(memory / PART)))
+        }
         _ => u64::try_from(given).ok(),
     }
 }
@@ -76,6 +83,7 @@ mod tests {
         let (memory, disk) = (Some(16 << 30), Some(100 << 30));
         assert_eq!(limit(0, memory, disk), Some(25 << 30));
         assert_eq!(limit(0, memory, Some(1 << 30)), Some(4 << 30));
+        assert_eq!(limit(0, memory, Some(2 << 40)), Some(64 << 30));
         assert_eq!(limit(0, memory, None), Some(4 << 30));
         assert_eq!(limit(0, None, disk), Some(2 << 30));
         assert_eq!(limit(1000, memory, disk), Some(1000));

@@ -140,16 +140,21 @@ impl State {
             }
             if records.len() < wanted { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
         });
-        if !in_order {
+        if target == SortTarget::Value {
+            // Reading a value may mean a page fault and a checksum, so each is read once.
+            let mut keyed: Vec<_> =
+                records.iter().map(|record| (record.value(), *record)).collect();
+            keyed.sort_by(|(a, _), (b, _)| if descending { b.cmp(a) } else { a.cmp(b) });
+            records = keyed.into_iter().map(|(_, record)| record).collect();
+        } else if !in_order {
             // Keys that are equal in this respect stay in their order.
             records.sort_by(|a, b| {
                 let (a, b) = if descending { (b, a) } else { (a, b) };
                 match target {
-                    SortTarget::Key => a.key().cmp(b.key()),
+                    SortTarget::Key | SortTarget::Value => unreachable!("these are sorted above"),
                     SortTarget::Version => a.version.cmp(&b.version),
                     SortTarget::Create => a.create_revision.cmp(&b.create_revision),
                     SortTarget::Mod => a.mod_revision.cmp(&b.mod_revision),
-                    SortTarget::Value => a.value().cmp(&b.value()),
                 }
             });
         }

@@ -5,6 +5,7 @@
 //! stays immutable for its readers.
 
 use core::num::NonZeroU64;
+use core::panic::RefUnwindSafe;
 
 use bytes::Bytes;
 use spin::RwLock;
@@ -20,6 +21,9 @@ pub const DAMAGED_VALUE: &str = "a stored value has a wrong checksum";
 /// A value outside its record. The default is empty.
 #[derive(Default)]
 pub(super) struct Value(RwLock<Location>);
+
+// No code panics while it holds the lock.
+impl RefUnwindSafe for Value {}
 
 #[derive(Clone, Default)]
 struct Location {

@@ -187,6 +187,15 @@ impl Raft {
         self.send(id, Gate::HardState, Body::Snapshot(snapshot));
     }
 
+    /// Records that a follower has installed the snapshot at `index`, and needs the entries after it. A
+    /// short silence during a long transfer makes the leader forget that.
+    pub(crate) fn catches_up_from(&mut self, id: MemberId, index: u64) {
+        let last = self.log.last().index;
+        if let Some(progress) = self.progress_of(id).filter(|progress| progress.matched < last) {
+            progress.restored = index;
+        }
+    }
+
     /// The last entry that no follower needs which catches up from a snapshot, if there is such a
     /// follower. If later entries were compacted, it would need another snapshot, and so on.
     pub(crate) fn needed_after(&self) -> Option<u64> {

@@ -125,6 +125,11 @@ impl Clients {
         Some(id)
     }
 
+    /// Whether a client waits here for the request.
+    pub(super) fn is_waiting(&self, id: u64) -> bool {
+        self.waiting.contains_key(&id)
+    }
+
     /// Removes a request to answer it. Returns the waiting client, if there is one here.
     pub(super) fn take(&mut self, id: u64) -> Option<Waiting> {
         let waiting = self.waiting.remove(&id)?;

@@ -25,7 +25,7 @@ use super::Replica;
 use crate::base::disk::{DiskErrorKind, Ticket};
 use crate::base::error::Refusal;
 use crate::base::http::Answer;
-use crate::base::id::{CallId, LogId};
+use crate::base::id::{CallId, LogId, MemberId};
 use crate::base::note::Note;
 use crate::base::time::Instant;
 use crate::base::transfer::Transfers;
@@ -64,6 +64,8 @@ pub(super) struct Snapshots {
     job: Job,
     #[serde(skip)]
     uploads: Uploads,
+    /// The leader that has sent the snapshot that is being installed, and its term.
+    sender: (MemberId, u64),
     /// How the last download has failed.
     failed_download: Option<Report>,
 }
@@ -121,6 +123,7 @@ impl Snapshots {
             retention: Retention::new(due),
             job: Job::Idle,
             uploads: Uploads::default(),
+            sender: Default::default(),
             failed_download: None,
         }
     }
@@ -185,13 +188,19 @@ impl Snapshots {
         })
     }
 
+    /// About how many bytes of values are stuck on the heap, because checkpoints fail.
+    pub(super) const fn unsaved_bytes(&self) -> u64 {
+        self.schedule.unsaved_bytes(self.applied_bytes)
+    }
+
     fn catalog(&self) -> Option<&Catalog> {
         self.newest.as_ref()?.catalog.as_deref()
     }
 
     /// Counts the bytes of the entries up to `applied`, each once.
     fn count_applied(&mut self, log: &Log, applied: u64) {
-        let new = (self.counted + 1..=applied).filter_map(|index| log.get(index));
+        let first = self.counted.max(log.base().index) + 1;
+        let new = (first..=applied).filter_map(|index| log.get(index));
         self.applied_bytes += new.map(|entry| entry.data.len() as u64).sum::<u64>();
         self.counted = applied.max(self.counted);
     }

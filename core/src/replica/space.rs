@@ -58,6 +58,7 @@ impl Replica {
         let (unreadable, deletions) = self.space.lingering;
         let index = keys.index_bytes().saturating_sub(unreadable);
         let heap = self.state.store.as_image().bytes().saturating_add(index);
+        let heap = heap.saturating_add(self.snapshots.unsaved_bytes());
         self.quota.observe_heap(heap, deletions, self.config.first_start.memory());
         let bytes = self.bytes();
         let is_news = self.quota.is_filling(now, bytes);

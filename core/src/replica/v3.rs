@@ -20,6 +20,7 @@ use crate::cluster::identity::Introduction;
 use crate::interface::v3::{Ask, Outcome, Refused, Tally, Told, Write};
 use crate::interface::{Effects, Failure, Response};
 use crate::keyspace::{Error, Lease, Written};
+use crate::messages::kv::Operation;
 use crate::messages::log::{Proposal, RaftRequest, RequestHeader, SessionsRequest};
 use crate::messages::maintenance::AlarmType;
 use crate::raft::{EntryKind, Proposed};
@@ -256,7 +257,7 @@ impl Replica {
         &mut self,
         now: Instant,
         header: &RequestHeader,
-        proposal: Proposal,
+        mut proposal: Proposal,
     ) -> Result<Outcome, Refused> {
         fn outcome<T>(
             written: Result<Written<T>, Error>,
@@ -274,6 +275,9 @@ impl Replica {
         if let Some(changed) = self.state.users.change(&proposal) {
             changed?;
             return Ok(Outcome::Done);
+        }
+        if !self.clients.is_waiting(header.id) {
+            omit_values(&mut proposal);
         }
         let (keys, tally) = (&mut self.state.keys, &mut self.api.tally);
         match proposal {
@@ -349,5 +353,26 @@ impl Replica {
             return Err(Refused::NoSpace);
         }
         Ok(())
+    }
+}
+
+/// Has a write return no keys or values. They may be on the disk, and only one member responds.
+fn omit_values(proposal: &mut Proposal) {
+    let mut open = match proposal {
+        Proposal::Put(put) => return put.prev_kv = false,
+        Proposal::DeleteRange(delete) => return delete.prev_kv = false,
+        Proposal::Txn(txn) => Vec::from([txn]),
+        _ => return,
+    };
+    while let Some(txn) = open.pop() {
+        for operation in txn.success.iter_mut().chain(&mut txn.failure) {
+            match &mut operation.request {
+                Some(Operation::Range(range)) => range.count_only = true,
+                Some(Operation::Put(put)) => put.prev_kv = false,
+                Some(Operation::DeleteRange(delete)) => delete.prev_kv = false,
+                Some(Operation::Txn(txn)) => open.push(txn),
+                None => {}
+            }
+        }
     }
 }

@@ -146,7 +146,7 @@ impl Dump {
     }
 
     /// Reads a dump with a manifest, from which `keys` were made.
-    pub(super) fn decode_around(dump: &[u8], keys: keyspace::Image) -> Result<Self, String> {
+    pub(super) fn decode_around(dump: &[u8], keys: &keyspace::Image) -> Result<Self, String> {
         let sections = dump.strip_prefix(&[SEGMENTED]).unwrap_or_default();
         Self::decode_sections(sections, b"manifest", |_| Ok(keys.clone()))
     }

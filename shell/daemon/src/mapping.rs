@@ -9,7 +9,7 @@ use std::sync::{LazyLock, mpsc};
 use std::{io, panic, process, thread};
 
 use bytes::Bytes;
-use memmap2::Mmap;
+use memmap2::{Mmap, MmapOptions};
 use quorate_core::keyspace::DAMAGED_VALUE;
 
 use crate::EXIT_FAULT;
@@ -21,12 +21,13 @@ const REMEDY: &str = "  hint: check the disk, then start again: a start verifies
 /// # Errors
 /// The file system cannot map files, or the address space is used up.
 pub(crate) fn map(file: &File) -> io::Result<Bytes> {
+    // The mapping is private, because some network file systems refuse shared ones.
     // SAFETY: a slice requires that the mapped bytes do not change. Segments and snapshots are written
     // under a temporary name and never again, and the lock of the data directory keeps other members
     // out. Files to restore or import are documented to be at rest. If a foreign program writes to one
     // anyway, the readers see other bytes, which they treat as untrusted: they check bounds and
     // checksums. If it truncates one, `exit_on_damage` ends the process.
-    let mapping = unsafe { Mmap::map(file) }?;
+    let mapping = unsafe { MmapOptions::new().map_copy_read_only(file) }?;
     Ok(Bytes::from_owner(Mapping(Some(mapping))))
 }
 

@@ -87,7 +87,7 @@ fn transfer(direction: Direction, peer: MemberId, status: &TransferStatus, names
     match failure {
         None => info!(%peer, index, received, total, "{subject}: {status}"),
         Some(cause) => {
-            warn!(%peer, index, received, total, cause, "{subject}: {status}; will retry")
+            warn!(%peer, index, received, total, cause, "{subject}: {status}; will retry");
         }
     }
 }
@@ -193,7 +193,7 @@ fn storage(note: &Note) {
             warn!(index, "the snapshot at index {index} is missing or damaged: using an older one");
         }
         Note::SegmentDamaged { path } => {
-            warn!(path, "{path} is missing or damaged: check the disk")
+            warn!(path, "{path} is missing or damaged: check the disk");
         }
         Note::SnapshotInstalled { last } => info!(
             index = last.index,

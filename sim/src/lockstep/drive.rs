@@ -5,7 +5,9 @@
 
 use quorate_core::base::disk::{Done, Op};
 use quorate_core::base::note::Note;
+use quorate_core::base::transfer::Direction;
 use quorate_core::interface::{self, Input, Output};
+use quorate_core::raft::Body;
 
 use super::event::{Event, Process, Queued};
 use super::v3::Question;
@@ -110,6 +112,9 @@ impl<M: Machine> World<M> {
             Input::Peer { message, said } => {
                 let view = self.hosts[process.host].view();
                 self.oracles.delivered(process.host, view, message, *said);
+                if matches!(message.body, Body::Snapshot(_)) {
+                    self.oracles.offered(process.host, message.term);
+                }
             }
             Input::Met { peer, said } => {
                 let view = self.hosts[process.host].view();
@@ -152,6 +157,10 @@ impl<M: Machine> World<M> {
                 Output::Send(message) => {
                     verdict =
                         verdict.and_then(|()| self.oracles.sent(host, &running.machine, message));
+                }
+                Output::Http { request, .. } => {
+                    let calls = || self.oracles.calls(host, &running.machine, &request.url);
+                    verdict = verdict.and_then(|()| calls());
                 }
                 Output::Compute { task, .. } => {
                     verdict =
@@ -214,6 +223,14 @@ impl<M: Machine> World<M> {
             }
             Note::Voted { .. } => self.took_part_in_election(process),
             Note::BecameFollower { .. } | Note::QuorumLost { .. } => running.leads_in = None,
+            Note::CheckpointTransfer { direction: Direction::Receiving, status, .. } => {
+                let host = &mut self.hosts[process.host];
+                let damages = self.stats.rotten + host.disk.files().misreads();
+                let Some(running) = &host.running else { return };
+                let verdict =
+                    self.oracles.downloads(process.host, &running.machine, status, damages);
+                self.check(verdict);
+            }
             Note::SnapshotSaved { last } => {
                 let host = &mut self.hosts[process.host];
                 let verdict = self.oracles.saved(process.host, *last, host.disk.files());

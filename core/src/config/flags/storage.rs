@@ -49,7 +49,7 @@ pub const STORAGE: &[Flag] = &[
         Grammar::Integer,
         "0",
         "Maximum size of the store, in bytes. Writes that would exceed it are refused. 0 means a \
-         quarter of the file system with the data directory, or of the usable memory if that is \
+         quarter of the file system with the data directory, up to 64 GiB, or of the usable memory if that is \
          more; a negative number means no limit. In any case, the part of the store that stays in \
          memory may take 40 percent of the usable memory.",
     ),

@@ -67,8 +67,8 @@ pub(super) struct Download {
     /// How many requests have failed. Each failure tries the leader's next URL.
     failures: usize,
     pacer: Pacer,
-    /// A chunk that waits for the disk.
-    arrived: Option<(File, Bytes)>,
+    /// The chunks that wait for the disk.
+    arrived: VecDeque<(File, Bytes)>,
     segments: SegmentWriter,
     verifier: Verifier,
     snapshot_file: Option<Copier>,
@@ -107,9 +107,11 @@ impl Download {
         snapshot: Snapshot,
         offer: Offer,
         source: Source,
-        files: &SegmentFiles,
+        files: &mut SegmentFiles,
         fx: &mut Effects<'_>,
     ) -> Self {
+        // The transfers of earlier leaders would otherwise fill the disk.
+        files.remove_unlisted(&offer.segments().map(|(id, _)| id).collect(), fx.script);
         let (mut verifier, mut missing) = (Verifier::default(), VecDeque::new());
         let mut status = TransferStatus {
             index: snapshot.last.index,
@@ -134,7 +136,7 @@ impl Download {
             request: None,
             failures: 0,
             pacer: Pacer::new(now, source.least_chunk, source.timeout),
-            arrived: None,
+            arrived: VecDeque::new(),
             segments: SegmentWriter::begin(fx.script),
             verifier,
             snapshot_file: None,
@@ -157,7 +159,10 @@ impl Download {
 
     /// When the next chunk is requested, if nothing else has to happen first.
     pub(super) fn deadline(&self) -> Option<Instant> {
-        let can_ask = self.request.is_none() && self.arrived.is_none() && !self.missing.is_empty();
+        // A short file does not keep the disk busy until the next chunk is here.
+        let waiting: u64 = self.arrived.iter().map(|(_, chunk)| chunk.len() as u64).sum();
+        let has_room = waiting < self.pacer.chunk() / 2;
+        let can_ask = self.request.is_none() && has_room && !self.missing.is_empty();
         can_ask.then(|| self.pacer.next_at())
     }
 
@@ -169,7 +174,9 @@ impl Download {
             return;
         }
         let Source { owner, incarnation, timeout, .. } = self.source;
-        let len = self.pacer.chunk().min(file.len - self.offset);
+        // A short rest would cost a request and a sync of its own.
+        let (chunk, rest) = (self.pacer.chunk(), file.len - self.offset);
+        let len = if rest <= chunk + chunk / 2 { rest } else { chunk };
         let url = &self.offer.urls[self.failures % self.offer.urls.len()];
         let range = self.offset..self.offset + len;
         let request =
@@ -280,7 +287,7 @@ impl Download {
         let applied = answer.header(APPLIED_BYTES).and_then(|bytes| bytes.parse().ok());
         self.pacer.arrived(request.asked, now, request.len, applied.unwrap_or(0));
         let file = self.missing[0];
-        self.arrived = Some((file, answer.body.clone()));
+        self.arrived.push_back((file, answer.body.clone()));
         self.status.received += request.len;
         self.offset += request.len;
         if self.offset == file.len {
@@ -292,7 +299,7 @@ impl Download {
     fn write_arrived(&mut self, fx: &mut Effects<'_>) {
         let is_idle =
             self.segments.is_idle() && self.snapshot_file.as_ref().is_none_or(Copier::wants_chunk);
-        let Some((file, chunk)) = self.arrived.take_if(|_| is_idle) else { return };
+        let Some((file, chunk)) = self.arrived.pop_front_if(|_| is_idle) else { return };
         if let Some(id) = file.segment {
             return self.segments.write(id, file.len, chunk, fx.script);
         }

@@ -10,7 +10,7 @@ use super::Job;
 use super::download::{Download, DownloadError, Source};
 use crate::base::error::Refusal;
 use crate::base::http::Answer;
-use crate::base::id::{CallId, LogId};
+use crate::base::id::{CallId, LogId, MemberId};
 use crate::base::note::Note;
 use crate::base::time::Instant;
 use crate::interface::{Effects, Exit, Output, Task};
@@ -23,6 +23,14 @@ use crate::storage::wal::Mark;
 use crate::wire::transfer::Offer;
 
 impl Replica {
+    /// Records who has sent a snapshot, unless Raft ignores it because another is being installed. The
+    /// leader may change before the installation can begin.
+    pub(in crate::replica) const fn note_snapshot_sender(&mut self, from: MemberId, term: u64) {
+        if !self.raft.is_installing() {
+            self.snapshots.sender = (from, term);
+        }
+    }
+
     /// Begins to install a snapshot from the leader.
     pub(super) fn begin_install(&mut self, now: Instant, snapshot: Snapshot, fx: &mut Effects<'_>) {
         if snapshot.data == dump::ETCD_V3 {
@@ -78,15 +86,16 @@ impl Replica {
         let Some(offer) = Offer::from_data(&snapshot.data) else {
             return self.give_up_install(now, "the leader's offer is malformed".into(), fx);
         };
+        let (leader, term) = self.snapshots.sender;
         let source = Source {
-            leader: self.raft.leader().unwrap_or_default(),
-            term: self.raft.term(),
+            leader,
+            term,
             owner: self.owner,
             incarnation: self.lost_promises.incarnation(),
             timeout: request_timeout(&self.config),
             least_chunk: self.config.bounds.segment_chunk(),
         };
-        let download = Download::begin(now, snapshot, offer, source, &self.snapshots.files, fx);
+        let download = Download::begin(now, snapshot, offer, source, &mut self.snapshots.files, fx);
         self.snapshots.failed_download = None;
         self.snapshots.job = Job::Downloading(Box::new(download));
         self.changed = true;
@@ -97,7 +106,7 @@ impl Replica {
     pub(super) fn run_download(&mut self, now: Instant, fx: &mut Effects<'_>) {
         let Job::Downloading(download) = &mut self.snapshots.job else { return };
         if download.is_outdated_in(self.raft.term()) && !planted!(FetchFromFormerLeader) {
-            return self.download_failed(now, DownloadError::LeaderChanged, fx);
+            return self.download_failed(now, &DownloadError::LeaderChanged, fx);
         }
         download.advance(now, fx);
     }
@@ -113,7 +122,7 @@ impl Replica {
         let Job::Downloading(download) = &mut self.snapshots.job else { return };
         self.changed = true;
         if let Err(error) = download.handle_answer(now, call, result, fx) {
-            self.download_failed(now, error, fx);
+            self.download_failed(now, &error, fx);
         }
     }
 
@@ -128,20 +137,20 @@ impl Replica {
         match download.handle(completion, &mut self.snapshots.files, fx) {
             Ok(None) => {}
             Ok(Some((snapshot, content))) => self.install(now, &snapshot, content, fx),
-            Err(error) => self.download_failed(now, error, fx),
+            Err(error) => self.download_failed(now, &error, fx),
         }
     }
 
     /// Ends the download. Its complete segments stay, so the next one resumes.
-    fn download_failed(&mut self, now: Instant, error: DownloadError, fx: &mut Effects<'_>) {
+    fn download_failed(&mut self, now: Instant, error: &DownloadError, fx: &mut Effects<'_>) {
         let Job::Downloading(download) = mem::take(&mut self.snapshots.job) else { return };
-        if let DownloadError::Disk(error) = &error
+        if let DownloadError::Disk(error) = error
             && !self.tolerate(error, fx)
         {
             return;
         }
         self.snapshots.failed_download =
-            Some(download.abandon(&error, &mut self.snapshots.files, fx));
+            Some(download.abandon(error, &mut self.snapshots.files, fx));
         self.raft.not_installed(now);
         self.changed = true;
     }

@@ -6,7 +6,7 @@
 
 use crate::base::time::{Duration, Instant};
 
-/// Bytes of the largest chunk. Two are in memory at a time.
+/// Bytes of the largest chunk. The end of a file may add a half. A call takes 16 MiB at most.
 const CHUNK_MAX: u64 = 8 << 20;
 
 /// Bytes of a chunk while the rate is limited.
@@ -68,7 +68,7 @@ impl Pacer {
             self.chunk.saturating_mul(2).min(BUSY_CHUNK)
         } else if took > self.timeout / 2 {
             self.chunk / 2
-        } else if took < self.timeout / 8 && len == self.chunk {
+        } else if took < self.timeout / 8 && len >= self.chunk {
             self.chunk.saturating_mul(2).min(CHUNK_MAX)
         } else {
             self.chunk

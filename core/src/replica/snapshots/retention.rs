@@ -67,9 +67,11 @@ impl Replica {
     /// The entry after which followers that get a snapshot need the log, if the log can be kept.
     fn needed_after(&self) -> Option<u64> {
         let log = self.raft.log();
-        let usual = (self.config.bounds.catch_up_bytes as u64).saturating_mul(CATCH_UP_FACTOR);
-        let memory = self.config.first_start.memory();
-        let limit = memory.map_or(usual, |memory| memory / MEMORY_DIVISOR);
+        let usual = self.config.bounds.catch_up_bytes as u64;
+        let limit = match self.config.first_start.memory() {
+            Some(memory) => (memory / MEMORY_DIVISOR).max(usual * 2),
+            None => usual.saturating_mul(CATCH_UP_FACTOR),
+        };
         let needed = [self.raft.needed_after(), self.offered_index()].into_iter().flatten();
         let needed = needed.filter(|index| *index >= log.base().index).min();
         needed.filter(|_| log.memory() as u64 <= limit)

@@ -31,6 +31,9 @@ use crate::storage::wal::Mark;
 /// The pause after a snapshot has failed, and between two proposals of an entry for one.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
+/// Halved so often, a checkpoint rewrites a single segment.
+const HALVINGS_MAX: u32 = 8;
+
 /// When the next snapshot is due.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Schedule {
@@ -48,6 +51,8 @@ pub(super) struct Schedule {
     dropped_bytes: u64,
     /// Whether the last attempt has failed for lack of space or descriptors.
     has_failed: bool,
+    /// How often the amount of rewriting is halved, because the disk had no space for it.
+    halvings: u32,
     /// Nothing is written before this time.
     retry_at: Option<Instant>,
     /// No entry is proposed before this time.
@@ -79,6 +84,11 @@ impl Schedule {
     pub(super) fn tick(&mut self, now: Instant) {
         self.retry_at.take_if(|at| now >= *at);
         self.propose_at.take_if(|at| now >= *at);
+    }
+
+    /// Bytes of the entries since the last snapshot if the next has failed, otherwise 0.
+    pub(super) const fn unsaved_bytes(&self, applied_bytes: u64) -> u64 {
+        if self.has_failed { applied_bytes - self.applied_bytes } else { 0 }
     }
 
     pub(super) const fn due_at(&mut self, index: u64) {
@@ -223,7 +233,7 @@ impl Replica {
         let rewrite = if snapshots.schedule.has_failed || self.is_urgent() {
             0
         } else {
-            bounds.log_bytes.max(snapshots.schedule.size).saturating_mul(2)
+            (bounds.log_bytes.max(snapshots.schedule.size) * 2) >> snapshots.schedule.halvings
         };
         let sizes = Sizes { segment: bounds.segment_bytes(), rewrite };
         let catalog = snapshots.catalog().cloned().unwrap_or_default();
@@ -316,7 +326,7 @@ impl Replica {
         let snapshot = Snapshot { last, conf, data };
         // Followers that have come to need a snapshot in the meantime get this one too.
         if last.index >= self.raft.log().base().index {
-            self.send_whole_state(&snapshot);
+            self.send_whole_state(&snapshot, fx);
         }
         if let Some(draft) = self.snapshots.draft.as_mut().filter(|_| save) {
             draft.size = snapshot.data.len() as u64;
@@ -358,6 +368,9 @@ impl Replica {
         snapshots.dropped = snapshots.dropped.split_off(draft.dropped);
         if planted!(ForgetRecordsDroppedMeanwhile) {
             snapshots.dropped.clear();
+        }
+        if !snapshots.schedule.has_failed {
+            snapshots.schedule.halvings = snapshots.schedule.halvings.saturating_sub(1);
         }
         snapshots.schedule.applied_bytes = draft.applied_bytes;
         let dropped_bytes = snapshots.schedule.dropped_bytes - draft.dropped_bytes;
@@ -401,7 +414,9 @@ impl Replica {
         }
         let snapshots = &mut self.snapshots;
         snapshots.draft = None;
-        snapshots.schedule.has_failed = true;
+        if !mem::replace(&mut snapshots.schedule.has_failed, true) {
+            snapshots.schedule.halvings = (snapshots.schedule.halvings + 1).min(HALVINGS_MAX);
+        }
         snapshots.schedule.retry_at = Some(now + RETRY_INTERVAL);
         let wait = (self.config.snapshot_count / 10).max(1);
         snapshots.schedule.due = self.raft.applied_index().saturating_add(wait);

@@ -61,6 +61,8 @@ enum Stage {
     Unknown,
     /// It cannot, and waits for the whole state in one message.
     NeedsWhole,
+    /// It cannot, and the state is too large for one message.
+    NeedsUpgrade,
     /// It waits for an offer.
     NeedsOffer,
     /// It has got the offer of the checkpoint at this index.
@@ -118,6 +120,11 @@ impl Follower {
         }
     }
 
+    fn needs_upgrade(&mut self, id: MemberId, fx: &mut Effects<'_>) {
+        self.stage = Stage::NeedsUpgrade;
+        self.fail(id, "its release takes no snapshot above 512 MiB: upgrade it".into(), fx);
+    }
+
     fn fail(&mut self, id: MemberId, cause: String, fx: &mut Effects<'_>) {
         if self.status.failure.as_ref() != Some(&cause) {
             self.status.failure = Some(cause);
@@ -154,9 +161,13 @@ impl Replica {
     }
 
     /// Sends the whole state to the followers that wait for it.
-    pub(super) fn send_whole_state(&mut self, snapshot: &Snapshot) {
+    pub(super) fn send_whole_state(&mut self, snapshot: &Snapshot, fx: &mut Effects<'_>) {
+        let is_too_large = snapshot.data.len() as u64 >= FRAME_MAX;
         for id in self.wanting_whole_state() {
-            self.raft.send_snapshot_to(id, snapshot.clone());
+            match self.snapshots.uploads.followers.get_mut(&id) {
+                Some(follower) if is_too_large => follower.needs_upgrade(id, fx),
+                _ => self.raft.send_snapshot_to(id, snapshot.clone()),
+            }
         }
     }
 
@@ -206,9 +217,15 @@ impl Replica {
         uploads.followers.retain(|id, follower| {
             let Some(progress) = self.raft.followed(*id) else { return false };
             let is_done = match follower.stage {
-                Stage::Fetching(index) => progress.matched >= index,
+                Stage::Fetching(index) if progress.matched >= index => {
+                    self.raft.catches_up_from(*id, index);
+                    true
+                }
+                Stage::Fetching(_) => false,
                 Stage::NeedsWhole => !wanting.contains(id),
-                Stage::Unknown | Stage::NeedsOffer => progress.feed == Feed::Log,
+                Stage::Unknown | Stage::NeedsOffer | Stage::NeedsUpgrade => {
+                    progress.feed == Feed::Log
+                }
             };
             !is_done && now.since(follower.heard) < patience
         });
@@ -266,11 +283,11 @@ impl Replica {
             Ok(None) => {
                 let keys = self.state.keys.as_image();
                 follower.heard = now;
-                if keys.bytes() - keys.index_bytes() < FRAME_MAX {
+                // The long values alone may show that encoding the state is no use.
+                if keys.bytes() - keys.index_bytes() >= FRAME_MAX {
+                    follower.needs_upgrade(id, fx);
+                } else if follower.stage != Stage::NeedsUpgrade {
                     follower.stage = Stage::NeedsWhole;
-                } else {
-                    let cause = "its release takes no snapshot above 512 MiB: upgrade it";
-                    follower.fail(id, cause.into(), fx);
                 }
                 return;
             }
@@ -290,7 +307,7 @@ impl Replica {
                 }
             }
             Stage::Fetching(_) | Stage::NeedsOffer => {}
-            Stage::Unknown | Stage::NeedsWhole => {
+            Stage::Unknown | Stage::NeedsWhole | Stage::NeedsUpgrade => {
                 follower.stage = Stage::NeedsOffer;
                 if let Some(cause) = report.status.failure {
                     follower.status.received = report.status.received;
@@ -307,11 +324,13 @@ impl Replica {
     fn verify_offered(&mut self, name: &str, fx: &mut Effects<'_>) {
         let uploads = &mut self.snapshots.uploads;
         let Some(checkpoint) = &uploads.checkpoint else { return };
-        let Some(file) = checkpoint.files.get(name).cloned() else { return };
         let segment = SegmentId::parse(name);
-        let work = match segment {
-            Some(id) => WorkKind::Verify { id, segment: file, relocates: None },
-            None => WorkKind::VerifySnapshot(checkpoint.snapshot_file.clone()),
+        let work = match (segment, checkpoint.files.get(name)) {
+            (Some(id), Some(file)) => {
+                WorkKind::Verify { id, segment: file.clone(), relocates: None }
+            }
+            (Some(_), None) => return,
+            (None, _) => WorkKind::VerifySnapshot(checkpoint.snapshot_file.clone()),
         };
         if !planted!(OfferDamagedFileAgain) {
             uploads.verifying = Some((fx.compute(work), path(&checkpoint.saved, segment)));
@@ -387,7 +406,9 @@ impl Replica {
 
     fn make_offers(&mut self, fx: &mut Effects<'_>) {
         let Some(checkpoint) = &self.snapshots.uploads.checkpoint else { return };
-        let is_ready = checkpoint.reading.is_empty() && self.can_offer(&checkpoint.saved);
+        let is_ready = checkpoint.reading.is_empty()
+            && self.snapshots.uploads.verifying.is_none()
+            && self.can_offer(&checkpoint.saved);
         let Some(offer) = checkpoint.offer.as_ref().filter(|_| is_ready) else { return };
         let wanting = self.raft.wanting_snapshot();
         let Saved { last, conf, .. } = &checkpoint.saved;

@@ -4,6 +4,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
+use core::mem;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -20,17 +21,17 @@ const TEMPORARY: &str = ".tmp";
 pub(crate) struct SegmentFiles {
     /// Each with its length in bytes.
     present: BTreeMap<SegmentId, u64>,
-    /// The segments that stay at the next checkpoint: if that cannot be read, a start falls back to the
-    /// one before it.
-    fallback: BTreeSet<SegmentId>,
+    /// The segments of the last checkpoint.
+    newest: BTreeSet<SegmentId>,
+    /// The segments of the checkpoint before it, to which a start can fall back.
+    previous: BTreeSet<SegmentId>,
     /// Bytes of the segments that the next checkpoint removes, as of the last one.
     obsolete: u64,
 }
 
 impl SegmentFiles {
-    /// Starts from the listing of the directory, and removes temporary files. Segments that `catalog`
-    /// does not list stay until the next checkpoint: an older one may need them, or they are from a
-    /// transfer that can resume.
+    /// Starts from the listing of the directory, and removes temporary files. `catalog` is that of the
+    /// checkpoint that was loaded. Other segments stay for now: they may be from a transfer that can resume.
     pub(crate) fn new(
         listing: &[DirEntry],
         catalog: Option<&Catalog>,
@@ -48,9 +49,15 @@ impl SegmentFiles {
         files
     }
 
-    /// Keeps all segments beyond the next checkpoint, because a snapshot that was not read may list them.
+    /// Names the segments of the checkpoint before the one that was loaded. If they are not known, all
+    /// may be.
+    pub(crate) fn set_previous(&mut self, ids: Option<Vec<SegmentId>>) {
+        self.previous = ids.map_or_else(|| self.all(), BTreeSet::from_iter);
+    }
+
+    /// Counts all segments as the last checkpoint's, because a newer one than was loaded may list them.
     pub(crate) fn keep_all(&mut self) {
-        self.set_newest(self.present.keys().copied().collect());
+        self.set_newest(self.all());
     }
 
     /// Whether the directory has a segment. Its content is not known to be intact.
@@ -63,10 +70,10 @@ impl SegmentFiles {
         self.obsolete
     }
 
-    /// Has a damaged segment fetched again. If this member's own checkpoint lists it, the file stays until
-    /// it is replaced: only one read may have failed.
+    /// Has a damaged segment fetched again. If one of this member's checkpoints lists it, the file stays
+    /// until it is replaced: only one read may have failed.
     pub(crate) fn distrust(&mut self, id: SegmentId, script: &mut Script) {
-        if self.fallback.contains(&id) {
+        if self.is_listed(id) {
             self.present.remove(&id);
         } else {
             self.remove(id, script);
@@ -79,30 +86,43 @@ impl SegmentFiles {
         script.push(Op::Remove { path: id.path().into() });
     }
 
-    /// Gives up the older checkpoints, because the log no longer reaches back to them.
-    pub(crate) fn drop_fallback(&mut self) {
-        self.fallback.clear();
+    /// Removes the segments that are neither `wanted` nor in one of the last two checkpoints.
+    pub(crate) fn remove_unlisted(&mut self, wanted: &BTreeSet<SegmentId>, script: &mut Script) {
+        for id in self.all().difference(wanted) {
+            if !self.is_listed(*id) {
+                self.remove(*id, script);
+            }
+        }
     }
 
-    /// Removes the segments that neither a snapshot, whose mark is durable now, nor the one before it
-    /// needs.
+    /// Gives up the checkpoints so far at the next mark, because the log no longer reaches back to them.
+    pub(crate) fn drop_fallback(&mut self) {
+        self.newest.clear();
+    }
+
+    /// Records a snapshot whose mark is durable, and removes the segments that no start needs any more.
     pub(crate) fn marked(&mut self, catalog: Option<&Catalog>, script: &mut Script) {
-        let newest = ids(catalog);
         if planted!(RemoveFallbackSegments) {
             self.drop_fallback();
         }
-        let is_unused = |id: &SegmentId| !newest.contains(id) && !self.fallback.contains(id);
-        let unused: Vec<SegmentId> = self.present.keys().copied().filter(is_unused).collect();
-        for id in unused {
-            self.remove(id, script);
-        }
+        self.previous = mem::take(&mut self.newest);
+        let newest = ids(catalog);
+        self.remove_unlisted(&newest, script);
         self.set_newest(newest);
+    }
+
+    fn all(&self) -> BTreeSet<SegmentId> {
+        self.present.keys().copied().collect()
+    }
+
+    fn is_listed(&self, id: SegmentId) -> bool {
+        self.newest.contains(&id) || self.previous.contains(&id)
     }
 
     fn set_newest(&mut self, newest: BTreeSet<SegmentId>) {
         let others = self.present.iter().filter(|(id, _)| !newest.contains(id));
         self.obsolete = others.map(|(_, len)| len).sum();
-        self.fallback = newest;
+        self.newest = newest;
     }
 }
 

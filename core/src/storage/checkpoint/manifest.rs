@@ -106,5 +106,5 @@ pub(crate) fn load(data: &Bytes, segments: &BTreeMap<SegmentId, Bytes>) -> Resul
     }
     let (keys, dropped) = restorer.finish().map_err(|cause| format!("the manifest: {cause}"))?;
     catalog.revision = keys.revision();
-    Ok(Loaded { dump: Dump::decode_around(data, keys)?, catalog: Some(catalog), dropped, len })
+    Ok(Loaded { dump: Dump::decode_around(data, &keys)?, catalog: Some(catalog), dropped, len })
 }
