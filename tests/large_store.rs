@@ -200,6 +200,8 @@ fn disk_use_and_memory_stay_bounded_under_overwrites_with_compaction() {
     const COMPACTIONS_PER_ROUND: usize = 10;
     /// The log has a fixed size, which would dominate a small store.
     const WAL_LIMIT: u64 = 320 * MIB;
+    /// So have the segments that the last two checkpoints have replaced: twice 32 MiB each.
+    const REPLACED: u64 = 128 * MIB;
     let live = sized(100 * MB, 1000 * MB);
     let mut cluster = Cluster::started(1);
     let (url, dir, id) = (cluster.url(0, ""), cluster.data_dir(0), cluster.process(0).id());
@@ -216,18 +218,20 @@ fn disk_use_and_memory_stay_bounded_under_overwrites_with_compaction() {
                 revision = data.write_batch(&url, random.below(batches));
                 *peak = anonymous_memory(id).max(*peak);
             }
-            let apart = if is_full_size() { 0 } else { disk_use(&dir.join("quorate/wal")) };
-            (disk, wal) = (disk.max(disk_use(&dir).saturating_sub(apart)), wal.max(apart));
+            let log = disk_use(&dir.join("quorate/wal"));
+            wal = wal.max(log);
+            disk = disk.max(disk_use(&dir).saturating_sub(sized(log + REPLACED, 0)));
             dataset::compact(&url, revision);
         }
     }
     data.assert_stored(&url);
 
     let (ratio, megabytes) = (disk as f64 / live as f64, memory.map(|bytes| bytes / MB));
-    println!("disk: {ratio:.2} times the live data, and {} MB of log apart", wal / MB);
+    println!("disk: {ratio:.2} times the live data; the log has {} MB", wal / MB);
     println!("peak anonymous memory of each round, in MB: {megabytes:?}");
     assert!(ratio < 2.5 && wal < WAL_LIMIT, "the data directory is too large");
-    let [early, late] = [&memory[..3], &memory[ROUNDS - 3..]].map(|it| it.iter().sum::<u64>() / 3);
+    // Segments are first rewritten in the second round, which takes buffers of its own.
+    let [early, late] = [&memory[2..5], &memory[ROUNDS - 3..]].map(|it| it.iter().sum::<u64>() / 3);
     assert!(late < early + early / 4 + 16 * MB, "the memory grows");
 }
 

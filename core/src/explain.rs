@@ -49,6 +49,8 @@ pub struct Explainer {
     findings: Findings,
     /// When the start counts as waiting.
     until: Instant,
+    /// The reads and computations that are under way. A start that is only slow does not wait for others.
+    busy: usize,
     listings: Listings,
     lookups: BTreeMap<CallId, Query>,
     view: Option<Arc<View>>,
@@ -71,6 +73,7 @@ impl Explainer {
             node: Node::new(config, seed, now),
             findings,
             until: now.mono + PATIENCE,
+            busy: 0,
             listings: Listings::default(),
             lookups: BTreeMap::new(),
             view: None,
@@ -93,8 +96,16 @@ impl Explainer {
             survey.take(input, &mut self.findings.peers);
         } else {
             self.observe(&input);
+            if matches!(input, Input::Disk(_) | Input::Computed { .. }) {
+                self.busy = self.busy.saturating_sub(1);
+                self.until = now.mono + PATIENCE;
+            }
+            let before = out.len();
             self.step(now, input, out);
-            if self.findings.decision.is_none() && now.mono >= self.until {
+            let is_work =
+                |output: &&Output| matches!(output, Output::Disk(_) | Output::Compute { .. });
+            self.busy += out[before..].iter().filter(is_work).count();
+            if self.findings.decision.is_none() && self.busy == 0 && now.mono >= self.until {
                 self.findings.conclude(true);
             }
             if self.findings.decision.is_some() {
@@ -118,8 +129,8 @@ impl Explainer {
             _ if self.is_over => None,
             Some(survey) => Some((survey.until(), Timer::Ask)),
             None => {
-                let until = (self.until, Timer::Ask);
-                self.node.deadline().into_iter().chain([until]).min_by_key(|(at, _)| *at)
+                let until = (self.busy == 0).then_some((self.until, Timer::Ask));
+                self.node.deadline().into_iter().chain(until).min_by_key(|(at, _)| *at)
             }
         }
     }

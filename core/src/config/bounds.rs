@@ -52,6 +52,15 @@ impl Default for Bounds {
 }
 
 impl Bounds {
+    /// The bounds of a process that may use `memory` bytes. The recent log, the values since the last
+    /// checkpoint and the segment in the making are all on the heap, so a small machine keeps less of them.
+    pub(super) fn for_memory(memory: Option<u64>) -> Self {
+        let usual = Self::default();
+        let share = memory.map_or(u64::MAX, |memory| (memory / 16).max(1 << 20));
+        let log_bytes = usual.log_bytes.min(share);
+        Self { log_bytes, catch_up_bytes: usual.catch_up_bytes.min(log_bytes as usize), ..usual }
+    }
+
     /// Bytes of a snapshot that are encoded and synced at a time. A write to the log may have to wait
     /// for one such piece.
     pub(crate) const fn snapshot_piece(&self) -> u64 {

@@ -80,7 +80,7 @@ impl Config {
             storage: Storage::read(&settings),
             v3: V3::read(&settings),
             signed_tokens: SignedTokens::parse(&settings.value("auth-token")).unwrap_or_default(),
-            bounds: Bounds::default(),
+            bounds: Bounds::for_memory(settings.memory()),
             gate: Gate {
                 origins: texts(&settings, "cors"),
                 hosts: texts(&settings, "host-whitelist"),

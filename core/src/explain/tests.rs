@@ -26,6 +26,11 @@ fn explained(
     for _ in 0..1000 {
         let mut outputs = Vec::new();
         let input = inputs.pop_front().unwrap_or(Input::Wake);
+        // The disk is slower than the explainer's patience with other members, which changes no verdict.
+        if matches!(input, Input::Disk(_)) {
+            now.mono = now.mono + PATIENCE * 2;
+            explainer.handle(now, Input::Wake, &mut outputs);
+        }
         explainer.handle(now, input, &mut outputs);
         for output in outputs {
             inputs.extend(match output {
