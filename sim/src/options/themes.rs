@@ -71,6 +71,17 @@ const CHECKPOINTS: Theme = &[
     ("v3_historians", &[0, 1, 1]),
     ("v3_watchers", &[1]),
     ("isolate_mean_ms", &[5000, 10_000]),
+    // The cluster forms at once, and takes many writes.
+    ("think_mean_ms", &[50]),
+    ("client_timeout_ms", &[1000]),
+    ("wrong_list_mean_ms", &[0]),
+    ("dns_mean_ms", &[0]),
+    ("certificate_mean_ms", &[0]),
+    ("swap_mean_ms", &[0]),
+    ("twin_mean_ms", &[0]),
+    ("http_fail_ppm", &[0, 10_000]),
+    ("partition_mean_ms", &[0]),
+    ("one_way_mean_ms", &[0, 30_000]),
 ];
 
 /// What happens meanwhile, besides the faults that were drawn anyway.
