@@ -95,9 +95,9 @@ const CHECKPOINT_FAULTS: &[Theme] = &[
 ];
 
 impl Options {
-    /// Gives a fifth of the runs checkpoints with tiny segments.
+    /// Gives a fifth of the runs checkpoints with tiny segments, except runs that already have small ones.
     pub(super) fn draw_checkpoints(&mut self, c: &mut Chance) {
-        if c.below(5) == 0 {
+        if c.below(5) == 0 && self.log_bytes == 0 {
             self.follow(CHECKPOINTS, c);
             self.follow(CHECKPOINT_FAULTS[c.index(CHECKPOINT_FAULTS.len())], c);
         }
