@@ -7,7 +7,7 @@ mod support;
 
 use std::fs;
 use std::os::unix::fs::MetadataExt as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use procfs::process::Process;
@@ -235,28 +235,66 @@ fn disk_use_and_memory_stay_bounded_under_overwrites_with_compaction() {
     assert!(late < early + early / 4 + 16 * MB, "the memory grows");
 }
 
-#[test]
-fn start_is_refused_with_the_file_name_if_a_segment_is_damaged() {
-    let mut cluster = Cluster::started(1);
-    // So much that the log no longer begins with the first entry.
-    Dataset::new("data", 200 * MB).write_all(&cluster.url(0, ""));
-    assert_eq!(cluster.terminate(0).code(), Some(0));
-
-    // Every checkpoint needs the oldest segment, so an earlier one cannot replace the last.
+/// The first segment of the only member. Every checkpoint needs it, so an earlier one cannot replace the
+/// last.
+fn oldest_segment(cluster: &Cluster) -> PathBuf {
     let files = fs::read_dir(cluster.data_dir(0).join("quorate/segments"));
     let segments = files.expect("there are segments").flatten().filter_map(|file| {
         let (path, metadata) = (file.path(), file.metadata().ok()?);
         (path.extension()? == "seg" && metadata.len() > MIB)
             .then_some((metadata.modified().ok()?, path))
     });
-    let (_, segment) = segments.min().expect("there is a segment with values");
-    let bytes = fs::read(&segment).expect("the segment is read");
+    segments.min().expect("there is a segment with values").1
+}
+
+/// Damages a value, and returns the name of the file.
+fn flip_middle_byte(segment: &Path) -> String {
+    let bytes = fs::read(segment).expect("the segment is read");
     let middle = bytes.len() / 2;
-    overwrite(&segment, middle, &[!bytes[middle]]);
+    overwrite(segment, middle, &[!bytes[middle]]);
+    segment.file_name().expect("a file has a name").to_string_lossy().into_owned()
+}
+
+#[test]
+fn start_is_refused_with_the_file_name_if_a_segment_is_damaged() {
+    let mut cluster = Cluster::started(1);
+    // So much that the log no longer begins with the first entry.
+    Dataset::new("data", 200 * MB).write_all(&cluster.url(0, ""));
+    assert_eq!(cluster.terminate(0).code(), Some(0));
+    let name = flip_middle_byte(&oldest_segment(&cluster));
 
     cluster.start(0);
     assert_eq!(cluster.process(0).wait().code(), Some(1));
     let message = refusal(&cluster.process(0).log()).join("\n");
-    let name = segment.file_name().expect("a file has a name").to_string_lossy();
-    assert!(message.contains(&*name), "{name} is not in: {message}");
+    assert!(message.contains(&name), "{name} is not in: {message}");
+}
+
+/// Damages a segment below a running member, and has it read all values. Returns its last words.
+fn exit_after(damage: impl FnOnce(&Path)) -> String {
+    let mut cluster = Cluster::started(1);
+    Dataset::new("data", 40 * MB).write_all(&cluster.url(0, ""));
+    wait_until("a checkpoint is saved", || cluster.process(0).log().contains("saved a snapshot"));
+    // After a start, all values of the checkpoint are certainly read from their segments.
+    assert_eq!(cluster.terminate(0).code(), Some(0));
+    cluster.start(0);
+    cluster.await_ready();
+    damage(&oldest_segment(&cluster));
+
+    let hashed = cluster.client.post_json(&cluster.url(0, "/v3/maintenance/hash"), "{}");
+    assert!(hashed.is_err(), "damaged values were served: {hashed:?}");
+    assert_eq!(cluster.process(0).wait().code(), Some(70));
+    cluster.process(0).log()
+}
+
+#[test]
+fn member_exits_with_the_file_name_when_it_reads_a_damaged_value() {
+    let mut name = String::new();
+    let log = exit_after(|segment| name = flip_middle_byte(segment));
+    assert!(log.contains(&format!("wrong checksum in quorate/segments/{name}")), "{log}");
+}
+
+#[test]
+fn member_exits_with_a_message_when_a_mapped_page_cannot_be_read() {
+    let log = exit_after(|segment| fs::write(segment, "").expect("the segment is truncated"));
+    assert!(log.contains("cannot read a mapped file"), "{log}");
 }

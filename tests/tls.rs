@@ -368,3 +368,24 @@ fn what_tls_lacks_is_refused_before_anything_is_touched() {
         "error verifying flags, -client-cert-auth needs -trusted-ca-file",
     );
 }
+
+#[test]
+#[ignore = "slow: runs in the gate"]
+fn follower_fetches_a_large_v2_store_with_its_certificate() {
+    let mut secured = Secured::new(SIZE);
+    secured.start_all();
+    secured.cluster.await_ready();
+    let leader = secured.cluster.leader();
+    let follower = (leader + 1) % SIZE;
+    secured.cluster.terminate(follower);
+    // More than the leader keeps in memory for followers that lag.
+    let value = "v".repeat(1_000_000);
+    for key in 0..45 {
+        secured.cluster.put(leader, &format!("/large/{}", key % 3), &value);
+    }
+    let command = secured.command(follower);
+    secured.cluster.start_as(follower, command);
+    secured.await_log(follower, "fetching a snapshot from");
+    secured.await_log(follower, "installed a snapshot");
+    secured.cluster.await_equal("/large");
+}

@@ -33,3 +33,47 @@ pub(super) fn chunk(head: &Head, name: &str, view: &View) -> Result<Reply, Reply
     ];
     Ok(Reply { status: 200, headers, body: file.slice(range) })
 }
+
+#[cfg(test)]
+mod tests {
+    use alloc::collections::BTreeMap;
+    use alloc::sync::Arc;
+
+    use super::*;
+    use crate::api::v2::fixture::{CLUSTER, MEMBER, view};
+    use crate::base::http::Method;
+    use crate::base::id::{ClusterId, MemberId, Owner};
+    use crate::base::time::Duration;
+    use crate::base::transfer::{TransferStatus, Transfers};
+    use crate::cluster::identity::Incarnation;
+    use crate::wire::transfer::chunk_request;
+
+    /// The reply of a leader that offers the file `a` to the member `follower`.
+    fn reply(follower: MemberId, asker: Owner, name: &str, query: &str) -> Reply {
+        let mut view = view();
+        let offered = Some(Arc::new(BTreeMap::from([("a".into(), "content".into())])));
+        let outgoing = vec![(follower, TransferStatus::default())];
+        view.keys.transfers = Some(Arc::new(Transfers { outgoing, offered, ..Default::default() }));
+        let call =
+            chunk_request("", name, 0..0, (asker, Incarnation::new(&[1; 32])), Duration::ZERO);
+        let headers = call.headers.into_iter().map(|(name, value)| (name.to_lowercase(), value));
+        let (method, path) = (Method::Get, call.url);
+        let head = Head { method, path, query: query.into(), headers: headers.collect() };
+        let (Ok(reply) | Err(reply)) = chunk(&head, name, &view);
+        reply
+    }
+
+    #[test]
+    fn chunk_is_served_only_to_the_follower_that_it_is_offered_to() {
+        let (asker, query) = (Owner { member: MEMBER, cluster: CLUSTER }, "offset=1&length=4");
+        assert_eq!(reply(MEMBER, asker, "a", query).body, "onte");
+        assert_eq!(reply(MEMBER, asker, "b", query).status, 404);
+        assert_eq!(reply(MemberId(7), asker, "a", query).status, 404);
+        assert_eq!(reply(MEMBER, Owner { cluster: ClusterId(7), ..asker }, "a", query).status, 412);
+        for query in
+            ["", "offset=1&length=7", "offset=-1&length=1", "offset=1&length=18446744073709551615"]
+        {
+            assert_eq!(reply(MEMBER, asker, "a", query).status, 416, "{query}");
+        }
+    }
+}
