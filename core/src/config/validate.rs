@@ -89,12 +89,20 @@ impl Config {
             election_timeout: Duration::from_millis(election_ms),
             snapshot_count,
             snapshot_catch_up_entries: SNAPSHOT_CATCH_UP_ENTRIES,
-            wal_segment_bytes: wal::SEGMENT_BYTES,
+            wal_segment_bytes: wal_segment_bytes(settings.memory()),
             first_start: settings
                 .only(|flag| flag == "name" || flag == "peer-addr" || is_first(flag)),
             entropy,
         })
     }
+}
+
+/// The length of new segments of the log. A start holds one segment and the entries of several on the heap,
+/// so they are shorter below 1 GiB of memory.
+fn wal_segment_bytes(memory: Option<u64>) -> u64 {
+    const MIB: u64 = 1 << 20;
+    let share = memory.map_or(u64::MAX, |memory| memory / 16 / MIB * MIB);
+    share.clamp(16 * MIB, wal::SEGMENT_BYTES)
 }
 
 fn is_first(flag: &str) -> bool {
