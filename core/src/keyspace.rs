@@ -14,7 +14,7 @@
 //! through the history, so a compaction is complete for readers as soon as it is noted. After it,
 //! [`Keyspace::sweep`] frees the memory in small steps.
 //!
-//! A checkpoint writes the records into [segments](segment). From then on, long values are read there,
+//! A checkpoint writes the records into segments. From then on, long values are read there,
 //! and take no heap.
 //!
 //! Streams of watches are local to a member. They read the history by themselves ([`watch`]), and
