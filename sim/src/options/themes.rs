@@ -94,12 +94,23 @@ const CHECKPOINT_FAULTS: &[Theme] = &[
     &[("members", &[5]), ("delay_mean_us", &[20_000]), ("kill_mean_ms", &[4000])],
 ];
 
+/// Members join all the time, and ask peers that lag.
+const JOINS: Theme = &[
+    ("spares", &[2]),
+    ("change_mean_ms", &[2000]),
+    ("twin_mean_ms", &[3000]),
+    ("delay_mean_us", &[20_000]),
+];
+
 impl Options {
     /// Gives a fifth of the runs checkpoints with tiny segments, except runs that already have small ones.
+    /// Those runs have few faults of bootstrap, so some of the others get more.
     pub(super) fn draw_checkpoints(&mut self, c: &mut Chance) {
         if c.below(5) == 0 && self.log_bytes == 0 {
             self.follow(CHECKPOINTS, c);
             self.follow(CHECKPOINT_FAULTS[c.index(CHECKPOINT_FAULTS.len())], c);
+        } else if c.below(7) == 0 && self.discovery == 0 {
+            self.follow(JOINS, c);
         }
     }
 
@@ -126,7 +137,7 @@ impl Options {
 
 #[cfg(test)]
 mod tests {
-    use super::{CHECKPOINT_FAULTS, CHECKPOINTS, Options, THEMES, Theme};
+    use super::{CHECKPOINT_FAULTS, CHECKPOINTS, JOINS, Options, THEMES, Theme};
 
     fn follows(options: &Options, theme: Theme) -> bool {
         theme.iter().all(|(name, values)| {
@@ -142,10 +153,16 @@ mod tests {
             let count = all.iter().filter(|options| follows(options, theme)).count();
             assert!(count > 20, "{theme:?} in {count} of 400 runs");
         }
+    }
+
+    #[test]
+    fn joins_and_each_fault_of_checkpoints_are_drawn() {
+        let all: Vec<Options> = (0..2000).map(Options::draw).collect();
         let with_segments = || all.iter().filter(|options| follows(options, CHECKPOINTS));
         for theme in CHECKPOINT_FAULTS {
             let count = with_segments().filter(|options| follows(options, theme)).count();
-            assert!(count > 8, "{theme:?} in {count} of 400 runs");
+            assert!(count > 40, "{theme:?} in {count} of 2,000 runs");
         }
+        assert!(all.iter().filter(|options| follows(options, JOINS)).count() > 100);
     }
 }

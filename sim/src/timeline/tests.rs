@@ -2,6 +2,7 @@ use quorate_core::Node;
 use serde_json::Value;
 
 use super::html;
+use crate::options::Options;
 use crate::oracle::Violation;
 use crate::report::Report;
 use crate::runner;
@@ -10,9 +11,9 @@ use crate::scenario::Scenario;
 const BEGIN: &str = "<script type=\"application/json\" id=\"data\">";
 
 fn report() -> Report {
-    let mut scenario = Scenario::draw(3);
-    scenario.options.safety_ms = 10_000;
-    runner::run::<Node>(&scenario, true)
+    // The page shows clients of the v2 API, which a theme may leave out.
+    let options = Options { safety_ms: 10_000, registers: 3, ..Options::draw(3) };
+    runner::run::<Node>(&Scenario::with(3, options), true)
 }
 
 /// The data in the page.
