@@ -123,8 +123,10 @@ fn transfer_resumes_after_the_follower_is_killed() {
     });
 }
 
+/// The allocator maps memory in steps of 128 MiB, and `ulimit -d` counts what is mapped. So the small limit
+/// has room for two steps.
 fn heap_limit() -> u64 {
-    sized(192 * MIB, 1024 * MIB)
+    sized(320 * MIB, 1024 * MIB)
 }
 
 fn with_heap_limit(command: &Command) -> Command {
