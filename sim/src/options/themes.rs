@@ -94,13 +94,8 @@ const CHECKPOINT_FAULTS: &[Theme] = &[
     &[("members", &[5]), ("delay_mean_us", &[20_000]), ("kill_mean_ms", &[4000])],
 ];
 
-/// Members join all the time, and ask peers that lag.
-const JOINS: Theme = &[
-    ("spares", &[2]),
-    ("change_mean_ms", &[2000]),
-    ("twin_mean_ms", &[3000]),
-    ("delay_mean_us", &[20_000]),
-];
+/// Members join all the time.
+const JOINS: Theme = &[("spares", &[2]), ("change_mean_ms", &[2000]), ("twin_mean_ms", &[3000])];
 
 impl Options {
     /// Gives a fifth of the runs checkpoints with tiny segments, except runs that already have small ones.
@@ -111,6 +106,8 @@ impl Options {
             self.follow(CHECKPOINT_FAULTS[c.index(CHECKPOINT_FAULTS.len())], c);
         } else if c.below(7) == 0 && self.discovery == 0 {
             self.follow(JOINS, c);
+            // Where members are isolated at all, it happens so often that some peer usually lags.
+            self.isolate_mean_ms = self.isolate_mean_ms.min(3000);
         }
     }
 
