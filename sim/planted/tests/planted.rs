@@ -29,6 +29,8 @@ fn every_planted_bug_is_found_and_nothing_else() {
     let bases = &BASES[..TRIED];
     println!("{TABLE_HEAD}");
     let look = |bug: &Bug| {
+        // Three oracles compete for this bug, and no other one proves `event_history`.
+        let bases = if matches!(bug, Bug::LoseCreatedIndex) { &BASES[..] } else { bases };
         let hunt = hunt(*bug, bases, BUDGET, jobs);
         println!("{hunt}");
         hunt
