@@ -69,7 +69,7 @@ fn takes_v3(cluster: &Cluster, member: usize) -> bool {
 }
 
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: needs QUORATE_EARLIER, which the gate does not set"]
 fn an_earlier_release_is_replaced_one_by_one_under_a_continuous_writer() {
     let test = "an_earlier_release_is_replaced_one_by_one_under_a_continuous_writer";
     let Some(earlier) = earlier_release(test) else { return };
@@ -102,7 +102,7 @@ fn an_earlier_release_is_replaced_one_by_one_under_a_continuous_writer() {
 }
 
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: needs QUORATE_EARLIER, which the gate does not set"]
 fn releases_exchange_snapshots_during_an_upgrade_under_v3_load() {
     let test = "releases_exchange_snapshots_during_an_upgrade_under_v3_load";
     let Some(earlier) = earlier_release(test) else { return };
@@ -134,7 +134,7 @@ fn releases_exchange_snapshots_during_an_upgrade_under_v3_load() {
 }
 
 #[test]
-#[ignore = "slow: runs in the gate"]
+#[ignore = "slow: needs QUORATE_EARLIER, which the gate does not set"]
 fn directory_and_backup_of_an_earlier_release_open_whole() {
     let test = "directory_and_backup_of_an_earlier_release_open_whole";
     let Some(earlier) = earlier_release(test) else { return };

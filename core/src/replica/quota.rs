@@ -105,7 +105,7 @@ impl Quota {
         self.usages(bytes).all(|usage| usage.bytes.saturating_add(growth) <= usage.limit)
     }
 
-    /// Whether the store is well below its limits.
+    /// Whether the store uses at most 90 % of each limit.
     pub(crate) fn has_room(&self, bytes: u64) -> bool {
         self.usages(bytes).all(|usage| usage.bytes <= usage.limit / 10 * 9)
     }
