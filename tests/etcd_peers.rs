@@ -260,6 +260,30 @@ fn learners_that_etcd_adds_count_here_as_there() {
 
 #[test]
 #[ignore = "slow: runs in the gate"]
+fn learner_that_etcd_added_is_not_promoted_after_an_import() {
+    let what = "an imported learner";
+    let Some(etcd) = etcd::server_for(what) else { return };
+    let Some(etcdctl) = etcd::client_for(what) else { return };
+    let mut cluster = Cluster::new(2).listing(&[0]).with_etcd(&etcd, &[0]);
+    cluster.start(0);
+    cluster.await_ready();
+    let urls = format!("--peer-urls={}", cluster.peer_url(1));
+    wait_until("it is added", || {
+        v3(&etcdctl, &cluster, 0, &["member", "add", "infra1", "--learner", &urls]).0
+    });
+    cluster.terminate(0);
+    let dir = cluster.dir().join("imported");
+    crate::import::imported(&cluster.data_dir(0), &dir);
+    crate::import::start(&mut cluster, 0, &dir);
+    cluster.await_ready();
+    crate::support::membership::join(&mut cluster, 1, &[0, 1]);
+    crate::learners::await_learner(&cluster, "a client must promote it");
+    let id = crate::support::membership::id_of(&cluster, 0, 1);
+    wait_until("it is promoted", || v3(&etcdctl, &cluster, 0, &["member", "promote", &id]).0);
+}
+
+#[test]
+#[ignore = "slow: runs in the gate"]
 fn member_exits_when_a_snapshot_of_etcd_has_v3_data() {
     let what = "a snapshot of etcd with v3 data";
     let Some(etcd) = etcd::server_for(what) else { return };

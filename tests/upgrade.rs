@@ -16,7 +16,7 @@ const MEMBERS: [usize; 3] = [0, 1, 2];
 /// More bytes than a leader keeps for slow followers. A follower that misses them gets a snapshot.
 const LAG_BYTES: u64 = 48_000_000;
 
-fn earlier_release(test: &str) -> Option<PathBuf> {
+pub(crate) fn earlier_release(test: &str) -> Option<PathBuf> {
     let earlier = std::env::var_os("QUORATE_EARLIER").map(PathBuf::from);
     if earlier.is_none() {
         left_out(test, "QUORATE_EARLIER does not name the program of an earlier release");

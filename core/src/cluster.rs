@@ -4,6 +4,7 @@ pub mod boots;
 pub mod change;
 pub mod identity;
 pub mod json;
+pub(crate) mod learner;
 pub mod list;
 pub mod record;
 pub mod strict;

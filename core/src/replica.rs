@@ -388,6 +388,7 @@ impl Replica {
                     return;
                 }
                 self.stamp_forwarded(now, entries);
+                self.approve_forwarded(entries);
             }
             if matches!(message.body, Body::Snapshot(_)) {
                 self.note_snapshot_sender(from, message.term);

@@ -11,6 +11,7 @@ use crate::base::json::{Fields, Writer};
 use crate::base::reply;
 use crate::base::time::rfc3339::Rfc3339;
 use crate::base::transfer::TransferStatus;
+use crate::cluster::learner::is_manual;
 use crate::interface::progress;
 use crate::interface::response::failure_text;
 use crate::interface::stats::Stats;
@@ -80,6 +81,8 @@ fn of_member(
     }
     if let Some(hurdle) = member.hurdle {
         fields.plain_string("waitsFor", hurdle.words());
+    } else if is_manual(&view.store, member.id) {
+        fields.plain_string("waitsFor", "a client must promote it: it was added as a learner");
     }
     if let Some(transfer) = view.transfers().outgoing(member.id) {
         fields.value("transfer", |w| w.object(|fields| of_transfer(fields, transfer)));

@@ -103,7 +103,12 @@ impl Versions {
                 let cause = server.unfit().unwrap_or_default();
                 return Err(incompatible().hint(format!("{url}: {cause}")));
             }
-            Ok(VersionAnswer { cluster: Some(version), .. }) => self.decided.push((url, version)),
+            // After an import from etcd 3.5, a member reports that version for its cluster until a
+            // leader has lowered it. No cluster uses more than its members have.
+            Ok(VersionAnswer { cluster: Some(version), server }) => {
+                let most = if planted!(KeepImportedVersion) { version } else { server };
+                self.decided.push((url, version.min(most.without_patch())));
+            }
             Ok(VersionAnswer { cluster: None, server }) => self.undecided.push((url, server)),
             Err(cause) => self.failed.push(format!("{url}: {cause}")),
         }
@@ -210,6 +215,12 @@ mod tests {
                 end => return end,
             }
         }
+    }
+
+    #[test]
+    fn cluster_version_3_5_is_refused_only_from_a_member_of_3_5() {
+        assert_eq!(asks(r#"{"etcdserver":"3.4.45","etcdcluster":"3.5.0"}"#), Ok(Asked::Fits));
+        assert!(asks(r#"{"etcdserver":"3.5.30","etcdcluster":"3.5.0"}"#).is_err());
     }
 
     #[test]

@@ -8,6 +8,7 @@ use alloc::vec::Vec;
 
 use super::Cluster;
 use super::json::{Context, RaftAttributes};
+use super::learner::{is_manual, is_marked, marked};
 use super::record::{MEMBERS, REMOVED, raft_attributes_path};
 use crate::base::id::MemberId;
 use crate::base::member::Member;
@@ -71,9 +72,10 @@ impl Cluster {
         if self.removed.contains(&id) {
             return Err(Refused::Removed);
         }
+        let manual = is_marked(&change.context) || is_manual(store.as_image(), id);
         match change.kind {
             ConfChangeKind::RemoveNode => self.remove(id, store),
-            ConfChangeKind::UpdateNode => self.update(context(change)?.member, store),
+            ConfChangeKind::UpdateNode => self.update(context(change)?.member, manual, store),
             ConfChangeKind::AddNode | ConfChangeKind::AddLearner => {
                 let Context { mut member, promote } = context(change)?;
                 if promote {
@@ -85,12 +87,12 @@ impl Cluster {
                 if planted!(AddAsVoter) {
                     member.learner = false;
                 }
-                self.add(member, store)
+                self.add(member, manual, store)
             }
         }
     }
 
-    fn add(&mut self, member: Member, store: &mut Store) -> Result<Carried, Refused> {
+    fn add(&mut self, member: Member, manual: bool, store: &mut Store) -> Result<Carried, Refused> {
         if self.members.contains_key(&member.id) {
             return Err(Refused::IdExists);
         }
@@ -100,7 +102,7 @@ impl Cluster {
         if member.learner && learners >= most {
             return Err(Refused::TooManyLearners);
         }
-        let writes = write_raft_attributes(&member, store, Write::Create);
+        let writes = write_raft_attributes(&member, manual, store, Write::Create);
         let change = if member.learner {
             raft::Change::AddLearner(member.id)
         } else {
@@ -110,11 +112,16 @@ impl Cluster {
         Ok(Carried { raft: Some(change), writes })
     }
 
-    fn update(&mut self, update: Member, store: &mut Store) -> Result<Carried, Refused> {
+    fn update(
+        &mut self,
+        update: Member,
+        manual: bool,
+        store: &mut Store,
+    ) -> Result<Carried, Refused> {
         self.check_urls(update.id, &update.peer_urls)?;
         let member = self.members.get_mut(&update.id).ok_or(Refused::NotFound)?;
         member.peer_urls = update.peer_urls;
-        let writes = write_raft_attributes(member, store, Write::Update);
+        let writes = write_raft_attributes(member, manual, store, Write::Update);
         Ok(Carried { raft: None, writes })
     }
 
@@ -124,7 +131,7 @@ impl Cluster {
             return Err(Refused::NotLearner);
         }
         member.learner = false;
-        let writes = write_raft_attributes(member, store, Write::Update);
+        let writes = write_raft_attributes(member, false, store, Write::Update);
         Ok(Carried { raft: Some(raft::Change::AddVoter(id)), writes })
     }
 
@@ -159,11 +166,17 @@ enum Write {
     Update,
 }
 
-fn write_raft_attributes(member: &Member, store: &mut Store, how: Write) -> Vec<Change> {
+fn write_raft_attributes(
+    member: &Member,
+    manual: bool,
+    store: &mut Store,
+    how: Write,
+) -> Vec<Change> {
     let attributes =
         RaftAttributes { peer_urls: member.peer_urls.clone(), learner: member.learner };
     let path = raft_attributes_path(member.id);
     let text = attributes.encode();
+    let text = if manual && member.learner { marked(text) } else { text };
     let written = match how {
         Write::Create => store.create(&path, Some(text.as_bytes()), None),
         Write::Update => store.update(&path, text.as_bytes(), crate::store::Ttl::default()),
@@ -186,6 +199,23 @@ mod tests {
         let member = Member { id, name, peer_urls, client_urls, learner: false };
         let context = Context { member, promote }.encode().into();
         ConfChange { id: 1, kind: ConfChangeKind::AddNode, node: id, context }
+    }
+
+    #[test]
+    fn mark_of_a_learner_survives_an_update_and_ends_with_its_promotion() {
+        let (mut cluster, mut store) = (Cluster::default(), Store::new());
+        cluster.nonce = Some(Nonce::new(&[1; 32]));
+        let plain = addition(1, false);
+        let context = marked(String::from_utf8(plain.context.to_vec()).unwrap()).into();
+        let add = ConfChange { kind: ConfChangeKind::AddLearner, context, ..plain.clone() };
+        let update = ConfChange { kind: ConfChangeKind::UpdateNode, ..plain };
+        for (change, manual) in [(add, true), (update, true), (addition(1, true), false)] {
+            cluster.carry_out(&change, &mut store).unwrap();
+            assert_eq!(is_manual(store.as_image(), MemberId(1)), manual, "{change:?}");
+            assert_eq!(Cluster::from_image(store.as_image()).members, cluster.members);
+        }
+        cluster.carry_out(&addition(2, false), &mut store).unwrap();
+        assert!(!is_manual(store.as_image(), MemberId(2)));
     }
 
     /// The member that proposes an addition may have applied less than the leader has written.

@@ -49,4 +49,15 @@ pub enum MembersRequest {
         /// The member.
         id: MemberId,
     },
+    /// A new member that stays a learner until [`Promote`](Self::Promote). Only the v3 API has it.
+    AddLearner {
+        /// Its peer URLs, sorted by text.
+        peer_urls: Vec<Url>,
+    },
+    /// Makes a learner a voter. Fails with [`NotFound`](super::MembersFailure::NotFound) unless the
+    /// member is a learner that has caught up. Only the v3 API has it.
+    Promote {
+        /// The learner.
+        id: MemberId,
+    },
 }

@@ -147,6 +147,10 @@ bugs! {
     LeadWithoutQuorum,
     /// A learner becomes a voter before it has said that it has started.
     PromoteUnstarted,
+    /// A member that was added as a learner is promoted although no client has asked.
+    PromoteUnasked,
+    /// A cluster that was imported from etcd 3.5 keeps that version, and joining members refuse it.
+    KeepImportedVersion,
     /// An older publication of a member counts as its newest.
     CountOldPublication,
     /// Followers do not report what they commit.

@@ -9,6 +9,7 @@ use alloc::sync::Arc;
 use bytes::Bytes;
 
 use super::Replica;
+use super::promote::UNAPPROVED;
 use crate::base::error::Refusal;
 use crate::base::note::Note;
 use crate::base::time::Now;
@@ -157,7 +158,7 @@ impl Replica {
             }
             Err(refused) => {
                 self.answer_change(change.id, Err(&refused));
-                if self.is_news() {
+                if self.is_news() && change.node != UNAPPROVED {
                     let cause = format!("{refused}");
                     fx.note(Note::ChangeRefused { member: change.node, cause });
                 }

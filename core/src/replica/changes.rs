@@ -3,20 +3,22 @@
 //! One change is under way at a time, and the next is proposed once it is applied. A proposal can
 //! be lost: on its way to the leader, or in the leader's queue when it stops leading. So an
 //! addition or a removal is proposed again, which is safe because it can be carried out only once.
-//! An update is not proposed again, because it could undo a later one.
+//! An update is not proposed again, because it could undo a later one. Nor is a promotion: the leader
+//! could refuse one copy, and approve the other.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Replica, request_timeout};
+use super::{Replica, promote, request_timeout};
 use crate::base::id::{ClientId, MemberId};
 use crate::base::member::Member;
 use crate::base::time::{Duration, Instant, Now};
 use crate::base::url::Url;
 use crate::cluster::change::Refused;
-use crate::cluster::json::Context;
+use crate::cluster::json::{Context, encode_member};
+use crate::cluster::learner::marked;
 use crate::entry::conf_change::{ConfChange, ConfChangeKind};
 use crate::interface::{Effects, Failure, MembersFailure, MembersRequest, Response};
 use crate::raft::{Change, Entry, EntryKind, Proposed};
@@ -55,6 +57,16 @@ impl Queued {
         self.since.max(led_since) + SWITCH
     }
 
+    /// Whether it adds a member that gets a vote at once.
+    fn adds_voter(&self) -> bool {
+        self.added.as_ref().is_some_and(|member| !member.learner)
+    }
+
+    /// Whether it may be proposed again.
+    fn is_repeatable(&self) -> bool {
+        self.added.is_some() || self.change.kind == ConfChangeKind::RemoveNode
+    }
+
     /// Makes the new member a learner, without a vote at first.
     fn become_learner(&mut self) {
         if let Some(member) = &mut self.added {
@@ -72,9 +84,7 @@ impl Changes {
         let first = self.queue.front_mut()?;
         let due = match first.proposed {
             None => true,
-            Some((before, again)) => {
-                first.change.kind != ConfChangeKind::UpdateNode && (before != term || again <= now)
-            }
+            Some((before, again)) => first.is_repeatable() && (before != term || again <= now),
         };
         due.then_some(first)
     }
@@ -93,11 +103,10 @@ impl Changes {
     /// first heard of.
     fn next_look(&self, now: Instant, led_since: Instant) -> Option<Instant> {
         let first = self.queue.front()?;
-        let at = match (first.proposed, first.change.kind) {
-            (Some(_), ConfChangeKind::UpdateNode) => return None,
-            (Some((_, again)), _) => again,
-            (None, ConfChangeKind::AddNode) => first.switch_by(led_since),
-            (None, _) => return None,
+        let at = match first.proposed {
+            Some((_, again)) if first.is_repeatable() => again,
+            None if first.adds_voter() => first.switch_by(led_since),
+            _ => return None,
         };
         (at > now).then_some(at)
     }
@@ -144,6 +153,13 @@ impl Replica {
                 let member = unnamed(node, peer_urls);
                 (of(ConfChangeKind::AddNode, Some(&member), node), Some(member))
             }
+            MembersRequest::AddLearner { peer_urls } => {
+                let node = self.fresh_member(now, &peer_urls);
+                let member = Member { learner: true, ..unnamed(node, peer_urls) };
+                let context = marked(encode_member(&member)).into();
+                (ConfChange { id, kind: ConfChangeKind::AddLearner, node, context }, Some(member))
+            }
+            MembersRequest::Promote { id: learner } => (promote::request(id, learner), None),
             MembersRequest::Update { id: node, peer_urls } => {
                 let member = unnamed(node, peer_urls);
                 (of(ConfChangeKind::UpdateNode, Some(&member), node), None)
@@ -184,7 +200,7 @@ impl Replica {
         let (all_quorate, mixed) = (self.state.cluster.nonce.is_some(), self.is_mixed());
         let led_since = self.leadership.since();
         while let Some(first) = self.changes.due(now, term) {
-            if first.change.kind == ConfChangeKind::AddNode {
+            if first.adds_voter() {
                 if all_quorate {
                     first.become_learner();
                 } else if !mixed && now < first.switch_by(led_since) {
@@ -193,7 +209,9 @@ impl Replica {
             }
             let (again, client) = (first.proposed.is_some(), first.client);
             let change = first.change.clone();
+            // A learner is promoted only while it runs, so that costs no quorum.
             if !again
+                && change.node != promote::UNAPPROVED
                 && self.config.strict_reconfig_check
                 && !self.state.cluster.keeps_quorum(&change)
             {
@@ -205,7 +223,7 @@ impl Replica {
             if self.yields_before(now, &change) {
                 return;
             }
-            let data = change.encode();
+            let data = self.approved(change);
             let room = self.find_room_for(1, data.len(), fx);
             if !room && !self.log.is_full() {
                 return;

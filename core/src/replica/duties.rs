@@ -175,6 +175,7 @@ impl Replica {
         let undecided = self.state.cluster.version.is_none();
         self.duties.poll_due = now + if undecided { POLL_UNDECIDED } else { POLL };
         let own = Personality::among(self.release()).server;
+        self.lower_version();
         self.duties.poll = Poll { lowest: Some(own), ..Poll::default() };
         for member in self.state.cluster.iter().filter(|member| member.id != self.owner.member) {
             let Some(url) = member.peer_urls.first() else { continue };
@@ -184,6 +185,21 @@ impl Replica {
             fx.out.push(Output::Http { call, request });
         }
         self.decide_version(now);
+    }
+
+    /// Lowers a cluster version that is above this member's own, as after an import from etcd 3.5.
+    /// The versions of the others cannot raise the minimum, so this works while some are down.
+    fn lower_version(&mut self) {
+        let own = Personality::among(self.release()).cluster;
+        let present = self.state.cluster.version.as_deref().and_then(Version::parse);
+        if present.is_some_and(|present| present > own) && !planted!(KeepImportedVersion) {
+            self.propose_version(own);
+        }
+    }
+
+    fn propose_version(&mut self, version: Version) {
+        let value = Bytes::from(format!("{version}"));
+        self.propose_own(Command { value, ..Command::new(Verb::Put, VERSION) });
     }
 
     /// Handles the answer to a call to another member.
@@ -217,7 +233,7 @@ impl Replica {
     }
 
     /// Proposes the lowest version of any member as the version of the cluster, once all have
-    /// answered. The version of the cluster is never lowered.
+    /// answered, if that raises it.
     fn decide_version(&mut self, now: Instant) {
         let Poll { calls, lowest, failed } = &self.duties.poll;
         if !calls.is_empty() || !self.raft.leads() {
@@ -230,11 +246,9 @@ impl Replica {
             _ => return,
         };
         let present = self.state.cluster.version.as_deref().and_then(Version::parse);
-        if present.is_some_and(|present| present >= wanted) {
-            return;
+        if present.is_none_or(|present| present < wanted) {
+            self.propose_version(wanted);
         }
-        let value = Bytes::from(format!("{wanted}"));
-        self.propose_own(Command { value, ..Command::new(Verb::Put, VERSION) });
     }
 }
 

@@ -2,27 +2,90 @@
 //!
 //! If all members are Quorate, a new member starts as a learner, which only receives the log. So a
 //! wrong URL, or a member that never starts, cannot cost the quorum. The leader makes the learner a
-//! voter once it has started and caught up.
+//! voter once it has started and caught up. A member that was added *as a learner* also waits until a
+//! client asks for that.
+//!
+//! Only the leader knows whether a learner has caught up. So a client's request is proposed as a
+//! promotion that names no member, which every release refuses when it applies it. The leader fills
+//! the member in if it is ready. Either way, the client gets its response when the entry is applied.
+
+use bytes::Bytes;
 
 use super::Replica;
 use crate::base::id::MemberId;
 use crate::base::member::Member;
-use crate::cluster::json::Context;
+use crate::cluster::json::{Context, encode_member};
+use crate::cluster::learner::{is_manual, marked};
 use crate::entry::conf_change::{ConfChange, ConfChangeKind};
 use crate::interface::progress::{Hurdle, MemberProgress, Progress};
-use crate::raft::{EntryKind, Feed, Followed, Lag};
+use crate::raft::{Entry, EntryKind, Feed, Followed, Lag};
+
+/// The member in a promotion that the leader has not approved.
+pub(super) const UNAPPROVED: MemberId = MemberId(0);
+
+/// The change with this ID by which a client asks to promote a learner.
+pub(super) fn request(id: u64, learner: MemberId) -> ConfChange {
+    let (name, peer_urls, client_urls) = Default::default();
+    let member = Member { id: learner, name, peer_urls, client_urls, learner: false };
+    let context = Context { member, promote: true }.encode().into();
+    ConfChange { id, kind: ConfChangeKind::AddNode, node: UNAPPROVED, context }
+}
 
 impl Replica {
-    /// Proposes to promote the first learner that is ready.
+    /// Proposes to promote the first learner that is ready, and does not wait for a client.
     pub(super) fn promote_learner(&mut self) {
-        let ready = |member: &&Member| member.learner && self.hurdle(member).is_none();
+        let store = self.state.store.as_image();
+        let is_automatic = |id| !is_manual(store, id) || planted!(PromoteUnasked);
+        let ready = |member: &&Member| self.is_promotable(member) && is_automatic(member.id);
         let Some(node) = self.state.cluster.iter().find(ready).map(|member| member.id) else {
             return;
         };
-        let id = self.clients.fresh_id();
-        let context = Context { member: promoted(node), promote: true }.encode().into();
-        let change = ConfChange { id, kind: ConfChangeKind::AddNode, node, context };
+        let change = ConfChange { node, ..request(self.clients.fresh_id(), node) };
         self.raft.propose(EntryKind::ConfChange, change.encode());
+    }
+
+    /// The data of the entry for a change. A client's promotion is approved if this member leads, and
+    /// the learner is ready.
+    pub(super) fn approved(&self, change: ConfChange) -> Bytes {
+        let node = self.approve(&change).unwrap_or(change.node);
+        ConfChange { node, ..change }.encode()
+    }
+
+    /// Approves the promotions that other members have forwarded.
+    pub(super) fn approve_forwarded(&self, entries: &mut [Entry]) {
+        for entry in entries.iter_mut().filter(|entry| entry.kind == EntryKind::ConfChange) {
+            if let Ok(change) = ConfChange::decode(entry.data.clone())
+                && change.node == UNAPPROVED
+            {
+                entry.data = self.approved(change);
+            }
+        }
+    }
+
+    fn approve(&self, change: &ConfChange) -> Option<MemberId> {
+        let Context { member, promote } = Context::decode(&change.context).ok()?;
+        let learner = self.state.cluster.members.get(&member.id)?;
+        (promote && self.is_promotable(learner)).then_some(learner.id)
+    }
+
+    fn is_promotable(&self, member: &Member) -> bool {
+        member.learner && self.hurdle(member).is_none()
+    }
+
+    /// Marks a learner of a mixed cluster, before the leader starts to promote learners. There, only
+    /// a client can have asked for a learner. Returns false once all are marked.
+    pub(super) fn mark_learner(&mut self) -> bool {
+        let store = self.state.store.as_image();
+        let is_unmarked = |member: &&Member| member.learner && !is_manual(store, member.id);
+        let Some(learner) = self.state.cluster.iter().find(is_unmarked) else { return false };
+        // This update must not undo a pending one.
+        if !self.raft.change_is_pending() {
+            let (node, context) = (learner.id, marked(encode_member(learner)).into());
+            let (id, kind) = (self.clients.fresh_id(), ConfChangeKind::UpdateNode);
+            let change = ConfChange { id, kind, node, context };
+            self.raft.propose(EntryKind::ConfChange, change.encode());
+        }
+        true
     }
 
     /// Why the leader does not promote a learner yet.
@@ -60,10 +123,4 @@ impl Replica {
             members: self.state.cluster.iter().map(of).collect(),
         })
     }
-}
-
-/// The member as a promotion names it: by its ID alone.
-fn promoted(id: MemberId) -> Member {
-    let (name, peer_urls, client_urls) = Default::default();
-    Member { id, name, peer_urls, client_urls, learner: false }
 }

@@ -159,8 +159,10 @@ fn acknowledged(
 ) -> Result<(), Violation> {
     let there = match (request, added) {
         _ if known.latest().is_none() => true,
-        (MembersRequest::Add { .. }, Some(id)) => known.contains(id) || known.was_removed(id),
-        (MembersRequest::Add { .. }, None) => false,
+        (MembersRequest::Add { .. } | MembersRequest::AddLearner { .. }, added) => {
+            added.is_some_and(|id| known.contains(id) || known.was_removed(id))
+        }
+        (MembersRequest::Promote { id }, _) => known.is_voter(*id) || known.was_removed(*id),
         (MembersRequest::Remove { id }, _) => known.was_removed(*id),
         (MembersRequest::Update { .. }, _) => true,
     };

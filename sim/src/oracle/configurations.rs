@@ -153,6 +153,11 @@ impl Configurations {
         self.urls.contains_key(&member)
     }
 
+    /// Whether a member has a vote, after all that is known to be committed.
+    pub fn is_voter(&self, member: MemberId) -> bool {
+        self.steps.last().is_some_and(|(_, now)| now.voters.contains(&member))
+    }
+
     /// Whether the removal of a member is committed.
     pub fn was_removed(&self, member: MemberId) -> bool {
         self.removed.contains_key(&member)

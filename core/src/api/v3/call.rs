@@ -116,6 +116,8 @@ enum After {
     TimeToLive(LeaseTimeToLiveRequest),
     /// Another leader.
     MoveLeader,
+    /// A view that knows whether this member is a learner.
+    Promotion(MemberId),
     /// A change of the membership.
     Members(Changed),
     /// A checksum, for `Hash` or for `HashKV`.
@@ -183,7 +185,7 @@ fn first(request: Request, scene: Scene<'_>) -> Result<Step, Status> {
         Request::MemberRemove(request) => Ok(cluster::remove(request)),
         Request::MemberList(request) => read(Read::Members, !request.linearizable, scene),
         Request::MemberPromote(request) => {
-            read(Read::Promotion(MemberId(request.id)), false, scene)
+            Ok(ask(Ask::Latest, After::Promotion(MemberId(request.id))))
         }
         Request::Alarm(request) => {
             write(Proposal::Alarm(request), After::Written(Written::Outcome), scene)
@@ -259,7 +261,7 @@ impl Next {
             Response::Failed(failure) => return Err(failure.into()),
             Response::Members(changed) => {
                 let After::Members(kind) = self.0 else { return Err(unexpected()) };
-                return Ok(cluster::changed(changed?, kind, view));
+                return cluster::changed(changed, kind, view);
             }
             _ => return Err(unexpected()),
         };
@@ -273,6 +275,7 @@ impl Next {
                 let (proposal, after) = *refused;
                 write_by_latest(proposal, after, scene)
             }
+            (After::Promotion(id), Told::Latest) => cluster::promote(id, view),
             (After::Login(request), Told::Latest) => auth::check(request, scene),
             (
                 After::LoggedIn(_),

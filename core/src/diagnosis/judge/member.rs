@@ -71,7 +71,7 @@ pub(super) fn judge(member: &MemberReport, found: &mut Findings) {
         found.add(
             Severity::Advice,
             format!("{name} has no vote yet"),
-            format!("it will get one by itself, but before that {}", member.hurdle),
+            format!("before it gets one, {}", member.hurdle),
         );
     }
     if let (Some(open), Some(limit)) = (member.open_files, member.open_files_limit)

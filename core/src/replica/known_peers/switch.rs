@@ -30,7 +30,7 @@ impl Replica {
         let recorded =
             |id| known_peers.known().contains_key(&id) && !known_peers.others.contains(&id);
         let says = |id: MemberId| id == own || known_peers.quorate.contains(&id) || recorded(id);
-        if !self.state.cluster.iter().all(|member| says(member.id)) {
+        if !self.state.cluster.iter().all(|member| says(member.id)) || self.mark_learner() {
             return;
         }
         let value = format!("{}", Nonce::new(&self.config.entropy));

@@ -24,6 +24,9 @@ pub(super) fn of(host: usize, asked: &MembersRequest) -> Request<Full<Bytes>> {
         MembersRequest::Remove { id } => {
             (Method::DELETE, format!("/v2/members/{id}"), String::new())
         }
+        MembersRequest::AddLearner { .. } | MembersRequest::Promote { .. } => {
+            unreachable!("this world has no clients of the v3 API")
+        }
     };
     let request = Request::builder().method(method).uri(path);
     let request = request.header(HOST, format!("n{host}:{CLIENT_PORT}"));

@@ -178,8 +178,10 @@ pub fn render(request: &MembersRequest, response: &Response, cluster: Option<Clu
 
 fn refused(request: &MembersRequest, failure: &MembersFailure) -> Reply {
     let id = match request {
-        MembersRequest::Add { .. } => String::new(),
-        MembersRequest::Update { id, .. } | MembersRequest::Remove { id } => id.to_string(),
+        MembersRequest::Add { .. } | MembersRequest::AddLearner { .. } => String::new(),
+        MembersRequest::Update { id, .. }
+        | MembersRequest::Remove { id }
+        | MembersRequest::Promote { id } => id.to_string(),
     };
     match failure {
         MembersFailure::IdExists | MembersFailure::UrlExists => {

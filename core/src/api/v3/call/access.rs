@@ -72,8 +72,6 @@ pub(super) fn check_read(read: &Read, scene: Scene<'_>) -> Result<(), Error> {
         // Clients look for other members before they log in, and the v2 API shows the members to
         // everybody, too. Clients that sign their own tokens need the revision of users for that.
         Read::Members | Read::AuthStatus => Ok(()),
-        // This was checked at the beginning.
-        Read::Promotion(_) => Ok(()),
     }
 }
 

@@ -8,7 +8,7 @@ use crate::api::v3::{Error, Status};
 use crate::base::id::MemberId;
 use crate::base::member;
 use crate::base::url::Url;
-use crate::interface::{MembersRequest, View};
+use crate::interface::{MembersFailure, MembersRequest, View};
 use crate::messages::cluster::{
     Member, MemberAddRequest, MemberAddResponse, MemberRemoveRequest, MemberUpdateRequest,
     MembersResponse,
@@ -20,10 +20,11 @@ pub(super) enum Changed {
     Added,
     Updated(MemberId),
     Removed,
+    Promoted(MemberId),
 }
 
-/// Adds a member. It begins as a learner, whatever the client says, and gets its vote as soon as it
-/// has caught up. As in etcd, clients can ask for a learner only while there is no other.
+/// Adds a member. It begins as a learner, and gets its vote once it has caught up. If the client asks
+/// for a learner, it also waits for [`promote`]. As in etcd, that works only while there is no other.
 pub(super) fn add(request: &MemberAddRequest, view: &View) -> Result<Step, Status> {
     let peer_urls = urls(&request.peer_ur_ls)?;
     let is_known =
@@ -32,7 +33,25 @@ pub(super) fn add(request: &MemberAddRequest, view: &View) -> Result<Step, Statu
     if request.is_learner && !is_known && view.cluster.iter().any(|member| member.learner) {
         return Err(Error::TooManyLearners.into());
     }
-    Ok(Step::Change(MembersRequest::Add { peer_urls }, Next(After::Members(Changed::Added))))
+    let request = if request.is_learner {
+        MembersRequest::AddLearner { peer_urls }
+    } else {
+        MembersRequest::Add { peer_urls }
+    };
+    Ok(Step::Change(request, Next(After::Members(Changed::Added))))
+}
+
+/// Promotes a learner. `view` has all changes that were acknowledged before.
+pub(super) fn promote(id: MemberId, view: &View) -> Result<Step, Status> {
+    let member = view.cluster.members.get(&id).ok_or(Error::MemberNotFound)?;
+    if !member.learner {
+        return Err(Error::NotALearner.into());
+    }
+    // Installers poll while the learner starts, which needs no entry in the log.
+    if member.name.is_empty() {
+        return Err(Error::LearnerNotReady.into());
+    }
+    Ok(Step::Change(MembersRequest::Promote { id }, Next(After::Members(Changed::Promoted(id)))))
 }
 
 pub(super) fn update(request: &MemberUpdateRequest) -> Result<Step, Status> {
@@ -56,23 +75,34 @@ fn urls(texts: &[String]) -> Result<Vec<Url>, Error> {
 }
 
 /// Answers a change.
-pub(super) fn changed(added: Option<member::Member>, changed: Changed, view: &View) -> Step {
+pub(super) fn changed(
+    result: Result<Option<member::Member>, MembersFailure>,
+    changed: Changed,
+    view: &View,
+) -> Result<Step, Status> {
     let MembersResponse { header, mut members } = members(view);
     match changed {
         Changed::Added => {
             // The member may have become another kind than was proposed.
             let member =
-                added.map(|added| shown(view.cluster.members.get(&added.id).unwrap_or(&added)));
-            return done(MemberAddResponse { header, member, members });
+                result?.map(|added| shown(view.cluster.members.get(&added.id).unwrap_or(&added)));
+            return Ok(done(MemberAddResponse { header, member, members }));
         }
         // In this answer, etcd never calls the member a learner.
         Changed::Updated(id) => {
+            result?;
             let updated = members.iter_mut().filter(|member| member.id == id.0);
             updated.for_each(|member| member.is_learner = false);
         }
-        Changed::Removed => {}
+        Changed::Removed => drop(result?),
+        // Another promotion may have come first. The client has what it asked for then.
+        Changed::Promoted(id) => {
+            if view.cluster.members.get(&id).ok_or(Error::MemberNotFound)?.learner {
+                return Err(Error::LearnerNotReady.into());
+            }
+        }
     }
-    done(MembersResponse { header, members })
+    Ok(done(MembersResponse { header, members }))
 }
 
 /// All members. The revision of such answers is 0, as in etcd.

@@ -8,8 +8,7 @@ use bytes::Bytes;
 use super::access::{check_read, leases_for};
 use super::{Scene, Step, auth, cluster, done, elected, header};
 use crate::api::v3::listing::Listing;
-use crate::api::v3::{Answer, Error, Status};
-use crate::base::id::MemberId;
+use crate::api::v3::{Answer, Status};
 use crate::keyspace::Keyspace;
 use crate::messages::kv::{
     Operation, RangeRequest, RangeResponse, RangeStreamResponse, TxnRequest, TxnResponse,
@@ -30,8 +29,6 @@ pub(super) enum Read {
     Leases,
     /// The members.
     Members,
-    /// Why a member cannot be promoted by hand.
-    Promotion(MemberId),
     /// The leader of an election.
     Leader(Bytes),
     /// Whether authentication is on.
@@ -71,13 +68,6 @@ impl Read {
             }
             Self::Leases => LeaseLeasesResponse { header, leases: leases_for(scene)? }.into(),
             Self::Members => cluster::members(view).into(),
-            Self::Promotion(id) => {
-                let member = view.cluster.members.get(&id).ok_or(Error::MemberNotFound)?;
-                // The leader promotes each learner as soon as it can vote.
-                let cause =
-                    if member.learner { Error::LearnerNotReady } else { Error::NotALearner };
-                return Err(cause.into());
-            }
             Self::Leader(name) => {
                 let found = keys.range(&elected(&name, 0))?;
                 let kv = found.kvs.into_iter().next().ok_or(Status::NO_ELECTED_LEADER)?;

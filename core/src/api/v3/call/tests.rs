@@ -247,7 +247,7 @@ fn only_writes_go_through_the_log() {
 }
 
 #[test]
-fn learners_are_promoted_by_the_leader_alone() {
+fn promotion_is_refused_unless_the_member_is_a_learner() {
     let mut server = Server::new();
     for (id, error) in [(5, Error::MemberNotFound), (MEMBER.0, Error::NotALearner)] {
         let promoted = server.answer(Request::MemberPromote(MemberPromoteRequest { id }));

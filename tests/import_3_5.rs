@@ -1,0 +1,127 @@
+//! Clusters that were imported from etcd 3.5, whose data says that their version is 3.5.0.
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::{env, fs};
+
+use quorate_core::backup::{self, Pieces, Reader};
+use quorate_core::cluster::record::VERSION;
+use quorate_core::storage::dump::Dump;
+use quorate_core::store::{Store, Ttl};
+
+use crate::backup::{backup, restored};
+use crate::support::cluster::{Cluster, isolate};
+use crate::support::membership::{add, id_of, join, learners, remove};
+use crate::support::wait::wait_until;
+use crate::support::{binary, left_out};
+use crate::upgrade::earlier_release;
+
+const FIRST: [usize; 3] = [0, 1, 2];
+
+fn has_version(cluster: &Cluster, member: usize, version: &str) -> bool {
+    let reported = cluster.client.get(&cluster.url(member, "/version"));
+    reported.is_ok_and(|reported| reported.status == 200 && reported.at("/etcdcluster") == version)
+}
+
+/// Member 2 is down. Replaces it by member 3.
+fn replace_lost_member(cluster: &mut Cluster) {
+    wait_until("the cluster has the version of its members", || has_version(cluster, 0, "3.4.0"));
+    assert_eq!(remove(cluster, 0, &id_of(cluster, 0, 2)).status, 204);
+    add(cluster, 0, 3);
+    join(cluster, 3, &[0, 1, 3]);
+    cluster.await_member(3);
+    wait_until("the new member has a vote", || learners(cluster, 3) == 0);
+    let read = cluster.client.post_json(&cluster.url(3, "/v3/kv/range"), r#"{"key":"aw=="}"#);
+    assert_eq!(read.expect("the member responds").ok().at("/kvs/0/value"), "dg==");
+}
+
+fn put(cluster: &Cluster) {
+    let url = cluster.url(0, "/v3/kv/put");
+    let written = cluster.client.post_json(&url, r#"{"key":"aw==","value":"dg=="}"#);
+    written.expect("the member responds").ok();
+}
+
+/// Sets the cluster version in a backup, as an import from etcd 3.5 leaves it.
+fn set_version(file: &Path) {
+    let mut reader = Reader::keeping();
+    reader.push(&fs::read(file).expect("the backup is read")).expect("it is intact");
+    let (head, dump) = reader.finish().expect("it is complete");
+    let Dump { store, v3 } = backup::decode(&head, &dump).expect("it is a dump");
+    let mut store = Store::from_image(store);
+    store.set(VERSION, Some(b"3.5.0"), Ttl::default()).expect("the version is written");
+    let head = backup::Head { store_index: store.as_image().index(), ..head };
+    let chunks: Vec<_> = Pieces::new(head, Dump { store: store.image(), v3 }.encode()).collect();
+    fs::write(file, chunks.concat()).expect("the backup is written");
+}
+
+#[test]
+fn cluster_whose_data_has_version_3_5_replaces_a_lost_member() {
+    let source = Cluster::started(1);
+    put(&source);
+    let file = source.dir().join("backup");
+    assert!(backup(&source.url(0, ""), &file, &[]).status.success());
+    set_version(&file);
+    let mut cluster = Cluster::new(4).listing(&FIRST);
+    for member in [0, 1] {
+        restored(&cluster, member, &file);
+        cluster.start(member);
+    }
+    cluster.await_ready();
+    replace_lost_member(&mut cluster);
+}
+
+/// A stopped cluster of etcd 3.5 whose directories `program` has imported.
+fn imported_by(program: &Path, test: &str) -> Option<Cluster> {
+    let Some(etcd) = env::var_os("QUORATE_ETCD_3_5").map(PathBuf::from) else {
+        left_out(test, "QUORATE_ETCD_3_5 does not name a server of etcd 3.5");
+        return None;
+    };
+    let mut cluster = Cluster::new(4).listing(&FIRST);
+    for member in FIRST {
+        let mut command = cluster.command_of(&etcd, member);
+        command.args(["-enable-v2", "-initial-cluster", &cluster.list()]);
+        cluster.start_as(member, command);
+    }
+    cluster.await_ready();
+    wait_until("etcd decides its version", || has_version(&cluster, 0, "3.5.0"));
+    put(&cluster);
+    cluster.kill_all();
+    for member in FIRST {
+        let (from, to) = (cluster.dir().join(format!("etcd{member}")), cluster.data_dir(member));
+        fs::rename(&to, &from).expect("the directory is moved");
+        let mut command = Command::new(program);
+        isolate(&mut command);
+        let output = command.args(["import", "-from"]).arg(from).arg("-data-dir").arg(to).output();
+        assert!(output.as_ref().is_ok_and(|output| output.status.success()), "{output:?}");
+    }
+    Some(cluster)
+}
+
+#[test]
+#[ignore = "slow: needs QUORATE_ETCD_3_5, which the gate does not set"]
+fn cluster_imported_from_etcd_3_5_replaces_a_lost_member() {
+    let test = "cluster_imported_from_etcd_3_5_replaces_a_lost_member";
+    let Some(mut cluster) = imported_by(&binary(), test) else { return };
+    [0, 1].into_iter().for_each(|member| cluster.start(member));
+    cluster.await_ready();
+    replace_lost_member(&mut cluster);
+}
+
+#[test]
+#[ignore = "slow: needs QUORATE_ETCD_3_5 and QUORATE_EARLIER, which the gate does not set"]
+fn upgrade_repairs_a_cluster_that_an_earlier_release_imported_from_3_5() {
+    let test = "upgrade_repairs_a_cluster_that_an_earlier_release_imported_from_3_5";
+    let Some(earlier) = earlier_release(test) else { return };
+    let Some(mut cluster) = imported_by(&earlier, test) else { return };
+    for member in FIRST {
+        cluster.start_as(member, cluster.command_of(&earlier, member));
+    }
+    cluster.await_ready();
+    for member in [0, 1] {
+        assert_eq!(cluster.terminate(member).code(), Some(0));
+        cluster.start(member);
+        cluster.await_member(member);
+    }
+    cluster.kill(2);
+    replace_lost_member(&mut cluster);
+}
