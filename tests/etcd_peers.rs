@@ -211,6 +211,24 @@ fn reads_that_etcd_asks_its_leader_about_are_answered() {
     cluster.await_equal("/");
 }
 
+#[test]
+fn cluster_that_forms_without_asking_stays_mixed_if_etcd_runs() {
+    let Some(etcd) = etcd::server_for("forming beside etcd without asking") else { return };
+    let mut cluster = Cluster::new(3).with_etcd(&etcd, &[0]);
+    cluster.start(0);
+    for member in [1, 2] {
+        let mut command = cluster.command(member);
+        command.args(["-initial-cluster", &cluster.list(), "-initial-cluster-form", "majority"]);
+        cluster.start_as(member, command);
+    }
+    cluster.await_ready();
+    let_lead(&mut cluster, OURS);
+    let put = cluster.client.post_json(&cluster.url(OURS, "/v3/kv/put"), r#"{"key":"aw=="}"#);
+    assert_eq!(put.expect("it responds").at("/message"), "etcdserver: not capable");
+    cluster.put(0, "/a", "1");
+    cluster.await_equal("/");
+}
+
 /// The number of learners, as one member knows it.
 fn learners(cluster: &Cluster, asked: usize) -> usize {
     let listed = cluster.client.get(&format!("{}/members", cluster.peer_url(asked)));

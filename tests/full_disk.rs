@@ -10,7 +10,7 @@ use std::process::Command;
 use crate::support::client::Answer;
 use crate::support::cluster::Cluster;
 use crate::support::wait::{wait_for, wait_until};
-use crate::support::{left_out, sandbox};
+use crate::support::{left_out, membership, sandbox};
 
 /// About as much as one write may carry.
 const BIG: usize = 1 << 20;
@@ -203,6 +203,49 @@ fn a_leader_with_a_full_disk_hands_over() {
 
     sh(&format!("mount -o remount,size=400m {}", disk.display())).expect("there is more space");
     assert_eq!(number(&cluster.await_equal("/big")), 90, "it catches up");
+}
+
+#[test]
+fn follower_with_a_full_disk_refuses_writes_and_linearizable_reads() {
+    let name = "follower_with_a_full_disk_refuses_writes_and_linearizable_reads";
+    if !sandbox::inside(module_path!(), name, &["--mount"], &["mount"]) {
+        return;
+    }
+    let full = 2;
+    let mut cluster = Cluster::new(3).listing(&[0, 1]);
+    [0, 1].into_iter().for_each(|member| cluster.start(member));
+    cluster.await_ready();
+    let disk = cluster.data_dir(full);
+    fs::create_dir(&disk).expect("a directory is made");
+    sh(&format!("mount -t tmpfs -o size=80m,mode=700 none {}", disk.display())).expect("mounted");
+    membership::add(&cluster, 0, full);
+    membership::join(&mut cluster, full, &[0, 1, full]);
+    wait_until("it has a vote", || membership::learners(&cluster, 0) == 0);
+    for number in 1..=70 {
+        cluster.client.put(&cluster.url(0, "/v2/keys/big"), &form(number)).expect("answered").ok();
+    }
+
+    // Its log still has room for small entries, but not for the next one of the leader.
+    let call = |method: &str| {
+        let url = cluster.url(full, &format!("/v3/kv/{method}"));
+        cluster.client.post_json(&url, r#"{"key":"aw=="}"#).expect("the member responds")
+    };
+    for refused in ["range", "put"].map(call) {
+        assert_eq!(refused.status, 503, "{refused:?}");
+        assert!(refused.body.contains("the disk of this member is full"), "{refused:?}");
+    }
+    let read = cluster.client.get(&cluster.url(full, "/v2/keys/big?quorum=true"));
+    let write = cluster.client.put(&cluster.url(full, "/v2/keys/small"), "value=1");
+    for refused in [read, write].map(|response| response.expect("the member responds")) {
+        assert!(refused.body.contains("the disk of this member is full"), "{refused:?}");
+    }
+    assert_eq!(cluster.get_quorum(0, "/small").status, 404, "a refused write is not applied");
+    assert!(number(&cluster.get_local(full, "/big").ok()) < 70, "plain reads continue");
+
+    sh(&format!("mount -o remount,size=400m {}", disk.display())).expect("there is more space");
+    wait_until("it serves reads again", || call("range").status == 200);
+    assert!(call("range").at("/kvs").is_null(), "a refused write is not applied");
+    call("put").ok();
 }
 
 /// A start on a disk that has no room for a log is refused, and succeeds once there is room.

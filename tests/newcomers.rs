@@ -152,6 +152,25 @@ fn a_listed_member_may_come_late() {
     cluster.put(2, "/with", "it");
 }
 
+#[test]
+fn cluster_that_forms_with_an_absent_member_has_v3_at_once() {
+    let mut cluster = Cluster::new(3).with_flags(&["-initial-cluster-form", "majority"]);
+    cluster.start(0);
+    cluster.start(1);
+    let call = |cluster: &Cluster, member, method: &str| {
+        let url = cluster.url(member, &format!("/v3/kv/{method}"));
+        cluster.client.post_json(&url, r#"{"key":"aw=="}"#).ok()
+    };
+    wait_until("the write is acknowledged", || {
+        let Some(response) = call(&cluster, 1, "put") else { return false };
+        assert!(!response.body.contains("not capable"), "{response:?}");
+        response.status == 200
+    });
+    cluster.start(2);
+    cluster.await_ready();
+    assert_eq!(call(&cluster, 2, "range").expect("it responds").ok().at("/count"), "1");
+}
+
 /// Until the cluster has formed, a wrong list can be corrected.
 #[test]
 fn a_differing_list_is_waited_out() {

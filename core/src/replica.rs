@@ -450,14 +450,16 @@ impl Replica {
     /// Proposes waiting requests, as long as there is a leader and room in the log.
     fn propose_waiting(&mut self, now: Instant, fx: &mut Effects<'_>) {
         while let Some(draft) = self.clients.first_unproposed() {
-            let room = self.find_room_for(1, draft.data.len(), fx);
-            if !room && !self.log.is_full() {
-                return;
+            match self.may_propose(draft.data.len(), fx) {
+                Ok(true) => {}
+                Ok(false) => return,
+                Err(failure) => {
+                    self.refuse_first(failure);
+                    continue;
+                }
             }
             let data = self.stamp_own(now, draft);
-            let proposed =
-                if room { self.raft.propose(EntryKind::Normal, data) } else { Proposed::Full };
-            match proposed {
+            match self.raft.propose(EntryKind::Normal, data) {
                 Proposed::Appended | Proposed::Forwarded => {
                     if planted!(ProposeTwice)
                         && let Some(again) = self.clients.first_unproposed()
@@ -467,13 +469,12 @@ impl Replica {
                     self.clients.drop_first_unproposed();
                 }
                 Proposed::NoLeader => return,
-                Proposed::Full => self.refuse_first(room),
+                Proposed::Full => self.refuse_first(Failure::TooManyRequests),
             }
         }
     }
 
-    fn refuse_first(&mut self, room: bool) {
-        let failure = if room { Failure::TooManyRequests } else { self.log.failure() };
+    fn refuse_first(&mut self, failure: Failure) {
         let id = self.clients.drop_first_unproposed();
         if let Some(waiting) = id.and_then(|id| self.clients.take(id)) {
             self.reply(waiting.client, Response::Failed(failure), true);

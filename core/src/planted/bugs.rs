@@ -151,6 +151,10 @@ bugs! {
     PromoteUnasked,
     /// A cluster that was imported from etcd 3.5 keeps that version, and joining members refuse it.
     KeepImportedVersion,
+    /// A new cluster enables the v3 API only once its leader has heard from every member.
+    V3WaitsForAll,
+    /// A follower that has no room for the leader's entries still forwards writes, which then time out.
+    ForwardWhileFull,
     /// An older publication of a member counts as its newest.
     CountOldPublication,
     /// Followers do not report what they commit.

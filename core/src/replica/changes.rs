@@ -207,35 +207,32 @@ impl Replica {
                     return;
                 }
             }
-            let (again, client) = (first.proposed.is_some(), first.client);
-            let change = first.change.clone();
+            let (again, change) = (first.proposed.is_some(), first.change.clone());
             // A learner is promoted only while it runs, so that costs no quorum.
             if !again
                 && change.node != promote::UNAPPROVED
                 && self.config.strict_reconfig_check
                 && !self.state.cluster.keeps_quorum(&change)
             {
-                self.changes.queue.pop_front();
-                let refusal = MembersFailure::NotEnoughStarted;
-                self.reply(client, Response::Members(Err(refusal)), true);
+                self.refuse_first_change(Response::Members(Err(MembersFailure::NotEnoughStarted)));
                 continue;
             }
             if self.yields_before(now, &change) {
                 return;
             }
             let data = self.approved(change);
-            let room = self.find_room_for(1, data.len(), fx);
-            if !room && !self.log.is_full() {
-                return;
-            }
-            let proposed =
-                if room { self.raft.propose(EntryKind::ConfChange, data) } else { Proposed::Full };
+            let proposed = match self.may_propose(data.len(), fx) {
+                Ok(true) => self.raft.propose(EntryKind::ConfChange, data),
+                Ok(false) => return,
+                Err(failure) => {
+                    self.refuse_first_change(Response::Failed(failure));
+                    continue;
+                }
+            };
             match proposed {
                 Proposed::NoLeader => return,
                 Proposed::Full => {
-                    self.changes.queue.pop_front();
-                    let failure = if room { Failure::TooManyRequests } else { self.log.failure() };
-                    self.reply(client, Response::Failed(failure), true);
+                    self.refuse_first_change(Response::Failed(Failure::TooManyRequests));
                 }
                 Proposed::Appended | Proposed::Forwarded => {
                     let again = now + self.patience(proposed);
@@ -245,6 +242,12 @@ impl Replica {
                     return;
                 }
             }
+        }
+    }
+
+    fn refuse_first_change(&mut self, response: Response) {
+        if let Some(first) = self.changes.queue.pop_front() {
+            self.reply(first.client, response, true);
         }
     }
 

@@ -5,6 +5,9 @@
 //! member that has room. A lack of file descriptors is treated like a full disk, because the log
 //! needs one for its next segment. If the disk fails, however, nothing is known of its content any
 //! more, and the process ends.
+//!
+//! A follower without room for what the leader sends is *stalled*: it applies nothing new. It refuses
+//! writes and linearizable reads at once, so that clients try another member.
 
 use alloc::vec::Vec;
 
@@ -15,6 +18,7 @@ use super::Replica;
 use super::durability::{Durability, Pending};
 use crate::base::disk::{DiskError, DiskErrorKind, Done, Script, Ticket};
 use crate::base::error::Refusal;
+use crate::base::id::LogId;
 use crate::base::note::Note;
 use crate::base::time::{Duration, Instant};
 use crate::interface::{Effects, Exit, Failure};
@@ -33,6 +37,9 @@ pub(super) struct DurableLog {
     retry_at: Option<Instant>,
     /// Whether entries were turned away since the last wake, because the disk is full.
     turned_away: bool,
+    /// The last entry of the log when the leader's entries or snapshot found no room, and what was
+    /// lacking. This member is stalled as long as its log ends there.
+    stalled: Option<(LogId, DiskErrorKind)>,
 }
 
 impl DurableLog {
@@ -40,7 +47,8 @@ impl DurableLog {
     /// space.
     pub(super) fn new(mut wal: Wal, segments: usize) -> Self {
         wal.keep(segments);
-        Self { wal, durability: Durability::default(), retry_at: None, turned_away: false }
+        let durability = Durability::default();
+        Self { wal, durability, retry_at: None, turned_away: false, stalled: None }
     }
 
     /// Shows the data of each entry in a message that waits to `change`, which must keep its length.
@@ -114,12 +122,14 @@ impl DurableLog {
         self.retry_at.is_some() && !self.is_full()
     }
 
-    /// The error for a client whose entry does not fit.
-    pub(super) fn failure(&self) -> Failure {
-        match self.wal.full().map(|error| error.kind) {
-            Some(DiskErrorKind::NoFiles) => Failure::NoFiles,
-            _ => Failure::NoSpace,
-        }
+    /// What the disk lacks, if it has refused more space.
+    fn lack(&self) -> Option<DiskErrorKind> {
+        self.wal.full().map(|error| error.kind)
+    }
+
+    /// Whether not even one more entry fits.
+    fn is_exhausted(&self) -> bool {
+        self.is_full() && !self.wal.has_room(wal::ENTRY_OVERHEAD)
     }
 
     /// Checks whether the disk has become full, or has space again. Returns a note if that is new.
@@ -166,8 +176,7 @@ impl DurableLog {
 
     /// Whether not even one more entry fits, and whether some were turned away since the last wake.
     fn lacks_space(&mut self) -> (bool, bool) {
-        let full = self.is_full() && !self.wal.has_room(wal::ENTRY_OVERHEAD);
-        (full, core::mem::take(&mut self.turned_away))
+        (self.is_exhausted(), core::mem::take(&mut self.turned_away))
     }
 }
 
@@ -201,23 +210,55 @@ impl Replica {
         match body {
             Body::Append { entries, .. } | Body::Propose { entries } if !entries.is_empty() => {
                 let bytes = entries.iter().map(|entry| entry.data.len()).sum();
-                self.find_room_for(entries.len(), bytes, fx)
+                let room = self.find_room_for(entries.len(), bytes, fx)
                     // There may be room without the entries that came too early.
                     || self.log.is_full()
                         && self.raft.forget_early()
-                        && self.find_room_for(entries.len(), bytes, fx)
+                        && self.find_room_for(entries.len(), bytes, fx);
+                // Forwarded proposals have no index yet.
+                let last = self.raft.log().last().index;
+                let is_new = entries.last().is_some_and(|entry| entry.index > last);
+                if let Some(lack) = self.log.lack().filter(|_| !room && is_new) {
+                    self.stall(lack);
+                }
+                room
             }
             _ => true,
         }
     }
 
-    /// Whether the log has room for `entries` more entries, with `bytes` of data in all.
-    pub(super) fn find_room_for(
+    /// Records that the leader's entries or snapshot have found no room.
+    pub(super) fn stall(&mut self, lack: DiskErrorKind) {
+        if !self.raft.leads() && !planted!(ForwardWhileFull) {
+            self.log.stalled = Some((self.raft.log().last(), lack));
+        }
+    }
+
+    /// The error for clients, if the log cannot grow.
+    pub(super) fn stalled(&self) -> Option<Failure> {
+        let stalled = self.log.stalled.filter(|(last, _)| *last == self.raft.log().last());
+        let exhausted = || self.log.lack().filter(|_| self.log.is_exhausted());
+        stalled.map(|(_, lack)| lack).or_else(exhausted).map(failure)
+    }
+
+    /// Whether a client's entry with `bytes` of data can be proposed now. If not, the log is making
+    /// room for it.
+    ///
+    /// # Errors
+    /// This member could not apply the entry, because its disk is full.
+    pub(super) fn may_propose(
         &mut self,
-        entries: usize,
         bytes: usize,
         fx: &mut Effects<'_>,
-    ) -> bool {
+    ) -> Result<bool, Failure> {
+        match (self.find_room_for(1, bytes, fx), self.log.lack()) {
+            (false, Some(lack)) => Err(failure(lack)),
+            (room, _) => self.stalled().map_or(Ok(room), Err),
+        }
+    }
+
+    /// Whether the log has room for `entries` more entries, with `bytes` of data in all.
+    fn find_room_for(&mut self, entries: usize, bytes: usize, fx: &mut Effects<'_>) -> bool {
         self.log.find_room((entries, bytes), self.raft.unwritten(), fx.script)
     }
 
@@ -236,6 +277,13 @@ impl Replica {
         let refusal = Refusal::new(alloc::format!("{what}: {}", error.message))
             .hint("only durable writes were acknowledged; check the disk, then start again");
         self.exit = Some(Exit::Fault(refusal));
+    }
+}
+
+const fn failure(lack: DiskErrorKind) -> Failure {
+    match lack {
+        DiskErrorKind::NoFiles => Failure::NoFiles,
+        _ => Failure::NoSpace,
     }
 }
 

@@ -137,6 +137,7 @@ impl Replica {
                 round.index.get_or_insert(index);
             }
         }
+        self.refuse_stalled_reads();
         let applied = self.raft.applied_index();
         let sure = |round: &mut Round| round.index.is_some_and(|index| index <= applied);
         let publishes = self.publishes();
@@ -162,6 +163,18 @@ impl Replica {
                 };
                 self.reply(client, response, true);
             }
+        }
+    }
+
+    /// Refuses the reads that need entries for which the disk has no room.
+    fn refuse_stalled_reads(&mut self) {
+        let Some(failure) = self.stalled() else { return };
+        let durable = self.raft.log().durable();
+        let rounds = self.reads.rounds.iter_mut().filter(|round| round.index > Some(durable));
+        let refused: Vec<Read> = rounds.flat_map(|round| round.reads.drain(..)).collect();
+        self.reads.rounds.retain(|round| !round.reads.is_empty());
+        for Read { client, .. } in refused {
+            self.reply(client, Response::Failed(failure.clone()), true);
         }
     }
 

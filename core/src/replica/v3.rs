@@ -1,9 +1,10 @@
 //! Requests of the v3 API, from the client through the log to the keyspace.
 //!
 //! Earlier releases cannot apply them. So the cluster switches to the v3 API by an entry in the log,
-//! once the leader has heard from every member that it knows the API. Until then, writes wait.
+//! once the leader has heard from every member that it knows the API. Until then, writes wait. The first
+//! leader of a new cluster does not wait for silent members.
 
-use alloc::collections::{BTreeSet, VecDeque};
+use alloc::collections::{BTreeMap, VecDeque};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
@@ -43,8 +44,10 @@ const SWEEP_DELAY: Duration = Duration::from_secs(1);
 /// What the v3 API needs besides the replicated state.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Api {
-    /// The other members that have said that they know the API.
-    know_it: BTreeSet<MemberId>,
+    /// The other members that were heard, and whether they know the API.
+    know_it: BTreeMap<MemberId, bool>,
+    /// Whether this member has led the cluster before that had a version, which takes only moments.
+    is_founder: bool,
     /// The term in which this member, as the leader, has proposed the switch.
     proposed: Option<u64>,
     /// Writes that wait for the switch.
@@ -179,11 +182,9 @@ impl Replica {
         }
     }
 
-    /// Records that a peer knows the v3 API.
+    /// Records whether a peer knows the v3 API.
     pub(crate) fn hear_api(&mut self, peer: MemberId, said: Introduction) {
-        if said.knows_v3 {
-            self.api.know_it.insert(peer);
-        }
+        *self.api.know_it.entry(peer).or_default() |= said.knows_v3;
     }
 
     /// Proposes the switch once the leader knows that every member knows the API.
@@ -191,11 +192,13 @@ impl Replica {
         let term = self.raft.term();
         let leads = self.raft.leads() && term == self.state.term;
         let done = self.state.has_v3 || self.api.proposed == Some(term);
+        self.api.is_founder |= leads && self.state.cluster.version.is_none();
         if !leads || done || self.state.cluster.nonce.is_none() {
             return;
         }
         let own = self.owner.member;
-        let knows = |id: MemberId| id == own || self.api.know_it.contains(&id);
+        let presumed = self.api.is_founder && !planted!(V3WaitsForAll);
+        let knows = |id| id == own || self.api.know_it.get(&id).copied().unwrap_or(presumed);
         if self.state.cluster.iter().all(|member| knows(member.id))
             && self.propose_own(Command::new(Verb::Quorate, SWITCH)).is_some()
         {

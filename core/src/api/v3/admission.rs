@@ -15,6 +15,13 @@ pub const fn is_ready(method: Method, view: &View) -> bool {
     view.ready || is_always_served(method)
 }
 
+/// Whether a new or restored cluster is about to find out that all its members are Quorate. Requests
+/// wait for that, instead of being refused.
+pub fn is_undecided(method: Method, view: &View) -> bool {
+    let is_new = view.cluster.version.is_none() || view.has_v3;
+    view.cluster.nonce.is_none() && is_new && !is_always_served(method)
+}
+
 /// Checks whether this member serves a request now. `reads_here` says that it reads keys, which may
 /// be old, and `needs_leader` that the client wants an error rather than such an answer.
 ///

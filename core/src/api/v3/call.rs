@@ -31,8 +31,9 @@ use super::status::{Code, Status};
 use super::{Error, check};
 pub use crate::auth::Claim;
 use crate::base::id::MemberId;
+use crate::interface::response::failure_text;
 use crate::interface::v3::{Ask, Outcome, Refused, Told};
-use crate::interface::{Computed, MembersRequest, Response, Task, View};
+use crate::interface::{Computed, Failure, MembersRequest, Response, Task, View};
 use crate::messages::ResponseHeader;
 use crate::messages::auth::{AuthenticateRequest, AuthenticateResponse};
 use crate::messages::lease::LeaseTimeToLiveRequest;
@@ -258,6 +259,12 @@ impl Next {
         let told = match response {
             Response::V3(Told::Refused(refused)) => return self.refused(refused),
             Response::V3(told) => told,
+            // The leader has room, and etcd's clients try another member only after this code.
+            Response::Failed(failure @ (Failure::NoSpace | Failure::NoFiles))
+                if view.leader.is_some() && view.leader != view.member =>
+            {
+                return Err(Status::new(Code::Unavailable, failure_text(&failure)));
+            }
             Response::Failed(failure) => return Err(failure.into()),
             Response::Members(changed) => {
                 let After::Members(kind) = self.0 else { return Err(unexpected()) };

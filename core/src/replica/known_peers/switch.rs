@@ -19,7 +19,8 @@ impl Replica {
     /// Proposes the switch, with a nonce for the cluster, once the leader knows that every member
     /// is Quorate. It knows that from members that it has heard, and from members whose incarnation
     /// it has recorded, because members of etcd have none. So it need not wait for a member that
-    /// took part in forming the cluster and has not started since.
+    /// took part in forming the cluster and has not started since, nor for any silent member where
+    /// etcd is [not expected](Self::expects_no_etcd).
     pub(in crate::replica) fn propose_switch(&mut self) {
         let term = self.raft.term();
         if self.state.cluster.nonce.is_some() || self.known_peers.proposed == Some(term) {
@@ -27,8 +28,10 @@ impl Replica {
         }
         let own = self.owner.member;
         let known_peers = &self.known_peers;
-        let recorded =
-            |id| known_peers.known().contains_key(&id) && !known_peers.others.contains(&id);
+        let presumed = self.expects_no_etcd() && !planted!(V3WaitsForAll);
+        let recorded = |id| {
+            (presumed || known_peers.known().contains_key(&id)) && !known_peers.others.contains(&id)
+        };
         let says = |id: MemberId| id == own || known_peers.quorate.contains(&id) || recorded(id);
         if !self.state.cluster.iter().all(|member| says(member.id)) || self.mark_learner() {
             return;
@@ -38,6 +41,15 @@ impl Replica {
         if self.propose_own(command).is_some() {
             self.known_peers.proposed = Some(term);
         }
+    }
+
+    /// Whether a member that was never heard counts as Quorate. A cluster with v3 data, from a restore
+    /// or an import, cannot have members of etcd. A cluster that forms without asking cannot wait for
+    /// its absent members. A member of etcd that runs has connected before the first election ends.
+    fn expects_no_etcd(&self) -> bool {
+        let asks_nobody =
+            || self.config.first_start.text("initial-cluster-form") == Some("majority");
+        self.state.has_v3 || self.state.cluster.version.is_none() && asks_nobody()
     }
 
     /// Whether the cluster has a member of etcd, as far as this member can tell. A follower hears

@@ -144,10 +144,11 @@ impl Replica {
     /// Ends the download. Its complete segments stay, so the next one resumes.
     fn download_failed(&mut self, now: Instant, error: &DownloadError, fx: &mut Effects<'_>) {
         let Job::Downloading(download) = mem::take(&mut self.snapshots.job) else { return };
-        if let DownloadError::Disk(error) = error
-            && !self.tolerate(error, fx)
-        {
-            return;
+        if let DownloadError::Disk(error) = error {
+            if !self.tolerate(error, fx) {
+                return;
+            }
+            self.stall(error.kind);
         }
         self.snapshots.failed_download =
             Some(download.abandon(error, &mut self.snapshots.files, fx));

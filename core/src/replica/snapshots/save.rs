@@ -353,6 +353,7 @@ impl Replica {
             (SaveEvent::Saved(last), _) => self.saved(last, fx),
             (SaveEvent::Failed(error), Job::Saving { replaces: Some(_), .. }) => {
                 if self.tolerate(&error, fx) {
+                    self.stall(error.kind);
                     self.give_up_install(now, error.message, fx);
                 }
             }

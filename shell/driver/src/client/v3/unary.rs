@@ -4,7 +4,7 @@ use std::future::poll_fn;
 use std::task::Poll;
 
 use bytes::Bytes;
-use quorate_core::api::v3::admission::is_ready;
+use quorate_core::api::v3::admission::{is_ready, is_undecided};
 use quorate_core::api::v3::call::{Next, Scene, Step, begin};
 use quorate_core::api::v3::listing::Listing;
 use quorate_core::api::v3::{Answer, Code, Error, Method, Request, Status};
@@ -98,7 +98,7 @@ impl<P: Platform> Port<P> {
     /// Waits until this member can begin with a request, but not for too long.
     pub(super) async fn await_ready(&self, method: Method) -> Result<(), Status> {
         let published = &self.shared.published;
-        let ready = move |view: &View| is_ready(method, view);
+        let ready = move |view: &View| is_ready(method, view) && !is_undecided(method, view);
         if published.look(ready) == Some(true) {
             return Ok(());
         }
