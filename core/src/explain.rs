@@ -49,7 +49,7 @@ pub struct Explainer {
     findings: Findings,
     /// When the start counts as waiting.
     until: Instant,
-    /// The reads and computations that are under way. A start that is only slow does not wait for others.
+    /// The reads, computations and checks of ports that are under way. A start that is only slow does not wait for others.
     busy: usize,
     listings: Listings,
     lookups: BTreeMap<CallId, Query>,
@@ -96,14 +96,15 @@ impl Explainer {
             survey.take(input, &mut self.findings.peers);
         } else {
             self.observe(&input);
-            if matches!(input, Input::Disk(_) | Input::Computed { .. }) {
+            if matches!(input, Input::Disk(_) | Input::Computed { .. } | Input::Listening { .. }) {
                 self.busy = self.busy.saturating_sub(1);
                 self.until = now.mono + PATIENCE;
             }
             let before = out.len();
             self.step(now, input, out);
-            let is_work =
-                |output: &&Output| matches!(output, Output::Disk(_) | Output::Compute { .. });
+            let is_work = |output: &&Output| {
+                matches!(output, Output::Disk(_) | Output::Compute { .. } | Output::Listen { .. })
+            };
             self.busy += out[before..].iter().filter(is_work).count();
             if self.findings.decision.is_none() && self.busy == 0 && now.mono >= self.until {
                 self.findings.conclude(true);

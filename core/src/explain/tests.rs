@@ -26,8 +26,9 @@ fn explained(
     for _ in 0..1000 {
         let mut outputs = Vec::new();
         let input = inputs.pop_front().unwrap_or(Input::Wake);
-        // The disk is slower than the explainer's patience with other members, which changes no verdict.
-        if matches!(input, Input::Disk(_)) {
+        // The machine is slower than the explainer's patience with other members, which changes no
+        // verdict.
+        if matches!(input, Input::Disk(_) | Input::Listening { .. }) {
             now.mono = now.mono + PATIENCE * 2;
             explainer.handle(now, Input::Wake, &mut outputs);
         }
