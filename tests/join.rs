@@ -6,6 +6,7 @@ use std::process::Command;
 use crate::support::QUORATE;
 use crate::support::cluster::Cluster;
 use crate::support::refusal::{is_absent, run};
+use crate::support::wait::wait_until;
 
 /// The command of a member that adds itself through `endpoints`.
 fn joining(cluster: &Cluster, member: usize, endpoints: &str) -> Command {
@@ -65,6 +66,41 @@ fn adds_and_starts(cluster: Cluster) {
     cluster.start_as(2, again);
     cluster.await_member(2);
     assert_eq!(cluster.await_equal("/before").at("/node/value"), "1");
+}
+
+#[test]
+fn member_joins_and_is_replaced_with_the_password_of_root() {
+    let mut cluster = Cluster::new(3).listing(&[0, 1]).with_flags(&["-bcrypt-cost", "4"]);
+    [0, 1].into_iter().for_each(|member| cluster.start(member));
+    cluster.await_ready();
+    for (path, body) in [
+        ("user/add", r#"{"name":"root","password":"se@cret"}"#),
+        ("user/grant", r#"{"user":"root","role":"root"}"#),
+        ("enable", "{}"),
+    ] {
+        let url = cluster.url(0, &format!("/v3/auth/{path}"));
+        cluster.client.post_json(&url, body).expect("the member responds").ok();
+    }
+    let as_user = |cluster: &Cluster, user: &str| {
+        joining(cluster, 2, &cluster.url(0, "").replace("://", &format!("://{user}")))
+    };
+    for user in ["", "root:guess@"] {
+        let ended = run(as_user(&cluster, user));
+        assert!(ended.hints().iter().any(|hint| hint.contains("only root")), "{ended:?}");
+        assert!(!ended.output.contains("guess"), "{ended:?}");
+    }
+    for more in [None, Some("-replace")] {
+        let mut command = as_user(&cluster, "root:se%40cret@");
+        command.args(more);
+        cluster.start_as(2, command);
+        wait_until("the member is ready", || {
+            let log = cluster.process(2).log();
+            assert!(cluster.process(2).runs() && !log.contains("cret"), "{log}");
+            log.contains("ready to serve client requests")
+        });
+        cluster.kill(2);
+        fs::remove_dir_all(cluster.data_dir(2)).expect("the directory is removed");
+    }
 }
 
 #[test]

@@ -20,12 +20,11 @@ use crate::base::error::Refusal;
 use crate::base::http::{Answer, Call, Method};
 use crate::base::id::CallId;
 use crate::base::time::Duration;
-use crate::base::tls::Role;
 use crate::base::url::Url;
 use crate::boot::Part;
 use crate::cluster::list::InitialCluster;
 use crate::interface::{Effects, Output};
-use listed::{Listed, ask, place, read, unreachable};
+use listed::{Listed, ask, read, request, unreachable};
 
 /// How long a member may take to answer: the time to agree on a change, and some more.
 const TIMEOUT: Duration = Duration::from_secs(15);
@@ -112,7 +111,7 @@ impl Enroll {
         cause: &str,
         fx: &mut Effects<'_>,
     ) -> Result<Part<Box<Self>, InitialCluster>, Refusal> {
-        self.failed.push(format!("{}: {cause}", self.endpoint));
+        self.failed.push(format!("{}: {cause}", self.endpoint.without_user()));
         self.endpoint = self.others.pop_front().ok_or_else(|| unreachable(&self.failed))?;
         self.tries = 0;
         self.call = ask(&self.endpoint, fx);
@@ -141,12 +140,9 @@ impl Enroll {
         self.tries += 1;
         let urls: Vec<String> = self.urls.iter().map(|url| format!("\"{url}\"")).collect();
         let body = format!("{{\"peerURLs\":[{}]}}", urls.join(","));
-        let request = Call {
-            method: Method::Post,
-            headers: Vec::from([("Content-Type".into(), "application/json".into())]),
-            body: Bytes::from(body),
-            ..Call::get(place(&self.endpoint), Role::Client, TIMEOUT)
-        };
+        let (method, body) = (Method::Post, Bytes::from(body));
+        let mut request = Call { method, body, ..request(&self.endpoint, "") };
+        request.headers.push(("Content-Type".into(), "application/json".into()));
         self.call = fx.call();
         fx.out.push(Output::Http { call: self.call, request });
         self.step = Step::Adding(members);
@@ -198,7 +194,11 @@ impl Enroll {
     fn is_started(&self, own: &Listed) -> Refusal {
         let Listed { id, name, peer_urls } = own;
         Refusal::new(format!("member {id} has already been bootstrapped"))
-            .hint(format!("{} lists it as {name} at {}", self.endpoint, peer_urls.join(",")))
+            .hint(format!(
+                "{} lists it as {name} at {}",
+                self.endpoint.without_user(),
+                peer_urls.join(",")
+            ))
             .hint("if its data is in another directory, start it with that -data-dir")
             .hint(format!(
                 "if its data is lost, add -replace, or remove the member first: DELETE \
@@ -216,11 +216,12 @@ impl Enroll {
             Some(cause) => cause.into(),
             None => answer.outline(),
         };
-        let refusal = Refusal::new(format!("{} refused to {what}: {cause}", self.endpoint));
+        let refusal =
+            Refusal::new(format!("{} refused to {what}: {cause}", self.endpoint.without_user()));
         match answer.status {
             401 | 403 => refusal.hint(
-                "only root may change the member list: do it as root, then start this member with \
-                 -initial-cluster-state existing",
+                "only root may change the member list: put its name and password into each URL of \
+                 -endpoints, before the host",
             ),
             409 => refusal.hint(format!(
                 "another member already has one of {}; /v2/members shows which one",

@@ -10,6 +10,7 @@ use super::TIMEOUT;
 use crate::base::error::Refusal;
 use crate::base::http::{Answer, Call};
 use crate::base::id::CallId;
+use crate::base::place::Place;
 use crate::base::tls::Role;
 use crate::base::url::Url;
 use crate::interface::{Effects, Output};
@@ -29,14 +30,18 @@ struct Body {
     members: Vec<Listed>,
 }
 
-pub(super) fn place(endpoint: &Url) -> String {
-    format!("{endpoint}/v2/members")
+/// A GET request for `path` below the members, with the name and password of the endpoint.
+pub(super) fn request(endpoint: &Url, path: &str) -> Call {
+    let url = format!("{}/v2/members{path}", endpoint.without_user());
+    let mut call = Call::get(url, Role::Client, TIMEOUT);
+    let credentials = Place::parse(endpoint.as_str()).ok().and_then(|(place, _)| place.credentials);
+    call.headers.extend(credentials.map(|value| ("Authorization".into(), value)));
+    call
 }
 
 pub(super) fn ask(endpoint: &Url, fx: &mut Effects<'_>) -> CallId {
     let call = fx.call();
-    let request = Call::get(place(endpoint), Role::Client, TIMEOUT);
-    fx.out.push(Output::Http { call, request });
+    fx.out.push(Output::Http { call, request: request(endpoint, "") });
     call
 }
 

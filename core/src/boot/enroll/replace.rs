@@ -8,8 +8,8 @@ use alloc::boxed::Box;
 use alloc::format;
 use alloc::string::String;
 
-use super::listed::{Listed, ask, place};
-use super::{Enroll, Step, TIMEOUT, TRIES};
+use super::listed::{Listed, ask, request};
+use super::{Enroll, Step, TRIES};
 use crate::base::error::Refusal;
 use crate::base::http::{Answer, Call, Method};
 use crate::base::time::Duration;
@@ -52,8 +52,8 @@ impl Enroll {
             .hint("check whether another process on this machine uses these URLs"));
         }
         self.tries += 1;
-        let url = format!("{}/{}", place(&self.endpoint), own.id);
-        let request = Call { method: Method::Delete, ..Call::get(url, Role::Client, TIMEOUT) };
+        let path = format!("/{}", own.id);
+        let request = Call { method: Method::Delete, ..request(&self.endpoint, &path) };
         self.call = fx.call();
         fx.out.push(Output::Http { call: self.call, request });
         self.step = Step::Removing(own);
