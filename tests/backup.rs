@@ -358,3 +358,48 @@ fn a_restore_that_is_killed_can_be_repeated() {
     new.await_ready();
     assert_eq!(new.get_quorum(0, "/key7").status, 200);
 }
+
+#[test]
+fn restore_with_a_bump_ends_the_watches_of_earlier_revisions() {
+    let call = |cluster: &Cluster, method: &str| {
+        let url = cluster.url(0, &format!("/v3/kv/{method}"));
+        cluster.client.post_json(&url, r#"{"key":"aw=="}"#).expect("the member responds").ok()
+    };
+    let old = Cluster::started(1);
+    assert_eq!(call(&old, "put").at("/header/revision"), "2");
+    let file = old.dir().join("backup");
+    taken(&old, 0, &file);
+    let restore = |cluster: &Cluster, member: usize, flags: &[&str]| {
+        restore_command(cluster, member, &file).args(flags).output().expect("it can be started")
+    };
+
+    let mut new = Cluster::new(3);
+    for (flags, words) in [
+        (&["-bump-revision", "100"][..], "-bump-revision needs -mark-compacted"),
+        (&["-mark-compacted"], "-mark-compacted needs -bump-revision"),
+        (&["-bump-revision", "9223372036854775807", "-mark-compacted"], "invalid value"),
+    ] {
+        let output = restore(&new, 0, flags);
+        assert!(String::from_utf8_lossy(&output.stderr).contains(words), "{output:?}");
+        assert!(!output.status.success() && is_absent(&new.data_dir(0)));
+    }
+    let plain = restored(&new, 2, &file);
+    assert!(plain.contains("revision is 2, as in the backup: a client that has seen"), "{plain}");
+    for member in [0, 1] {
+        let output = restore(&new, member, &["-bump-revision", "100", "-mark-compacted"]);
+        let said = String::from_utf8_lossy(&output.stdout);
+        assert!(said.contains("revision is 102, raised by 100"), "{output:?}");
+        let cluster_id =
+            |said: &str| said.split("new cluster ").nth(1).map(|id| id[..8].to_owned());
+        assert_ne!(cluster_id(&said), cluster_id(&plain));
+        new.start(member);
+    }
+    new.await_ready();
+    assert_eq!(call(&new, "range").at("/kvs/0/mod_revision"), "2");
+    assert_eq!(call(&new, "put").at("/header/revision"), "103");
+    let create = r#"{"create_request":{"key":"aw==","start_revision":50}}"#;
+    let mut watch = new.client.post_watch(&new.url(0, "/v3/watch"), create).expect("it begins");
+    let mut responses = std::iter::from_fn(|| watch.next_event());
+    let ended = responses.find(|response| response["result"]["created"] != true);
+    assert_eq!(ended.expect("a response")["result"]["compact_revision"], "102");
+}

@@ -11,6 +11,7 @@
 //! ```
 
 pub mod ask;
+mod bump;
 mod etcd;
 mod file;
 mod refusals;
@@ -29,10 +30,11 @@ use crate::base::time::Wall;
 use crate::base::time::rfc3339::Rfc3339;
 use crate::interface::View;
 
-pub use etcd::{decode_etcd, read_etcd};
+pub use bump::Bump;
+pub use etcd::{decode_etcd, decode_etcd_unbumped, read_etcd};
 pub use file::{Damage, PIECE, Pieces, Reader};
 pub use refusals::{absent, exists, unreadable, unwritable};
-pub use restore::{Restored, decode, restore, restore_state};
+pub use restore::{Restored, decode, restore, restore_bumped, restore_state};
 
 /// The description of a backup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -70,6 +72,11 @@ impl Head {
         })
     }
 
+    /// Whether it describes a snapshot of etcd, which names no member.
+    fn is_of_etcd(&self) -> bool {
+        self.member == MemberId::default()
+    }
+
     /// The ID in hexadecimal digits.
     pub fn name(&self) -> String {
         format!("{:032x}", u128::from_be_bytes(self.id))
@@ -80,7 +87,7 @@ impl core::fmt::Display for Head {
     /// One line for people.
     fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
         let Self { member, cluster, last, store_index, taken, .. } = self;
-        if *member == MemberId::default() {
+        if self.is_of_etcd() {
             let (name, index) = (self.name(), last.index);
             return write!(f, "snapshot {name} of etcd: v3 keys, and all entries up to {index}");
         }

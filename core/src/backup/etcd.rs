@@ -5,11 +5,11 @@
 use bytes::Bytes;
 use sha2::{Digest as _, Sha256};
 
-use super::{Head, refusals};
+use super::{Bump, Head, refusals};
 use crate::base::error::Refusal;
 use crate::base::id::{ClusterId, LogId, MemberId};
 use crate::base::time::Wall;
-use crate::storage::dump::{Dump, V3};
+use crate::storage::dump::Dump;
 use crate::storage::etcd;
 use crate::store::Store;
 
@@ -17,10 +17,6 @@ use crate::store::Store;
 const HASH: usize = 32;
 /// The database is a multiple of this. So the length tells whether a checksum follows it.
 const UNIT: usize = 512;
-
-/// How far the revisions are raised. Clients may have seen later ones than the snapshot has. They must
-/// notice that these are gone, and not wait until the new cluster has as many.
-const RAISED: i64 = 1_000_000_000;
 
 /// As [`decode_etcd`], but returns the dump as bytes in memory.
 ///
@@ -30,11 +26,21 @@ pub fn read_etcd(name: &str, file: &Bytes) -> Result<(Head, Bytes), Refusal> {
     decode_etcd(name, file).map(|(head, state)| (head, state.encode()))
 }
 
-/// Reads a snapshot of etcd. `name` is that of the file, for messages. Long values stay in `file`.
+/// As [`decode_etcd_unbumped`], but with the revision raised by the [default](Bump::default_for).
 ///
 /// # Errors
 /// It is damaged, or has no checksum.
 pub fn decode_etcd(name: &str, file: &Bytes) -> Result<(Head, Dump), Refusal> {
+    let (head, state) = decode_etcd_unbumped(name, file)?;
+    let state = Bump::OF_ETCD.apply(state)?;
+    Ok((Head { len: state.encoded_len(), ..head }, state))
+}
+
+/// Reads a snapshot of etcd. `name` is that of the file, for messages. Long values stay in `file`.
+///
+/// # Errors
+/// It is damaged, or has no checksum.
+pub fn decode_etcd_unbumped(name: &str, file: &Bytes) -> Result<(Head, Dump), Refusal> {
     let damaged = |cause: &str| {
         refusals::unreadable(name, cause)
             .hint("take another one with 'etcdctl snapshot save', or import a member's directory")
@@ -47,10 +53,9 @@ pub fn decode_etcd(name: &str, file: &Bytes) -> Result<(Head, Dump), Refusal> {
         return Err(damaged("its checksum is wrong"));
     }
     let found = etcd::read(&file.slice_ref(database)).map_err(|cause| damaged(&cause))?;
-    let v3 = V3 { keys: found.v3.keys.raised(RAISED), ..found.v3 };
     let store = Store::new().image();
     let store_index = store.index();
-    let dump = Dump { store, v3: Some(v3) };
+    let dump = Dump { store, v3: Some(found.v3) };
     let head = Head {
         id: hash.first_chunk().copied().unwrap_or_default(),
         member: MemberId(0),

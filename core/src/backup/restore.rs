@@ -11,7 +11,7 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use super::{Head, refusals};
+use super::{Bump, Head, refusals};
 use crate::base::error::Refusal;
 use crate::base::id::Owner;
 use crate::cluster::Cluster;
@@ -68,10 +68,36 @@ pub fn restore_state(
     state: Dump,
     config: &Config,
 ) -> Result<(Restored, Dump), Refusal> {
+    restore_with(head, state, config, "")
+}
+
+/// As [`restore_state`], but raises the v3 revision.
+///
+/// # Errors
+/// As for [`restore_state`], or the revision would be too high.
+pub fn restore_bumped(
+    head: &Head,
+    state: Dump,
+    config: &Config,
+    bump: Bump,
+) -> Result<(Restored, Dump), Refusal> {
+    // Members with different revisions must not take each other for one cluster.
+    let is_default = bump == Bump::default_for(head);
+    let variant = if is_default { String::new() } else { format!("\nbumped by {}", bump.0) };
+    restore_with(head, bump.apply(state)?, config, &variant)
+}
+
+/// Restores a state. `variant` becomes a part of the token.
+fn restore_with(
+    head: &Head,
+    state: Dump,
+    config: &Config,
+    variant: &str,
+) -> Result<(Restored, Dump), Refusal> {
     let first = config.bootstrap()?;
     let Members::New(list) = first.members else { return Err(refusals::no_list()) };
     let list = InitialCluster::parse(&list)?;
-    let token = token(&first.token, head);
+    let token = token(&first.token, head) + variant;
     list.check(&config.name, &token)?;
     if config.first_start.given("initial-advertise-peer-urls").is_some() {
         list.advertised_matches(&config.name, &first.advertise_peer_urls, &Resolved::new())?;

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use quorate_core::Config;
-use quorate_core::backup::{self, Damage, Head, Reader, Restored};
+use quorate_core::backup::{self, Bump, Damage, Head, Reader, Restored};
 use quorate_core::base::error::Refusal;
 use quorate_core::bolt::read::Database;
 use quorate_core::storage::dump::Dump;
@@ -36,6 +36,8 @@ fn work(parsed: &Parsed) -> Result<Vec<String>, Refusal> {
     let from = parsed.own("from").filter(|from| !from.is_empty());
     let from = from
         .ok_or_else(|| backup::absent("restore", "from", "a file written by 'quorate backup'"))?;
+    let revisions = parsed.own("bump-revision").unwrap_or("0");
+    let bump = Bump::parse(revisions, parsed.own_is_set("mark-compacted"))?;
     if parsed.own_is_set("check") {
         let dir = std::env::var_os("TMPDIR").filter(|dir| !dir.is_empty());
         let dir = dir.map_or_else(|| TMPDIR.into(), PathBuf::from);
@@ -46,18 +48,23 @@ fn work(parsed: &Parsed) -> Result<Vec<String>, Refusal> {
     settle_wal_dir(&mut config);
     let dir = NewDir::vacant(&config.data_dir, config.storage.wal_dir.as_deref(), "restoring")?;
     let (head, state) = read(from, Spool::new(dir.file_system(), "-data-dir"))?;
-    let (Restored { content, store_index }, state) = backup::restore_state(&head, state, &config)?;
-    let owner = content.owner;
+    let bump = bump.unwrap_or_else(|| Bump::default_for(&head));
+    let (restored, state) = backup::restore_bumped(&head, state, &config, bump)?;
+    let Restored { content, store_index } = restored;
+    let (owner, revision) = (content.owner, bump.describe(&state));
     dir.make(content, Some(state))?;
     let dir = &config.data_dir;
-    Ok(vec![
+    let mut lines = vec![
         format!("{from} is {head}"),
         format!(
             "{dir} is member {} of the new cluster {}, with X-Etcd-Index {store_index}",
             owner.member, owner.cluster
         ),
-        "restore the other members of the list from the same file, then start them all".to_owned(),
-    ])
+    ];
+    lines.extend(revision);
+    let next = "restore the other members of the list from the same file, then start them all";
+    lines.push(next.to_owned());
+    Ok(lines)
 }
 
 /// Reads a backup, or a snapshot of etcd. The long values of a large one stay in a mapped file.
@@ -75,7 +82,7 @@ fn read(path: &str, mut spool: Spool<'_>) -> Result<(Head, Dump), Refusal> {
         bar.inc(len as u64);
         match reader.push(&chunk[..len]) {
             Err(Damage::Foreign) if is_of_etcd(&chunk[..len]) => {
-                return backup::decode_etcd(path, &map(&file).map_err(unreadable)?);
+                return backup::decode_etcd_unbumped(path, &map(&file).map_err(unreadable)?);
             }
             pushed => pushed.map_err(|damage| damage.of(path))?,
         }

@@ -96,8 +96,23 @@ pub(super) const RESTORE: [&str; 7] = [
 ];
 
 /// The flags that only `quorate restore` has.
-static OF_RESTORE: [Flag; 2] = [
+static OF_RESTORE: [Flag; 4] = [
     Flag::new("from", "FILE", Grammar::Text, "", "Backup file, written by 'quorate backup'."),
+    Flag::new(
+        "bump-revision",
+        "N",
+        Grammar::Number,
+        "0",
+        "Raise the v3 revision by N, above all that clients have seen. Needs -mark-compacted, and \
+         must be the same for all members. Without it, a snapshot of etcd is raised by 1000000000.",
+    ),
+    Flag::new(
+        "mark-compacted",
+        "",
+        Grammar::Bool,
+        "false",
+        "Compact all revisions before the raised one, so that v3 watchers read the keys again.",
+    ),
     Flag::new(
         "check",
         "",
@@ -198,8 +213,8 @@ static OF_JOIN: [Flag; 2] = [
         "URLS",
         Grammar::Text,
         "",
-        "List of client URLs of members of the cluster, separated by commas. One that answers is \
-         enough.",
+        "List of client URLs of members of the cluster, http://[USER:PASSWORD@]HOST:PORT, separated \
+         by commas. One that answers is enough.",
     ),
     Flag::new(
         "replace",
