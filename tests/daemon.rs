@@ -46,6 +46,7 @@ mod planted;
 mod proxy;
 mod recording;
 mod restart_messages;
+mod restrictions;
 mod static_bootstrap;
 mod status_page;
 mod storage;

@@ -216,7 +216,11 @@ fn a_command_line_of_3_4_starts_a_member() {
         isolate(&mut command);
         command.arg("--data-dir").arg(dir.path().join("data")).args(&flags);
         let member = Process::start(command, &dir.path().join("log"));
-        write(&client, "yes");
+        // etcd's default turns the v2 keys off.
+        wait_until("the member takes a write", || {
+            let put = client.post_json("http://127.0.0.1:2379/v3/kv/put", r#"{"key":"aw=="}"#);
+            put.is_ok_and(|answer| answer.status == 200)
+        });
         let log = member.log();
         let is_json = log.lines().all(|line| line.starts_with('{'));
         assert_eq!(is_json, flags.iter().any(|flag| flag == "--logger=zap"), "{log}");

@@ -124,6 +124,6 @@ fn only_administrators_of_the_v3_api_take_backups_and_change_members() {
     assert_eq!(remove.status, 401);
     assert_eq!(
         cluster.client.put(&cluster.url(0, "/v2/keys/a"), "value=1").expect("answered").status,
-        201
+        401
     );
 }

@@ -119,6 +119,13 @@ impl Auth {
         let guest = self.roles.get(GUEST);
         guest.is_some_and(|role| role.value.permissions.allow(key, false, write))
     }
+
+    /// Whether a client without credentials may write keys, and this path of the store is that of a key.
+    pub(crate) fn lets_guests_write(&self, path: &str) -> bool {
+        // Patterns match the key as the client wrote it, which the path no longer tells.
+        let guest = self.roles.get(GUEST).map(|role| &role.value.permissions);
+        !concerns(path) && (!self.enabled || guest.is_some_and(Permissions::allow_writes))
+    }
 }
 
 /// Whether a path of the store belongs to users and roles.

@@ -422,6 +422,9 @@ impl Boot {
             return self.go_on(now, course, fx);
         }
         self.remove_blank(fx.script);
+        if let Some(provenance) = self.config.first_start.provenance() {
+            provenance.record(fx.script);
+        }
         self.stage = Stage::WritingIdentity(identity.write(fx.script), identity, course);
         Ok(())
     }

@@ -10,6 +10,8 @@ mod descriptors;
 pub mod effective;
 pub mod environment;
 pub mod environment_proxy;
+mod etcd3;
+mod exposure;
 mod file;
 pub mod first_start;
 pub mod flag;
@@ -33,6 +35,8 @@ mod validate;
 pub use bounds::{Bounds, Reached};
 pub use copied::meant;
 pub use effective::Origin;
+pub use exposure::Exposure;
+pub(crate) use exposure::V2Keys;
 pub use first_start::{Bootstrap, Discovery, Fallback, Form, Members, Srv, State};
 pub use flag::{Flag, Group, Scope};
 pub use limits::Limits;
@@ -75,7 +79,8 @@ pub struct Config {
     /// `-advertise-client-urls`
     pub advertise_client_urls: Vec<Url>,
     /// The flags for the first start, as they were given. A member with data ignores them.
-    /// [`Config::bootstrap`] checks them only if they are needed.
+    /// [`Config::bootstrap`] checks them only if they are needed. The flags of
+    /// [`Config::exposure`] are kept here too.
     pub first_start: Settings,
     /// Client URLs of a cluster that a member without data adds itself to: [`Config::joining`].
     pub endpoints: Vec<Url>,

@@ -7,6 +7,7 @@ pub mod dump;
 pub mod etcd;
 pub mod identity;
 pub(crate) mod peers;
+pub mod provenance;
 pub mod snap;
 pub(crate) mod told;
 pub mod wal;

@@ -291,7 +291,10 @@ impl Cluster {
         let url = self.url(member, "/v2/keys/?quorum=true");
         wait_for("the member answers through the quorum", || {
             assert!(self.process(member).runs(), "member {member} ended");
-            self.client.get(&url).ok().filter(|answer| answer.status == 200)
+            // v3 auth closes the v2 keys. A member says so only once it has reached a quorum.
+            let is_closed =
+                |answer: &Answer| answer.status == 401 && answer.body.contains("-enable-v2");
+            self.client.get(&url).ok().filter(|answer| answer.status == 200 || is_closed(answer))
         });
     }
 

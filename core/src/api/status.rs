@@ -7,7 +7,7 @@ use crate::base::json::Writer;
 use crate::base::reply;
 use crate::cluster::version::NOT_DECIDED;
 use crate::interface::View;
-use crate::interface::condition::Condition;
+use crate::interface::condition::{Condition, Opening};
 
 /// `/version`, on both ports: the release of etcd that this server behaves like, and the version of
 /// the cluster. Peers and clients infer from it what the server can do.
@@ -39,6 +39,16 @@ pub fn variables(view: &View, process: Process<'_>) -> Reply {
 
 /// The same with the condition of this member, in the variable `quorate`.
 pub fn all_variables(view: &View, process: Process<'_>, condition: Option<&Condition>) -> Reply {
+    variables_with_openings(view, process, condition, &[])
+}
+
+/// The same with the [openings](crate::config::Exposure::openings) of this member, if it has any.
+pub fn variables_with_openings(
+    view: &View,
+    process: Process<'_>,
+    condition: Option<&Condition>,
+    openings: &[Opening],
+) -> Reply {
     let mut body = Writer::default();
     body.lines(|lines| {
         let arguments = process.command_line.iter().map(String::as_str);
@@ -47,6 +57,9 @@ pub fn all_variables(view: &View, process: Process<'_>, condition: Option<&Condi
         lines.value("memstats", |w| w.object(|fields| fields.uint("Sys", process.memory)));
         if let Some(condition) = condition {
             lines.value("quorate", |w| w.serialized(condition));
+        }
+        if !openings.is_empty() {
+            lines.value("quorate.openings", |w| w.serialized(&openings));
         }
         lines.value("raft.status", |w| raft(w, view));
     });

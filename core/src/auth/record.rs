@@ -213,6 +213,11 @@ impl Permissions {
         })
     }
 
+    /// Whether any key may be written.
+    pub(super) fn allow_writes(&self) -> bool {
+        !is_empty(&self.kv.write)
+    }
+
     fn is_empty(&self) -> bool {
         [&self.kv.read, &self.kv.write].into_iter().flatten().all(Vec::is_empty)
     }

@@ -11,7 +11,7 @@ mod failure;
 
 pub use allowed::Allowed;
 pub use certificate::Certificate;
-pub use cipher::{Suite, SuiteSupport, Suites};
+pub use cipher::{Suite, SuiteSupport, Suites, Version};
 pub use failure::Failure;
 
 /// The role in which a connection is made or accepted. It decides which certificate is shown, and

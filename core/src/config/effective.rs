@@ -59,6 +59,11 @@ impl Settings {
         self.effective(flag).0
     }
 
+    /// Whether a boolean flag is on.
+    pub(super) fn is_on(&self, flag: &str) -> bool {
+        grammar::boolean(&self.value(flag)).unwrap_or_default()
+    }
+
     /// The value of a flag that was not given.
     fn unsaid(&self, flag: &str) -> (String, Origin) {
         if let Some(from_legacy) = self.legacy(flag) {

@@ -133,6 +133,13 @@ impl Contents {
         };
         let text = match &entry.value {
             Value::Text(text, plain) => scalar(flag, text, *plain),
+            // The flag would split the name, and accept each part.
+            Value::List(items)
+                if flag.name.ends_with("-allowed-cn")
+                    && items.iter().any(|name| name.contains(',')) =>
+            {
+                Err(format!("the names in {key} must not contain a comma"))
+            }
             Value::List(items) => Ok(Some(items.join(","))),
             Value::Section(_) => Err(format!("{key} takes a single value, and no keys below it")),
         };
@@ -152,7 +159,10 @@ fn flag(key: &str) -> Option<&'static Flag> {
 
 fn flag_in_section(prefix: &str, key: &str) -> Option<&'static Flag> {
     let peer = prefix == "peer-";
-    let prefixed = flag(&format!("{prefix}{key}"));
+    // `allowed-cn` is the key of `-peer-cert-allowed-cn`.
+    let prefixed = flag(&format!("{prefix}{key}")).or_else(|| {
+        flag(&format!("{prefix}cert-{key}")).filter(|flag| flag.name.contains("-allowed-"))
+    });
     // Most flags for clients have no prefix. Flags that begin with `peer-` belong to the other
     // section.
     prefixed.or_else(|| flag(key).filter(|flag| flag.name.starts_with("peer-") == peer))

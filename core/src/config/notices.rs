@@ -64,11 +64,11 @@ mod tests {
         let lines = notices(&[
             ("backend-batch-limit", "8"),
             ("backend-batch-interval", "1s"),
-            ("enable-v2", "false"),
+            ("pre-vote", "false"),
             ("name", "infra0"),
         ]);
         let expected = [
-            "-enable-v2 has no effect: this server always serves the v2 API",
+            "-pre-vote has no effect: pre-vote is always on, except among members of etcd 2.3",
             "-backend-batch-interval, -backend-batch-limit have no effect: the v3 keys are not in a \
              database like etcd's",
         ];

@@ -1,9 +1,9 @@
 //! The TLS settings: which certificates are used, and who must present one.
 //!
-//! The flags are those of etcd 2.0 to 3.4. `-ca-file` of 2.0 requires certificates by itself; since
-//! 2.1 that takes `-trusted-ca-file` and `-client-cert-auth`. The flags of 3.4 that exclude some
-//! certificates also require one by themselves. A requirement that nobody could meet, or that would
-//! let everybody in, is refused.
+//! `-ca-file` of 2.0 requires certificates by itself. In 2.1 to 2.3 that takes `-trusted-ca-file` and
+//! `-client-cert-auth`; in etcd 3 the first is enough. The flags that exclude some certificates also
+//! require one by themselves. A requirement that nobody could meet, or that would let everybody in, is
+//! refused.
 
 use alloc::format;
 use alloc::string::String;
@@ -13,7 +13,7 @@ use super::refusals::verifying;
 use super::settings::written;
 use super::{Settings, grammar};
 use crate::base::error::Refusal;
-use crate::base::tls::{Allowed, Role, Suites};
+use crate::base::tls::{Allowed, Role, Suites, Version};
 use crate::base::url::{Scheme, Url};
 
 /// TLS of both ports, and of the connections to other members.
@@ -26,7 +26,7 @@ pub struct Security {
     /// Between this member and discovery services. Only the trusted authorities can be set:
     /// `-discovery-ca-file`.
     pub public: Tls,
-    /// The cipher suites of both ports, and of the connections to other members.
+    /// The versions and cipher suites of both ports, and of the connections to other members.
     pub suites: Suites,
 }
 
@@ -76,8 +76,7 @@ struct Names {
     listen: &'static str,
     revoked: &'static str,
     allowed_host: &'static str,
-    /// There is no such flag for clients.
-    allowed_name: Option<&'static str>,
+    allowed_name: &'static str,
 }
 
 const CLIENT: Names = Names {
@@ -90,7 +89,7 @@ const CLIENT: Names = Names {
     listen: "listen-client-urls",
     revoked: "client-crl-file",
     allowed_host: "client-cert-allowed-hostname",
-    allowed_name: None,
+    allowed_name: "client-cert-allowed-cn",
 };
 
 const PEER: Names = Names {
@@ -103,7 +102,7 @@ const PEER: Names = Names {
     listen: "listen-peer-urls",
     revoked: "peer-crl-file",
     allowed_host: "peer-cert-allowed-hostname",
-    allowed_name: Some("peer-cert-allowed-cn"),
+    allowed_name: "peer-cert-allowed-cn",
 };
 
 impl Security {
@@ -165,29 +164,46 @@ impl Tls {
     }
 }
 
-/// The requested cipher suites.
+/// The requested versions and cipher suites.
 fn suites(settings: &Settings) -> Result<Suites, Refusal> {
     let flag = "cipher-suites";
     let names = settings.value(flag);
-    Suites::parse(grammar::list(&names)).map_err(|cause| {
+    let suites = Suites::parse(grammar::list(&names)).map_err(|cause| {
         let given =
             settings.given(flag).map_or_else(|| flag.into(), |given| written(flag, given.source));
         let choices: Vec<&str> = Suites::choices().collect();
         verifying(&cause)
             .hint(format!("{given} is {names}"))
             .hint(format!("use the names that Go has for them: {}", choices.join(", ")))
-    })
+    })?;
+    match (&*settings.value("tls-min-version"), &*settings.value("tls-max-version")) {
+        ("TLS1.3", "TLS1.2") => {
+            Err(verifying("min version (TLS1.3) is greater than max version (TLS1.2)")
+                .hint("lower -tls-min-version, or remove -tls-max-version"))
+        }
+        ("TLS1.3", _) if !suites.is_empty() => {
+            Err(verifying("cipher suites cannot be configured when only TLS1.3 is enabled")
+                .hint("remove -cipher-suites: it only chooses among the suites of TLS 1.2"))
+        }
+        ("TLS1.3", _) => Ok(suites.only(Version::Tls13)),
+        (_, "TLS1.2") if !suites.has_tls_1_2() => {
+            Err(verifying("-cipher-suites has no secure suite of TLS 1.2")
+                .hint("-tls-max-version is TLS1.2, so no client could connect")
+                .hint("add such a suite, or remove one of the two flags"))
+        }
+        (_, "TLS1.2") => Ok(suites.only(Version::Tls12)),
+        _ => Ok(suites),
+    }
 }
 
 impl Names {
     fn read(&self, settings: &Settings) -> Result<Tls, Refusal> {
         let file = |flag: &str| settings.text(flag).filter(|file| !file.is_empty());
-        let switch = |flag: &str| grammar::boolean(&settings.value(flag)).unwrap_or_default();
         let own = match (file(self.certificate), file(self.key)) {
             (Some(certificate), Some(key)) => {
                 Own::Files { certificate: certificate.into(), key: key.into() }
             }
-            (None, None) if switch(self.auto) => Own::SelfSigned,
+            (None, None) if settings.is_on(self.auto) => Own::SelfSigned,
             (None, None) => Own::Nothing,
             (Some(_), None) => return Err(self.half(settings, self.certificate, self.key)),
             (None, Some(_)) => return Err(self.half(settings, self.key, self.certificate)),
@@ -206,11 +222,14 @@ impl Names {
         // As in 3.4, each of these requires a certificate by itself.
         let narrowing = revoked.map(|_| self.revoked).or(match allowed {
             Allowed::All => None,
-            Allowed::CommonName(_) => self.allowed_name,
+            Allowed::CommonName(_) => Some(self.allowed_name),
             Allowed::Host(_) => Some(self.allowed_host),
         });
-        let asked = switch(self.demand).then_some(self.demand).or(narrowing);
-        let demand = asked.is_some() || old.is_some();
+        let asked = settings.is_on(self.demand).then_some(self.demand).or(narrowing);
+        // etcd drops the CA if it makes its own certificate.
+        let is_implied =
+            new.is_some() && matches!(own, Own::Files { .. }) && settings.follow_etcd_3();
+        let demand = asked.is_some() || old.is_some() || is_implied;
         let authorities = new.or(old).map(String::from);
         if let (Some(demand), None) = (asked, &authorities) {
             let authorities = self.authorities;
@@ -229,19 +248,15 @@ impl Names {
     /// Which certificates of the right authorities are accepted.
     fn allowed(&self, settings: &Settings) -> Result<Allowed, Refusal> {
         let given = |flag: &str| settings.text(flag).filter(|text| !text.is_empty());
-        let name = self.allowed_name.and_then(given);
-        match (name, given(self.allowed_host)) {
+        match (given(self.allowed_name), given(self.allowed_host)) {
             (None, None) => Ok(Allowed::All),
             (Some(name), None) => Ok(Allowed::CommonName(name.into())),
             (None, Some(host)) => Ok(Allowed::Host(host.into())),
             (Some(name), Some(host)) => {
-                let (by_name, by_host) = (self.allowed_name.unwrap_or_default(), self.allowed_host);
+                let (by_name, by_host) = (self.allowed_name, self.allowed_host);
                 Err(verifying(&format!("Set only one of flags -{by_name} and -{by_host}."))
                     .hint(format!("-{by_name} is {name}; -{by_host} is {host}"))
-                    .hint(
-                        "keep one: both restrict which members may connect; -initial-cluster lists \
-                         the members",
-                    ))
+                    .hint("keep one: both restrict which certificates are accepted"))
             }
         }
     }
@@ -260,6 +275,7 @@ impl Names {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::storage::provenance::Provenance;
 
     fn read(flags: &[(&str, &str)]) -> Result<Security, Refusal> {
         let settings =
@@ -391,5 +407,42 @@ mod tests {
         let (peer, client) = (urls("http://a:1"), urls("http://a:2,https://a:3"));
         let unused: alloc::vec::Vec<_> = security.unused(&peer, &client).collect();
         assert_eq!(unused, [("cert-file", &client[0])]);
+    }
+
+    #[test]
+    fn trusted_ca_demands_certificates_with_settings_or_data_of_etcd_3() {
+        let base = [("cert-file", "c"), ("key-file", "k"), ("trusted-ca-file", "a")];
+        for (provenance, other, demands) in [
+            (Provenance::Current, "name", false),
+            (Provenance::Current, "record", false),
+            (Provenance::Current, "auth-token", true),
+            (Provenance::Current, "log-outputs", true),
+            (Provenance::Etcd3, "name", true),
+            (Provenance::EarlierRelease, "auth-token", false),
+        ] {
+            let settings = base.iter().fold(Settings::new(), |all, (flag, v)| all.flag(flag, *v));
+            let mut settings = settings.flag(other, "x");
+            settings.provenance_found(provenance);
+            let security = Security::read(&settings).unwrap();
+            assert_eq!(security.client.demand, demands, "{provenance:?} {other}");
+        }
+        let own = read(&[("peer-auto-tls", "true"), ("peer-trusted-ca-file", "a")]).unwrap();
+        assert!(!own.peer.demand, "no peer could meet it");
+    }
+
+    #[test]
+    fn tls_versions_are_limited_or_refused() {
+        let (min, max) = ("tls-min-version", "tls-max-version");
+        let allowed = |flags: &[(&str, &str)]| {
+            let suites = read(flags).ok()?.suites;
+            Some([Version::Tls12, Version::Tls13].map(|version| suites.allows(version)))
+        };
+        assert_eq!(allowed(&[(min, "TLS1.2"), (max, "TLS1.3")]), Some([true, true]));
+        assert_eq!(allowed(&[(min, "TLS1.3")]), Some([false, true]));
+        assert_eq!(allowed(&[(max, "TLS1.2")]), Some([true, false]));
+        assert_eq!(allowed(&[(min, "TLS1.3"), (max, "TLS1.2")]), None);
+        let suite = ("cipher-suites", "TLS_AES_128_GCM_SHA256");
+        assert_eq!(allowed(&[(min, "TLS1.3"), suite]), None);
+        assert_eq!(allowed(&[(max, "TLS1.2"), suite]), None);
     }
 }

@@ -11,6 +11,7 @@ use super::copied::{self, Reading};
 use super::grammar::Grammar;
 use super::{Flag, flags};
 use crate::entry::veil::Veil;
+use crate::storage::provenance::Provenance;
 
 /// The given values of the flags as text, and where each was given. It matters whether a value was
 /// given at all: an explicit `-listen-client-urls` requires an explicit `-advertise-client-urls`,
@@ -26,6 +27,8 @@ pub struct Settings {
     memory: Option<u64>,
     disk: Option<u64>,
     literal_dir: Option<String>,
+    #[serde(skip)]
+    provenance: Option<Provenance>,
 }
 
 /// A value that was given.
@@ -62,6 +65,7 @@ impl Settings {
             literal_dir: None,
             memory: None,
             disk: None,
+            provenance: None,
         }
     }
 
@@ -142,6 +146,15 @@ impl Settings {
 
     pub(super) fn disk(&self) -> Option<u64> {
         self.disk
+    }
+
+    /// Records what created the data directory. A first start then writes that down.
+    pub const fn provenance_found(&mut self, provenance: Provenance) {
+        self.provenance = Some(provenance);
+    }
+
+    pub(crate) const fn provenance(&self) -> Option<Provenance> {
+        self.provenance
     }
 
     pub(super) fn take_etcd_dir(&mut self) -> Option<String> {

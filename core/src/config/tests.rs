@@ -1,5 +1,6 @@
 mod first_start;
 mod legacy;
+mod restrictions;
 mod values;
 
 use std::string::{String, ToString as _};

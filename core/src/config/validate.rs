@@ -9,7 +9,7 @@ use super::refusals::{gone, judge, literal_dir, set_twice, verifying};
 use super::security::Own;
 use super::{
     Bounds, Config, Given, Limits, Proxying, Scope, Security, Settings, SignedTokens, Source,
-    Storage, V3, flags, grammar, missing,
+    Storage, V3, exposure, flags, grammar, missing,
 };
 use crate::base::error::Refusal;
 use crate::base::gate::Gate;
@@ -43,6 +43,7 @@ impl Config {
         check_timers(heartbeat_ms, election_ms)?;
         require_advertised(&settings)?;
         missing::refuse(&settings)?;
+        exposure::check(&settings)?;
         let security = Security::read(&settings)?;
         let listen_peer_urls = urls(&settings, "listen-peer-urls");
         let listen_client_urls = urls(&settings, "listen-client-urls");
@@ -90,8 +91,11 @@ impl Config {
             snapshot_count,
             snapshot_catch_up_entries: SNAPSHOT_CATCH_UP_ENTRIES,
             wal_segment_bytes: wal_segment_bytes(settings.memory()),
-            first_start: settings
-                .only(|flag| flag == "name" || flag == "peer-addr" || is_first(flag)),
+            first_start: settings.only(|flag| {
+                ["name", "peer-addr"].contains(&flag)
+                    || exposure::FLAGS.contains(&flag)
+                    || is_first(flag)
+            }),
             entropy,
         })
     }

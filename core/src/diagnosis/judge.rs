@@ -11,6 +11,7 @@ use serde::Serialize;
 
 use super::report::{MemberReport, Report};
 use super::said::Said;
+use super::survey::Visit;
 use crate::base::time::Wall;
 use crate::base::time::rfc3339;
 
@@ -61,7 +62,12 @@ impl Findings {
 }
 
 /// All findings, the worst first.
-pub(super) fn findings(report: &Report, leader: Option<&Said>, now: Wall) -> Vec<Finding> {
+pub(super) fn findings(
+    report: &Report,
+    leader: Option<&Said>,
+    visits: &[Visit],
+    now: Wall,
+) -> Vec<Finding> {
     let now_s = now.unix_nanos() / 1_000_000_000;
     let mut found = Findings(Vec::new());
     if report.members.is_empty() {
@@ -77,6 +83,12 @@ pub(super) fn findings(report: &Report, leader: Option<&Said>, now: Wall) -> Vec
         member::judge(member, &mut found);
         if let Some(condition) = &member.condition {
             member::judge_condition(member.label(), condition, now_s, &mut found);
+        }
+        let visit = visits.iter().find(|visit| visit.url == member.url);
+        let said = visit.and_then(|visit| visit.outcome.as_ref().ok());
+        for opening in said.iter().flat_map(|said| &said.vars.openings) {
+            let what = format!("{} {}", member.label(), opening.what);
+            found.add(Severity::Warning, what, &opening.remedy);
         }
     }
     elections(report, now_s, &mut found);

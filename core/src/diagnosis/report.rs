@@ -191,7 +191,7 @@ pub(super) fn of(visits: &[Visit], now: Wall) -> Report {
     if report.members.is_empty() {
         report.waiting = said().filter_map(|(visit, said)| waiting(visit, said)).collect();
     }
-    report.findings = judge::findings(&report, leader, now);
+    report.findings = judge::findings(&report, leader, visits, now);
     report.well = report.findings.iter().all(|finding| finding.severity == Severity::Advice);
     report
 }

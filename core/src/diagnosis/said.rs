@@ -8,7 +8,7 @@ use serde::Deserialize;
 use super::metrics::Metrics;
 use crate::base::http::Answer;
 use crate::base::transfer::TransferStatus;
-use crate::interface::condition::Condition;
+use crate::interface::condition::{Condition, Opening};
 
 /// The answers of one URL. What a member does not serve is empty.
 #[derive(Clone, Debug, Default)]
@@ -43,6 +43,8 @@ pub(super) struct Vars {
     pub(super) raft: Raft,
     /// Members of etcd and of earlier releases do not have it.
     pub(super) quorate: Option<Condition>,
+    #[serde(rename = "quorate.openings")]
+    pub(super) openings: Vec<Opening>,
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]

@@ -64,6 +64,18 @@ pub struct Recent {
     pub sync_ms: Vec<Option<f64>>,
 }
 
+/// A setting that lets in more clients than the operator may think. A member lists them in the variable
+/// `quorate.openings`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct Opening {
+    /// What is open, as it follows the member's name in a sentence.
+    pub what: String,
+    /// How to close it.
+    pub remedy: String,
+}
+
 /// A peer that was refused.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]

@@ -136,13 +136,20 @@ impl Quota {
             // Most stores have room, so nobody has to look for what is there now.
             return true;
         }
-        let growth = match asked.verb {
-            Verb::Put if asked.refresh == Some(true) => 0,
-            Verb::Put => store.growth(&asked.path, value),
-            Verb::Post => store.growth(&[&asked.path, NEW_NAME].concat(), value),
-            _ => 0,
-        };
+        let growth = growth(store, asked);
         self.judge(growth == 0 || self.fits(bytes, growth))
+    }
+
+    /// Whether a v2 request that may be anonymous leaves room for the users of the v3 API. The v2 store
+    /// gets half of each limit, and cannot bring the whole store above four fifths.
+    pub(crate) fn leaves_room_for_v3(&self, store: &Image, besides: u64, asked: &Command) -> bool {
+        let growth = growth(store, asked);
+        let (own, bytes) =
+            (store.bytes().saturating_add(growth), store.bytes().saturating_add(besides));
+        growth == 0
+            || self.usages(bytes).all(|Usage { bytes, limit }| {
+                own <= limit / 2 && bytes.saturating_add(growth) <= limit / 5 * 4
+            })
     }
 
     /// Whether a request of the v3 API may be proposed. `bytes` is the size of all keys.
@@ -183,6 +190,17 @@ impl Quota {
             }
             QuotaState::Told | QuotaState::Within => None,
         }
+    }
+}
+
+/// How many bytes a request of the v2 API adds to its store.
+fn growth(store: &Image, asked: &Command) -> u64 {
+    let value: &[u8] = if asked.dir { &[] } else { &asked.value };
+    match asked.verb {
+        Verb::Put if asked.refresh == Some(true) => 0,
+        Verb::Put => store.growth(&asked.path, value),
+        Verb::Post => store.growth(&[&asked.path, NEW_NAME].concat(), value),
+        _ => 0,
     }
 }
 

@@ -27,6 +27,9 @@ impl Replica {
             {
                 self.refuse_one_more(client);
             }
+            Asked::Keys(keys) if self.crowds_out_v3(&keys) => {
+                self.reply(client, Response::Failed(Failure::StoreFull), true);
+            }
             Asked::Keys(keys)
                 if !self.quota.admits(
                     self.state.store.as_image(),
@@ -65,6 +68,15 @@ impl Replica {
             Asked::Confirm => self.confirm(now, client),
             Asked::V3(ask) => self.take_v3(now, client, *ask),
         }
+    }
+
+    /// Whether a write that needs no login would take space that the users of the v3 API need.
+    fn crowds_out_v3(&self, command: &Command) -> bool {
+        let state = &self.state;
+        let (store, besides) = (state.store.as_image(), state.keys.as_image().bytes());
+        state.users.as_image().enabled()
+            && state.auth.lets_guests_write(&command.path)
+            && !self.quota.leaves_room_for_v3(store, besides, command)
     }
 
     /// Has a quorum confirm what this member knows of the membership. It proposes a read through

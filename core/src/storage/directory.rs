@@ -12,6 +12,7 @@ use alloc::vec::Vec;
 
 use super::disk_state::ROOT;
 use super::dump::Dump;
+use super::provenance::Provenance;
 use super::snap::{self, Pieces, SaveEvent, Saver};
 use super::wal::{self, Batch, Wal, place};
 use crate::base::disk::{DiskError, Done, Op, Replace, Script, Ticket};
@@ -49,6 +50,7 @@ pub struct Making {
     wal_dir: Option<String>,
     /// The state of the snapshot, if that has no data.
     state: Option<Dump>,
+    provenance: Option<Provenance>,
     step: Step,
 }
 
@@ -75,7 +77,7 @@ impl Making {
         let ticket = script.ticket();
         script.push(Op::Lock { ticket });
         let step = Step::Locking(ticket);
-        Self { content, entropy, segment_bytes, wal_dir: None, state: None, step }
+        Self { content, entropy, segment_bytes, wal_dir: None, state: None, provenance: None, step }
     }
 
     /// Records that the log is in `wal_dir`. The platform must write it there.
@@ -93,6 +95,13 @@ impl Making {
         self
     }
 
+    /// Records where the data comes from.
+    #[must_use]
+    pub const fn with_provenance(mut self, provenance: Provenance) -> Self {
+        self.provenance = Some(provenance);
+        self
+    }
+
     /// Handles the result of a disk operation. Returns true once everything is durable.
     ///
     /// # Errors
@@ -102,6 +111,9 @@ impl Making {
         self.step = match step {
             Step::Locking(ticket) if ticket == done.ticket => {
                 succeeded(done)?;
+                if let Some(provenance) = self.provenance {
+                    provenance.record(script);
+                }
                 Step::Identity(Identity::next(None, &self.entropy)?.write(script))
             }
             Step::Identity(mut file) => {

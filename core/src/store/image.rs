@@ -104,6 +104,12 @@ impl Image {
         self.lookup(path).is_ok_and(|node| node.directory().is_some())
     }
 
+    /// Whether a directory has any entry, hidden or not. Not counted as a read.
+    pub(crate) fn has_children(&self, directory: &str) -> bool {
+        let directory = self.lookup(directory).ok().and_then(Node::directory);
+        directory.is_some_and(|id| self.0.tree.children(id).iter().next().is_some())
+    }
+
     /// The files in a directory, hidden or not: name, value and modified index. Not counted as a
     /// read.
     pub(crate) fn files(&self, directory: &str) -> impl Iterator<Item = (&str, &[u8], u64)> {

@@ -62,7 +62,9 @@ fn prepare(parsed: &Parsed) -> Result<(Service, Runtime), Refusal> {
             .hint(format!("-data-dir is {}; the tokens cannot be kept in two places", dir.text))
             .hint("remove -data-dir to use that cluster, or -endpoints to use a store here"));
     }
-    let mut config = Config::validate(settings(parsed), Tokio::random())?;
+    let mut settings = settings(parsed);
+    crate::serve::look_at_provenance(&mut settings);
+    let mut config = Config::validate(settings, Tokio::random())?;
     // This member stays the only one of its cluster, so it needs no peer port.
     config.listen_peer_urls.clear();
     let rules = rules(parsed, &config)?;

@@ -39,7 +39,7 @@ fn work(parsed: &Parsed) -> Result<Vec<String>, Refusal> {
     let made = NewDir::vacant(to, wal_dir.as_deref(), "importing")?;
     let (imported, state) = etcd.read()?;
     let lines = describe(&imported, to);
-    made.make(imported.into(), state)?;
+    made.of_etcd_3(etcd.has_database()).make(imported.into(), state)?;
     Ok(lines)
 }
 

@@ -15,6 +15,7 @@ use quorate_core::base::error::Refusal;
 use quorate_core::storage::directory::{Content, Making};
 use quorate_core::storage::disk_state::{ROOT, is_vacant};
 use quorate_core::storage::dump::Dump;
+use quorate_core::storage::provenance::Provenance;
 use quorate_core::storage::wal::SEGMENT_BYTES;
 use quorate_ctl::progress::{Progress, Unit};
 use quorate_shell::{Executor, Files as _};
@@ -30,6 +31,7 @@ pub(crate) struct NewDir<'a> {
     staging: PathBuf,
     /// Whether `staging` is inside `dir`.
     within: bool,
+    provenance: Provenance,
 }
 
 impl<'a> NewDir<'a> {
@@ -55,7 +57,13 @@ impl<'a> NewDir<'a> {
         if let Some(wal_dir) = wal_dir {
             require_vacant(wal_dir, ("log directory", "-wal-dir"))?;
         }
-        Ok(Self { dir, wal_dir, staging, within })
+        Ok(Self { dir, wal_dir, staging, within, provenance: Provenance::Current })
+    }
+
+    /// The same directory, for data that etcd 3 wrote if `is_of_etcd_3`.
+    pub(crate) fn of_etcd_3(self, is_of_etcd_3: bool) -> Self {
+        let provenance = if is_of_etcd_3 { Provenance::Etcd3 } else { Provenance::Current };
+        Self { provenance, ..self }
     }
 
     /// An existing directory on the file system that will hold the data.
@@ -98,6 +106,7 @@ impl<'a> NewDir<'a> {
         let mut script = Script::default();
         let mut making = Making::begin(content, Tokio::random(), SEGMENT_BYTES, &mut script)
             .with_log_in(self.wal_dir)
+            .with_provenance(self.provenance)
             .with_state(state);
         let mut ended = false;
         let bar = bar("writing", announced);

@@ -52,7 +52,7 @@ fn work(parsed: &Parsed) -> Result<Vec<String>, Refusal> {
     let (restored, state) = backup::restore_bumped(&head, state, &config, bump)?;
     let Restored { content, store_index } = restored;
     let (owner, revision) = (content.owner, bump.describe(&state));
-    dir.make(content, Some(state))?;
+    dir.of_etcd_3(is_snapshot_of_etcd(from)).make(content, Some(state))?;
     let dir = &config.data_dir;
     let mut lines = vec![
         format!("{from} is {head}"),
@@ -126,6 +126,12 @@ impl<'a> Spool<'a> {
             .hint("-check needs free space for one copy of the backup, and a restore for two")
             .hint(format!("nothing was changed; free space, or use another {setting}"))
     }
+}
+
+/// Whether a file that was read before is a snapshot of etcd. Those are never read from a pipe.
+fn is_snapshot_of_etcd(path: &str) -> bool {
+    let mapped = || File::open(path).and_then(|file| map(&file));
+    Path::new(path).is_file() && mapped().is_ok_and(|file| is_of_etcd(&file))
 }
 
 /// Whether a file begins like a snapshot of etcd.

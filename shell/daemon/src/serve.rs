@@ -12,7 +12,9 @@ use quorate_core::base::error::Refusal;
 use quorate_core::config::environment_proxy::EnvironmentProxy;
 use quorate_core::config::{Config, Recording, Settings};
 use quorate_core::interface::Exit;
-use quorate_shell::{Driver, Options, Platform as _, ReadinessListener, Stopper};
+use quorate_core::storage::disk_state::ROOT;
+use quorate_core::storage::provenance::Provenance;
+use quorate_shell::{Driver, Files as _, Options, Platform as _, ReadinessListener, Stopper};
 use rustix::fs::statvfs;
 use tokio::runtime::{Builder, Runtime};
 use tracing::{Instrument as _, Span, info};
@@ -21,7 +23,7 @@ use crate::ending::{print_exit, refuse};
 use crate::flags::{self, Command, Parsed};
 use crate::new_dir::nearest_dir;
 use crate::notify::Manager;
-use crate::platform::{Tokio, settle_wal_dir};
+use crate::platform::{DataDir, Tokio, settle_wal_dir};
 use crate::recording::{Recorded, Switch};
 use crate::signing::Keys;
 use crate::{descriptors, memory, say, signals, start_log};
@@ -114,11 +116,19 @@ pub(crate) fn look_around(settings: &mut Settings) {
     {
         settings.disk_found(disk.f_blocks.saturating_mul(disk.f_frsize));
     }
+    look_at_provenance(settings);
     if let Some(dir) = settings.etcd_dir().filter(|dir| Path::new(dir).is_dir()) {
         settings.etcd_dir_found(dir);
     }
     if let Some(dir) = settings.literal_dir().filter(|dir| Path::new(dir).is_dir()) {
         settings.literal_dir_found(dir);
+    }
+}
+
+/// Notes what created the data directory. The start itself reports one that cannot be read.
+pub(crate) fn look_at_provenance(settings: &mut Settings) {
+    if let Ok(entries) = DataDir::new(settings.data_dir().into()).list(ROOT) {
+        settings.provenance_found(Provenance::of(&entries));
     }
 }
 
@@ -154,7 +164,8 @@ impl Member {
         let node = Node::new(config.clone(), platform.entropy(), platform.now());
         let recorded = Recorded::new(node, config, recording);
         let recording = recorded.switch();
-        Self { driver: Driver::new(platform, recorded, options), recording, span }
+        let driver = Driver::new(platform, recorded, options).exposing(config.exposure());
+        Self { driver, recording, span }
     }
 
     /// Starts or ends the recording of this member when it is called.

@@ -16,6 +16,7 @@ use std::task::Poll;
 
 use quorate_core::base::time::{Instant, Now};
 use quorate_core::base::timer::Timer;
+use quorate_core::config::Exposure;
 use quorate_core::interface::{Exit, Input, Output};
 use quorate_core::node::Node;
 
@@ -58,6 +59,7 @@ pub struct Driver<P: Platform, M> {
     platform: P,
     machine: M,
     options: Options,
+    exposure: Arc<Exposure>,
     inbox: Inbox,
     mailbox: Mailbox,
     pulse: Pulse,
@@ -69,7 +71,15 @@ impl<P: Platform, M: Machine> Driver<P, M> {
     pub fn new(platform: P, machine: M, options: Options) -> Self {
         let (mailbox, inbox) = inbox::channels(options.queues.inputs);
         let (pulse, listener) = (Pulse::new(mailbox.control.clone()), None);
-        Self { platform, machine, options, inbox, mailbox, pulse, listener }
+        let exposure = Arc::default();
+        Self { platform, machine, options, exposure, inbox, mailbox, pulse, listener }
+    }
+
+    /// Serves only what [`Config::exposure`](quorate_core::Config::exposure) allows, instead of what the
+    /// default flags do.
+    #[must_use]
+    pub fn exposing(self, exposure: Exposure) -> Self {
+        Self { exposure: Arc::new(exposure), ..self }
     }
 
     /// Reports the readiness of the node to `listener`.
@@ -89,12 +99,13 @@ impl<P: Platform, M: Machine> Driver<P, M> {
 
     /// Runs the node until it halts, then ends its tasks and closes its disk.
     pub async fn run(self) -> Exit {
-        let Self { platform, mut machine, options, mut inbox, mailbox, pulse, listener } = self;
+        let Self { platform, mut machine, options, exposure, mut inbox, mailbox, pulse, listener } =
+            self;
         let (life, mut ender) = Life::new();
         let disk = platform.disk(Reports(mailbox.control.clone()));
         let counted = Arc::new(Counted::new(platform.now()));
         let (asker, published) = (Asker::new(mailbox.clone()), Arc::new(Published::new()));
-        let shared = Shared { options, mailbox, asker, published, counted };
+        let shared = Shared { options, exposure, mailbox, asker, published, counted };
         let mut effects = Effects::new(platform.clone(), life, shared, disk, listener);
         let exit = turn(&platform, &mut machine, &mut inbox, &mut effects, &pulse).await;
         let disk = effects.into_disk();

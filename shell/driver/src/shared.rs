@@ -8,7 +8,7 @@ use quorate_core::api::tokens::Rules;
 use quorate_core::api::v3;
 use quorate_core::base::gate::Gate;
 use quorate_core::base::url::Url;
-use quorate_core::config::Limits;
+use quorate_core::config::{Exposure, Limits};
 
 use crate::ask::Asker;
 use crate::counted::Counted;
@@ -23,6 +23,7 @@ const REQUEST_TIMEOUT_BASE: Duration = Duration::from_secs(5);
 #[derive(Clone)]
 pub(crate) struct Shared {
     pub(crate) options: Options,
+    pub(crate) exposure: Arc<Exposure>,
     pub(crate) mailbox: Mailbox,
     pub(crate) asker: Asker,
     pub(crate) published: Arc<Published>,

@@ -11,10 +11,11 @@ pub enum Allowed {
     /// All.
     #[default]
     All,
-    /// Those with this common name: `-peer-cert-allowed-cn`.
+    /// Those with one of these common names, separated by commas: `-peer-cert-allowed-cn` and
+    /// `-client-cert-allowed-cn`.
     CommonName(String),
-    /// Those that are valid for this host, a name or an address: `-peer-cert-allowed-hostname` and
-    /// `-client-cert-allowed-hostname`.
+    /// Those that are valid for one of these names or addresses, separated by commas:
+    /// `-peer-cert-allowed-hostname` and `-client-cert-allowed-hostname`.
     Host(String),
 }
 
@@ -24,15 +25,22 @@ impl Allowed {
     /// # Errors
     /// Why it is not accepted, with both names.
     pub fn check(&self, certificate: &Certificate) -> Result<(), String> {
+        let common_name = certificate.common_name.as_deref().filter(|name| !name.is_empty());
+        // Before etcd 3.5.15, the value was one name, which may have a comma.
+        let is_listed = |list: &str| {
+            common_name.is_some_and(|name| list == name || list.split(',').any(|one| one == name))
+        };
         match self {
             Self::All => Ok(()),
-            Self::CommonName(name) if certificate.common_name.as_ref() == Some(name) => Ok(()),
+            Self::CommonName(name) if is_listed(name) => Ok(()),
             Self::CommonName(name) => {
-                let shown = certificate.common_name.as_deref();
-                let shown = shown.map_or_else(|| "none".to_string(), |shown| format!("{shown:?}"));
+                let shown =
+                    common_name.map_or_else(|| "none".to_string(), |shown| format!("{shown:?}"));
                 Err(format!("its common name is {shown}, but only {name:?} is allowed here"))
             }
-            Self::Host(host) if certificate.names_host(host) => Ok(()),
+            Self::Host(hosts) if hosts.split(',').any(|host| certificate.names_host(host)) => {
+                Ok(())
+            }
             Self::Host(host) => {
                 let names = certificate.names();
                 Err(format!("it is for {names}, but only certificates for {host} are allowed here"))
@@ -74,5 +82,14 @@ mod tests {
         for host in ["infra", "example.com", "a.b.example.com", "10.0.0.2", ""] {
             assert!(check(host).is_err(), "{host}");
         }
+    }
+
+    #[test]
+    fn one_match_in_a_list_is_enough() {
+        let accepts = |allowed: Allowed| allowed.check(&certificate()).is_ok();
+        assert!(accepts(Allowed::CommonName("other,infra".into())));
+        assert!(!accepts(Allowed::CommonName("other,infra2,".into())));
+        assert!(accepts(Allowed::Host("other.test,10.0.0.1".into())));
+        assert!(!accepts(Allowed::Host("other.test,,10.0.0.2".into())));
     }
 }

@@ -61,9 +61,24 @@ const SUITES: [(&str, u16, SuiteSupport); 27] = [
     ("TLS_ECDHE_RSA_WITH_AES_128_CBC_SHA256", 0xc027, Never),
 ];
 
-/// The suites from `-cipher-suites`, in the order of preference; empty for the defaults.
+/// A version of TLS.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Version {
+    /// TLS 1.2
+    Tls12,
+    /// TLS 1.3
+    Tls13,
+}
+
+/// What a handshake may agree on: the versions of TLS, and the cipher suites.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Suites(Vec<Suite>);
+pub struct Suites {
+    /// `-cipher-suites`, in the order of preference; empty for the defaults.
+    listed: Vec<Suite>,
+    /// The only version that is allowed, if the flags exclude the other.
+    version: Option<Version>,
+}
 
 impl Suites {
     /// Parses names.
@@ -78,12 +93,27 @@ impl Suites {
         names
             .map(|name| find(name).ok_or_else(|| format!("unexpected TLS cipher suite {name:?}")))
             .collect::<Result<_, _>>()
-            .map(Self)
+            .map(|listed| Self { listed, version: None })
     }
 
-    /// Whether the defaults apply.
+    /// The same suites, with no other version than this one.
+    pub(crate) fn only(self, version: Version) -> Self {
+        Self { version: Some(version), ..self }
+    }
+
+    /// Whether a version of TLS may be used.
+    pub fn allows(&self, version: Version) -> bool {
+        self.version.is_none_or(|only| only == version)
+    }
+
+    /// Whether a suite of TLS 1.2 is on.
+    pub(crate) fn has_tls_1_2(&self) -> bool {
+        self.is_empty() || self.listed.iter().any(|suite| suite.standing == Chosen)
+    }
+
+    /// Whether the default suites apply.
     pub const fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.listed.is_empty()
     }
 
     /// The rank of a suite, the most preferred lowest; `None` if the suite is off. Those of TLS 1.3
@@ -92,13 +122,13 @@ impl Suites {
         if id >> 8 == 0x13 {
             return Some(0);
         }
-        let on = self.0.iter().position(|suite| suite.id == id && suite.standing == Chosen);
+        let on = self.listed.iter().position(|suite| suite.id == id && suite.standing == Chosen);
         on.map(|place| place + 1)
     }
 
     /// The names of the suites that `-cipher-suites` lists, but that stay off.
     pub fn refused(&self) -> impl Iterator<Item = &'static str> {
-        self.0.iter().filter(|suite| suite.standing == Never).map(|suite| suite.name)
+        self.listed.iter().filter(|suite| suite.standing == Never).map(|suite| suite.name)
     }
 
     /// The names that can be chosen.

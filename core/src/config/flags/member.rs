@@ -45,6 +45,14 @@ pub const MEMBER: &[Flag] = &[
          -advertise-client-urls.",
     ),
     Flag::new(
+        "listen-client-http-urls",
+        "URLS",
+        Grammar::Text,
+        "",
+        "List of URLs for HTTP requests, so that -listen-client-urls serve only gRPC.",
+    )
+    .of(Scope::Missing { feature: "serving HTTP and gRPC on separate URLs", inert: &[""] }),
+    Flag::new(
         "listen-metrics-urls",
         "URLS",
         Grammar::Urls,
@@ -82,8 +90,27 @@ pub const MEMBER: &[Flag] = &[
         "true",
         "Show browsers the state of the cluster at / of the client port.",
     ),
-    Flag::new("enable-v2", "", Grammar::Bool, "true", "Serve the v2 API.")
-        .of(Scope::NoEffect { why: "this server always serves the v2 API" }),
+    Flag::new(
+        "enable-v2",
+        "",
+        Grammar::Bool,
+        "true",
+        "Serve /v2/keys. Unless this flag is given, a cluster without v2 keys serves them only to \
+         root while only the v3 API has authentication on.",
+    ),
+    Flag::new(
+        "v2-deprecation",
+        "STAGE",
+        Grammar::OneOf(&[
+            "not-yet",
+            "write-only",
+            "write-only-skip-check",
+            "write-only-drop-data",
+            "gone",
+        ]),
+        "not-yet",
+        "Any stage but 'not-yet', such as 'write-only', means -enable-v2=false. No stage deletes v2 keys.",
+    ),
     Flag::switch("enable-pprof", "Serve profiles of the Go runtime.")
         .of(Scope::NoEffect { why: "this server has no Go runtime to profile" }),
     Flag::new(

@@ -7,6 +7,10 @@ const fn file(name: &'static str, help: &'static str) -> Flag {
     Flag::new(name, "FILE", Grammar::Text, "", help)
 }
 
+const fn version(name: &'static str, default: &'static str, help: &'static str) -> Flag {
+    Flag::new(name, "VERSION", Grammar::OneOf(&["TLS1.2", "TLS1.3"]), default, help)
+}
+
 /// The flags about TLS. Files are in PEM, and are read again when they change or on SIGHUP.
 pub const SECURITY: &[Flag] = &[
     file("cert-file", "Path to the certificate for client traffic, including its chain."),
@@ -21,13 +25,24 @@ pub const SECURITY: &[Flag] = &[
          rejected.",
     ),
     Flag::new(
-        "client-cert-allowed-hostname",
-        "HOST",
+        "client-cert-allowed-cn",
+        "NAME,...",
         Grammar::Text,
         "",
-        "Accept only clients whose certificate is valid for this host.",
+        "Accept only clients whose certificate has one of these common names.",
     ),
-    file("trusted-ca-file", "Path to the trusted certificate authorities for clients."),
+    Flag::new(
+        "client-cert-allowed-hostname",
+        "HOST,...",
+        Grammar::Text,
+        "",
+        "Accept only clients whose certificate is valid for one of these hosts.",
+    ),
+    file(
+        "trusted-ca-file",
+        "Path to the trusted certificate authorities for clients. With settings or data of etcd 3, \
+         clients must present a certificate.",
+    ),
     file(
         "ca-file",
         "Deprecated: use -trusted-ca-file with -client-cert-auth, which has the same effect.",
@@ -50,21 +65,22 @@ pub const SECURITY: &[Flag] = &[
     ),
     Flag::new(
         "peer-cert-allowed-cn",
-        "NAME",
+        "NAME,...",
         Grammar::Text,
         "",
-        "Accept only members whose certificate has this common name.",
+        "Accept only members whose certificate has one of these common names.",
     ),
     Flag::new(
         "peer-cert-allowed-hostname",
-        "HOST",
+        "HOST,...",
         Grammar::Text,
         "",
-        "Accept only members whose certificate is valid for this host.",
+        "Accept only members whose certificate is valid for one of these hosts.",
     ),
     file(
         "peer-trusted-ca-file",
-        "Path to the trusted certificate authorities for members (default: those of the system).",
+        "Path to the trusted certificate authorities for members (default: those of the system). With \
+         settings or data of etcd 3, members must present a certificate.",
     ),
     file(
         "peer-ca-file",
@@ -83,6 +99,12 @@ pub const SECURITY: &[Flag] = &[
         "",
         "List of TLS 1.2 cipher suites in order of preference, by their names in Go, separated by \
          commas (default: all secure ones).",
+    ),
+    version("tls-min-version", "TLS1.2", "Lowest version of TLS: 'TLS1.2' or 'TLS1.3'."),
+    version(
+        "tls-max-version",
+        "",
+        "Highest version of TLS: 'TLS1.2' or 'TLS1.3' (default: the latest).",
     ),
     Flag::switch(
         "experimental-peer-skip-client-san-verification",

@@ -88,8 +88,11 @@ pub const V3: &[Flag] = &[
         "Cost of the bcrypt hashes of new passwords of the v3 API, from 4 to 16. Any other number \
          counts as 10.",
     ),
-    switch("enable-grpc-gateway", "true", "Serve the v3 API as JSON.")
-        .of(no_effect("the v3 API is always served as JSON too")),
+    switch(
+        "enable-grpc-gateway",
+        "true",
+        "Serve the v3 API as JSON. 'quorate ctl' needs that for v3 keys.",
+    ),
     time(
         "grpc-keepalive-min-time",
         "5s",

@@ -126,13 +126,19 @@ static OF_RESTORE: [Flag; 4] = [
 pub(super) const RESET_ROOT: [&str; 3] = ["name", "data-dir", "help"];
 
 /// The flags of a member that `quorate discovery` takes too.
-pub(super) const DISCOVERY: [&str; 15] = [
+pub(super) const DISCOVERY: [&str; 21] = [
     "data-dir",
     "cert-file",
     "key-file",
     "trusted-ca-file",
     "client-cert-auth",
+    "client-crl-file",
+    "client-cert-allowed-cn",
+    "client-cert-allowed-hostname",
     "auto-tls",
+    "cipher-suites",
+    "tls-min-version",
+    "tls-max-version",
     "cors",
     "host-whitelist",
     "log-level",

@@ -68,6 +68,11 @@ impl EtcdDir {
         source.finish_with_state()
     }
 
+    /// Whether there is a database, which etcd 3 creates even if no client uses the v3 API.
+    pub(super) fn has_database(&self) -> bool {
+        self.snap.join("db").exists()
+    }
+
     /// etcd locks each segment that it may write to: with `flock` in 2.x, with an open file
     /// description lock since 3.0.
     fn refuse_running(&self) -> Result<(), Refusal> {

@@ -34,8 +34,8 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use arc_swap::ArcSwapOption;
 use quorate_core::Config;
 use quorate_core::base::tls::{Failure, Role, Suites};
-use quorate_core::config::Security;
 use quorate_core::config::security::Own;
+use quorate_core::config::{Exposure, Security};
 use quorate_core::interface::condition::Certificate;
 use rustls::pki_types::ServerName;
 use tokio::net::TcpStream;
@@ -54,6 +54,7 @@ use standing::CheckedConnection;
 #[derive(Debug)]
 pub(crate) struct Tls {
     security: Security,
+    exposure: Exposure,
     shared: Arc<Shared>,
     loaded: ArcSwapOption<Loaded>,
     /// How often the files were read.
@@ -84,6 +85,7 @@ impl Tls {
             shared: Shared::new(&security.suites, &system, self_signed::hosts(config)),
             public: Context::public(&security.public, &public),
             security,
+            exposure: config.exposure(),
             loaded: ArcSwapOption::empty(),
             readings: AtomicU64::new(0),
             preparing: Mutex::new(()),
@@ -99,7 +101,7 @@ impl Tls {
         if self.loaded.load().is_none() {
             let stamps = reload::Stamps::of(&self.security);
             self.load()?;
-            own::warn_of_flags(&self.security);
+            own::warn_of_flags(&self.security, &self.exposure);
             reload::keep_fresh(self, stamps);
         }
         Ok(())

@@ -85,6 +85,7 @@ impl<P: Platform> Port<P> {
     /// Whether the last published view admits requests, and grants this one without a password.
     pub(super) fn is_open(&self, head: &Head, caller: &Caller, access: Access<'_>) -> bool {
         let granted = |view: &View| {
+            let access = self.shared.exposure.needed(view, access);
             admit(view)
                 && judge_by_both(&view.auth, &view.users, head, common_name(caller), access)
                     == Verdict::Granted

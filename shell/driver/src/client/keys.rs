@@ -1,10 +1,12 @@
 //! Requests for keys and members, from the body to the answer.
 
 use bytes::Bytes;
+use quorate_core::api::exposure::v2_keys_closed;
 use quorate_core::api::v2::keys;
 use quorate_core::api::v2::members::change;
 use quorate_core::api::v2::read::admit;
 use quorate_core::api::{Parsed, Target};
+use quorate_core::auth::Access;
 use quorate_core::base::http::{Head, Reply};
 use quorate_core::base::time::Instant;
 use quorate_core::interface::{Request, View};
@@ -58,8 +60,12 @@ impl<P: Platform> Port<P> {
         // As long as nobody needs a password, the shared view need not be held.
         if !self.is_open(head, caller, access) {
             let view = self.view(admit).await?;
-            if !self.may(head, caller, &view, access).await? {
-                return Err(keys::refused(view.cluster_id));
+            let needed = self.shared.exposure.needed(&view, access);
+            if !self.may(head, caller, &view, needed).await? {
+                return Err(match needed {
+                    Access::Root => v2_keys_closed(&view),
+                    Access::Keys { .. } => keys::refused(view.cluster_id),
+                });
             }
         }
         match parsed {

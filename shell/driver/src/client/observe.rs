@@ -60,7 +60,8 @@ impl<P: Platform> Port<P> {
             recent: Some(counted.recent(self.platform.mono())),
             ..counted.stats().condition(self.platform.surroundings().await)
         };
-        Ok(status::all_variables(&view, process, Some(&condition)))
+        let openings = self.shared.exposure.openings(&view);
+        Ok(status::variables_with_openings(&view, process, Some(&condition), &openings))
     }
 
     /// `/config/local/log`

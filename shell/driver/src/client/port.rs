@@ -130,7 +130,7 @@ impl<P: Platform> Port<P> {
     /// it may run, so only those for keys have no box of their own. Returns nothing if the client is
     /// gone.
     async fn route(&self, head: &Head, caller: &Caller, body: &mut Incoming<'_>) -> Option<Answer> {
-        let answering: Answering<'_> = match route(head) {
+        let answering: Answering<'_> = match self.shared.exposure.filter(route(head)) {
             Route::Keys(target) => return Some(self.keys(head, caller, &target, body).await),
             Route::V3(method) => return Box::pin(self.gateway(method, head, caller, body)).await,
             Route::Backup => {

@@ -78,7 +78,10 @@ impl Pending for Incoming {
                 let standing = CheckedConnection::new(&tls, role);
                 match tls.with(role, Context::acceptor).flatten() {
                     Some(config) => {
-                        let (stream, caller) = handshake(stream, config, standing).await?;
+                        let (stream, mut caller) = handshake(stream, config, standing).await?;
+                        if role == Role::Client && !tls.exposure.certificates_name_users() {
+                            caller.certificate = None;
+                        }
                         Ok((stream, Caller { address, ..caller }))
                     }
                     None => Err(Failure::Other("this port no longer has a certificate".to_owned())),

@@ -2,14 +2,15 @@
 
 use std::sync::{Arc, OnceLock};
 
-use quorate_core::base::tls::{Allowed, Role, Suites};
+use quorate_core::base::tls::{Allowed, Role, Suites, Version};
 use quorate_core::config::security::{Own, Tls};
 use rustls::client::Resumption;
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::CertificateDer;
 use rustls::server::NoServerSessionStorage;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
-use rustls::{ClientConfig, Error, ServerConfig, SupportedCipherSuite};
+use rustls::version::{TLS12, TLS13};
+use rustls::{ClientConfig, Error, ServerConfig, SupportedCipherSuite, SupportedProtocolVersion};
 
 use super::authorities::Authorities;
 use super::certificate::Facts;
@@ -24,6 +25,7 @@ use super::{System, files, own, self_signed};
 pub(super) struct Shared {
     /// The cryptographic algorithms.
     provider: CryptoProvider,
+    versions: Vec<&'static SupportedProtocolVersion>,
     /// Whether this member's order of cipher suites wins over the client's.
     in_order: bool,
     system: Arc<System>,
@@ -39,7 +41,16 @@ impl Shared {
             provider.cipher_suites.retain(|suite| rank(suite).is_some());
             provider.cipher_suites.sort_by_key(rank);
         }
-        Arc::new(Self { provider, in_order: !suites.is_empty(), system: Arc::clone(system), hosts })
+        let versions = [(Version::Tls13, &TLS13), (Version::Tls12, &TLS12)].into_iter();
+        let versions =
+            versions.filter_map(|(name, version)| suites.allows(name).then_some(version));
+        Arc::new(Self {
+            provider,
+            versions: versions.collect(),
+            in_order: !suites.is_empty(),
+            system: Arc::clone(system),
+            hosts,
+        })
     }
 
     /// A copy of the algorithms, for one more configuration.
@@ -159,7 +170,7 @@ impl Context {
 
     fn build_dialler(&self) -> Result<ClientConfig, String> {
         let builder = ClientConfig::builder_with_provider(self.shared.algorithms())
-            .with_safe_default_protocol_versions()
+            .with_protocol_versions(&self.shared.versions)
             .map_err(|error| error.to_string())?
             .dangerous();
         let builder = if self.verifies {
@@ -199,7 +210,7 @@ fn acceptor(
     shared: &Shared,
 ) -> Result<ServerConfig, Error> {
     let builder = ServerConfig::builder_with_provider(shared.algorithms())
-        .with_safe_default_protocol_versions()?;
+        .with_protocol_versions(&shared.versions)?;
     let demands = demanded.is_some();
     let builder = match demanded {
         None => builder.with_no_client_auth(),

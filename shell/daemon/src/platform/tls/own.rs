@@ -4,8 +4,7 @@
 use std::net::IpAddr;
 
 use quorate_core::base::tls::Role;
-use quorate_core::config::Security;
-use quorate_core::config::security::Own;
+use quorate_core::config::{Exposure, Security};
 use rustls::pki_types::{CertificateDer, UnixTime};
 use tracing::warn;
 
@@ -30,18 +29,15 @@ pub(super) fn warn(
 }
 
 /// Warns of flags that do less than they seem to.
-pub(super) fn warn_of_flags(security: &Security) {
+pub(super) fn warn_of_flags(security: &Security, exposure: &Exposure) {
     for suite in security.suites.refused() {
         warn!("-cipher-suites: {suite} stays off, because it is no longer secure");
     }
-    for (tls, prefix) in [(&security.client, ""), (&security.peer, "peer-")] {
-        let shows = tls.own != Own::Nothing;
-        if shows && tls.authorities.is_some() && !tls.demand {
-            warn!(
-                "-{prefix}trusted-ca-file alone lets in everyone, with or without a certificate. \
+    for prefix in exposure.optional_certificates() {
+        warn!(
+            "-{prefix}trusted-ca-file alone lets in everyone, with or without a certificate. \
                  To require a certificate, as etcd 3 does, set -{prefix}client-cert-auth"
-            );
-        }
+        );
     }
 }
 

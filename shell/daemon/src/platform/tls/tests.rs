@@ -427,3 +427,20 @@ async fn only_the_cipher_suites_that_were_chosen_are_spoken_with_tls_1_2() {
     let client = End::new().believing(&authority);
     assert_eq!(meet(&server, &client, "a").await.dialled.unwrap(), HELLO);
 }
+
+#[tokio::test]
+async fn ends_without_a_common_tls_version_do_not_connect() {
+    let authority = Authority::new("ours");
+    let end = |flag, version: &str| {
+        let mut end = End::new().showing(&authority.issue(&["a.test"])).believing(&authority);
+        end.flags.push((flag, version.into()));
+        end
+    };
+    let (old, new) = (end("tls-max-version", "TLS1.2"), end("tls-min-version", "TLS1.3"));
+    let any = end("tls-min-version", "TLS1.2");
+    for (server, client, connects) in
+        [(&new, &old, false), (&old, &new, false), (&new, &any, true), (&old, &any, true)]
+    {
+        assert_eq!(meet(server, client, "a.test").await.dialled.is_ok(), connects);
+    }
+}

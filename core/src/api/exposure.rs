@@ -1,0 +1,67 @@
+//! Applies the settings that close parts of the client port, and says what is left open.
+
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use super::Route;
+use super::v2::error::{Code, Error};
+use crate::auth::Access;
+use crate::base::http::Reply;
+use crate::base::reply;
+use crate::config::{Exposure, V2Keys};
+use crate::interface::View;
+use crate::interface::condition::Opening;
+
+/// The directory of the store that has the keys of the v2 API.
+const V2_KEYS: &str = "/1";
+
+impl Exposure {
+    /// The route itself, or a refusal if a flag turns it off. The status is etcd's.
+    pub fn filter(&self, route: Route) -> Route {
+        let cause = match route {
+            Route::Keys(_) if self.v2_keys == V2Keys::Off => {
+                "the v2 keys are turned off by -enable-v2=false or -v2-deprecation"
+            }
+            Route::V3(_) if !self.gateway => {
+                "the JSON gateway is turned off by -enable-grpc-gateway=false; use gRPC"
+            }
+            route => return route,
+        };
+        Route::Reply(reply::text(404, format!("404 page not found\nhint: {cause}\n")))
+    }
+
+    /// The permission that a request for v2 keys needs. An operator who protects the v3 API of a cluster
+    /// without v2 keys does not expect a second, open API. So only root may begin to use it.
+    pub fn needed<'a>(&self, view: &View, access: Access<'a>) -> Access<'a> {
+        let is_closed = self.is_v2_unprotected(view) && !view.store.has_children(V2_KEYS);
+        if is_closed { Access::Root } else { access }
+    }
+
+    /// What lets in more clients than the operator may think.
+    pub fn openings(&self, view: &View) -> Vec<Opening> {
+        let certificates = self.optional_certificates.iter().map(|prefix| Opening {
+            what: format!("has -{prefix}trusted-ca-file, but demands no certificate"),
+            remedy: format!("set -{prefix}client-cert-auth, or remove -{prefix}trusted-ca-file"),
+        });
+        let is_open = self.is_v2_unprotected(view) && view.store.has_children(V2_KEYS);
+        let v2 = is_open.then(|| Opening {
+            what: String::from("serves the v2 keys without a login, although v3 has auth on"),
+            remedy: String::from(
+                "turn on auth for the v2 API, or set -enable-v2=false; -enable-v2 accepts this",
+            ),
+        });
+        certificates.chain(v2).collect()
+    }
+
+    fn is_v2_unprotected(&self, view: &View) -> bool {
+        self.v2_keys == V2Keys::Default && view.users.enabled() && !view.auth.enabled
+    }
+}
+
+/// The reply to a request for v2 keys that [needed](Exposure::needed) root, and lacks it.
+pub fn v2_keys_closed(view: &View) -> Reply {
+    let cause = "Insufficient credentials: the v3 API has auth on, and this cluster has no v2 \
+                 keys; start the members with -enable-v2 to serve them without a login";
+    Error::new(Code::Unauthorized, cause).reply(view.cluster_id)
+}

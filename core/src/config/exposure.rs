@@ -1,0 +1,93 @@
+//! The settings that say what the client port serves, and to whom.
+
+use alloc::format;
+use alloc::vec::Vec;
+
+use super::refusals::verifying;
+use super::security::Own;
+use super::{Config, Settings};
+use crate::base::error::Refusal;
+
+/// The flags that [`Config::exposure`] reads.
+pub(super) const FLAGS: [&str; 5] =
+    ["ca-file", "client-cert-auth", "enable-grpc-gateway", "enable-v2", "v2-deprecation"];
+
+/// What the client port serves, and to whom. [`api::exposure`](crate::api::exposure) applies it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Exposure {
+    pub(crate) v2_keys: V2Keys,
+    pub(crate) gateway: bool,
+    /// The prefixes of the flags of each port that has a trusted CA, but demands no certificate.
+    pub(crate) optional_certificates: Vec<&'static str>,
+    certificates_name_users: bool,
+}
+
+/// Whether `/v2/keys` is served.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum V2Keys {
+    Off,
+    /// No flag says: they are served unless that would open a cluster that only has v3 users.
+    Default,
+    On,
+}
+
+impl Exposure {
+    /// Whether the common name of a client's certificate is the name of a user. As in etcd, that takes
+    /// `-client-cert-auth`: the other flags that demand a certificate grant no rights with it.
+    pub const fn certificates_name_users(&self) -> bool {
+        self.certificates_name_users
+    }
+
+    /// The prefixes (`peer-` or none) of the flags of each port that has a trusted CA, but demands no
+    /// certificate.
+    pub fn optional_certificates(&self) -> &[&'static str] {
+        &self.optional_certificates
+    }
+
+    fn read(settings: &Settings) -> Self {
+        let v2_keys = match settings.given("enable-v2") {
+            _ if is_v2_deprecated(settings) || !settings.is_on("enable-v2") => V2Keys::Off,
+            Some(_) => V2Keys::On,
+            None => V2Keys::Default,
+        };
+        Self {
+            v2_keys,
+            gateway: settings.is_on("enable-grpc-gateway"),
+            optional_certificates: Vec::new(),
+            certificates_name_users: settings.is_on("client-cert-auth")
+                || !settings.value("ca-file").is_empty(),
+        }
+    }
+}
+
+impl Default for Exposure {
+    fn default() -> Self {
+        Self::read(&Settings::new())
+    }
+}
+
+impl Config {
+    /// What the client port serves, and to whom.
+    pub fn exposure(&self) -> Exposure {
+        let ports = [(&self.security.client, ""), (&self.security.peer, "peer-")];
+        let optional = ports.into_iter().filter_map(|(tls, prefix)| {
+            (tls.own != Own::Nothing && tls.authorities.is_some() && !tls.demand).then_some(prefix)
+        });
+        Exposure { optional_certificates: optional.collect(), ..Exposure::read(&self.first_start) }
+    }
+}
+
+fn is_v2_deprecated(settings: &Settings) -> bool {
+    settings.value("v2-deprecation") != "not-yet"
+}
+
+/// Refuses settings that turn the v2 keys both on and off, in etcd's words.
+pub(super) fn check(settings: &Settings) -> Result<(), Refusal> {
+    let is_asked = settings.given("enable-v2").is_some() && settings.is_on("enable-v2");
+    if !(is_asked && is_v2_deprecated(settings)) {
+        return Ok(());
+    }
+    let stage = settings.value("v2-deprecation");
+    Err(verifying(&format!("--enable-v2 and --v2-deprecation={stage} are mutually exclusive"))
+        .hint("remove -v2-deprecation to serve the v2 keys, or -enable-v2 to turn them off"))
+}

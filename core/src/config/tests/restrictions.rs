@@ -1,0 +1,100 @@
+//! Settings that keep clients out are enforced or refused, wherever they are written.
+
+use super::*;
+use crate::base::tls::{Allowed, Version};
+
+fn of_file(text: &str) -> Result<Config, Refusal> {
+    let (mut settings, notices) = Settings::new().from_file("etcd.yml", text.as_bytes())?;
+    assert_eq!(notices, [""; 0]);
+    settings.read_as_meant();
+    validate(settings)
+}
+
+#[test]
+fn restrictions_in_a_file_are_enforced() {
+    let config = of_file(
+        "tls-min-version: TLS1.3
+enable-v2: false
+enable-grpc-gateway: false
+client-transport-security: {cert-file: c, key-file: k, trusted-ca-file: a, allowed-cn: [x, z]}
+peer-transport-security: {cert-file: c, key-file: k, trusted-ca-file: a, allowed-hostname: [g, h]}",
+    )
+    .unwrap();
+    let Security { client, peer, suites, .. } = &config.security;
+    assert_eq!((client.demand, &client.allowed), (true, &Allowed::CommonName("x,z".into())));
+    assert_eq!((peer.demand, &peer.allowed), (true, &Allowed::Host("g,h".into())));
+    assert!(!suites.allows(Version::Tls12));
+    let exposure = config.exposure();
+    assert_eq!((exposure.v2_keys, exposure.gateway), (V2Keys::Off, false));
+    assert!(!exposure.certificates_name_users());
+}
+
+#[test]
+fn configuration_file_counts_as_a_setting_of_etcd_3() {
+    let file = "peer-transport-security: {cert-file: c, key-file: k, trusted-ca-file: a}";
+    assert!(of_file(file).unwrap().security.peer.demand);
+}
+
+#[test]
+fn restrictions_that_cannot_be_enforced_are_refused() {
+    for file in [
+        "listen-client-http-urls: http://localhost:2381",
+        "tls-min-version: TLS1.1",
+        "enable-v2: true\nv2-deprecation: write-only",
+        "peer-transport-security: {trusted-ca-file: a, allowed-cn: ['Acme, Inc']}",
+        "client-transport-security: {allowed-cn: [x]}",
+    ] {
+        assert!(of_file(file).is_err(), "{file}");
+    }
+}
+
+#[test]
+fn every_restriction_of_etcd_has_a_variable_with_an_effect() {
+    for name in [
+        "ca-file",
+        "cipher-suites",
+        "client-cert-allowed-hostname",
+        "client-cert-auth",
+        "client-crl-file",
+        "cors",
+        "enable-grpc-gateway",
+        "enable-v2",
+        "host-whitelist",
+        "listen-client-http-urls",
+        "peer-ca-file",
+        "peer-cert-allowed-cn",
+        "peer-cert-allowed-hostname",
+        "peer-client-cert-auth",
+        "peer-crl-file",
+        "peer-trusted-ca-file",
+        "proxy",
+        "strict-reconfig-check",
+        "tls-max-version",
+        "tls-min-version",
+        "trusted-ca-file",
+        "v2-deprecation",
+    ] {
+        let mut settings = Settings::new();
+        settings.take_environment([(variable(name), "x".into())], |_| true);
+        assert_eq!(settings.text(name), Some("x"), "{name}");
+        let scope = flags::find(name).unwrap().scope;
+        assert!(matches!(scope, Scope::Always | Scope::Missing { .. }), "{name}");
+    }
+}
+
+#[test]
+fn v2_keys_are_off_once_they_are_deprecated() {
+    let v2_keys = |name, value| validate(flag(name, value)).unwrap().exposure().v2_keys;
+    assert_eq!(v2_keys("v2-deprecation", "not-yet"), V2Keys::Default);
+    assert_eq!(v2_keys("v2-deprecation", "write-only"), V2Keys::Off);
+    assert_eq!(v2_keys("enable-v2", "true"), V2Keys::On);
+}
+
+#[test]
+fn flags_are_new_in_etcd_3_if_etcd_2_lacks_them() {
+    for line in include_str!("etcd-flags.tsv").lines().filter(|line| !line.starts_with('#')) {
+        let columns: Vec<&str> = line.split('\t').collect();
+        let is_new = columns[1] == "-" && !columns[0].starts_with("test.");
+        assert_eq!(etcd3::is_new_in_etcd_3(columns[0]), is_new, "{line}");
+    }
+}

@@ -1,0 +1,81 @@
+//! Records what created a data directory.
+//!
+//! Some defaults are stricter than they were. They must not lock out the clients of a member that is only
+//! upgraded, so they apply to newer directories alone. The record is an empty file, which earlier releases
+//! ignore.
+
+use alloc::format;
+use alloc::string::String;
+
+use super::disk_state::{IDENTITY, ROOT};
+use crate::base::disk::{DirEntry, Op, Script};
+
+const CURRENT: &str = "strict-defaults";
+const ETCD_3: &str = "from-etcd3";
+
+/// What created a data directory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Provenance {
+    /// A release that kept no such record.
+    EarlierRelease,
+    /// This release or a later one. A directory that does not exist yet counts too.
+    Current,
+    /// An import or a restore of data that etcd 3 wrote.
+    Etcd3,
+}
+
+impl Provenance {
+    /// Reads the record from the entries of [`ROOT`].
+    pub fn of(entries: &[DirEntry]) -> Self {
+        let has = |name: &str| entries.iter().any(|entry| entry.name == name);
+        if has(ETCD_3) {
+            Self::Etcd3
+        } else if has(CURRENT) || !entries.iter().any(|entry| IDENTITY == path(&entry.name)) {
+            Self::Current
+        } else {
+            Self::EarlierRelease
+        }
+    }
+
+    /// Writes the record. The identity file must be written next: its directory sync makes both durable.
+    pub(crate) fn record(self, script: &mut Script) {
+        let name = match self {
+            Self::EarlierRelease => return,
+            Self::Current => CURRENT,
+            Self::Etcd3 => ETCD_3,
+        };
+        let file = script.file();
+        script.push(Op::MakeDir { path: ROOT.into() });
+        // An interrupted first start may have left it.
+        script.push(Op::Remove { path: path(name).into() });
+        script.push(Op::Create { file, path: path(name).into() });
+        script.push(Op::Close { file });
+    }
+}
+
+fn path(name: &str) -> String {
+    format!("{ROOT}/{name}")
+}
+
+#[cfg(test)]
+mod tests {
+    use alloc::vec::Vec;
+
+    use super::*;
+
+    #[test]
+    fn directory_with_an_identity_and_no_record_is_of_an_earlier_release() {
+        for (names, expected) in [
+            (&[][..], Provenance::Current),
+            (&["identity.tmp"], Provenance::Current),
+            (&["identity", "wal"], Provenance::EarlierRelease),
+            (&["identity", "wal", CURRENT], Provenance::Current),
+            (&["identity", "wal", ETCD_3], Provenance::Etcd3),
+        ] {
+            let entry = |name: &&str| DirEntry { name: (*name).into(), is_dir: false, len: 0 };
+            let entries: Vec<_> = names.iter().map(entry).collect();
+            assert_eq!(Provenance::of(&entries), expected, "{names:?}");
+        }
+    }
+}
