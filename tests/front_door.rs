@@ -157,6 +157,30 @@ fn slow_clients_are_sent_away() {
     assert!(watch.next_event().is_some());
 }
 
+/// Any address in a flag may have a password, with any characters, and may be malformed.
+#[test]
+fn no_flag_shows_its_password() {
+    let cluster = Cluster::new(1);
+    let flags = quorate_core::config::flags::all();
+    let flags = flags.filter(|flag| flag.value.contains("URL") || flag.value.contains("HOST:PORT"));
+    for flag in flags {
+        let name = if flag.name == "initial-cluster" { "infra0=" } else { "" };
+        for value in ["http://user:hunter2@", "user:hunter2@", "http://user:hunter2,hunter2/@"] {
+            let mut command = std::process::Command::new(crate::support::QUORATE);
+            crate::support::cluster::isolate(&mut command);
+            command.arg("-print-config");
+            if flag.name == "discovery-proxy" {
+                command.args(["-discovery", &cluster.url(0, "/token")]);
+            }
+            command.arg(format!("-{}={name}{value}{}", flag.name, cluster.peer_address(0)));
+            let output = command.output().expect("it runs");
+            let said = [output.stdout, output.stderr].concat();
+            let said = String::from_utf8_lossy(&said);
+            assert!(said.contains("***@") && !said.contains("hunter2"), "{command:?}: {said}");
+        }
+    }
+}
+
 /// The log contains no passwords: not those of users, at any log level, and not those in URLs, even
 /// if a start is refused.
 #[test]
@@ -182,6 +206,9 @@ fn no_password_is_logged() {
     command.args(["-initial-cluster", &format!("infra0={peer}"), "-debug"]);
     cluster.start_as(0, command);
     cluster.await_ready();
+    let member = cluster.client.get(&cluster.url(0, "/v2/members")).expect("answered");
+    assert_eq!(member.at("/members/0/peerURLs/0"), peer, "as in etcd");
+    assert_eq!(member.at("/members/0/clientURLs/0"), client);
     let put = |path: &str, body: &str, credentials: &str| {
         let headers = with(&[("Authorization", &format!("Basic {credentials}"))]);
         let url = cluster.url(0, path);

@@ -19,6 +19,7 @@ pub mod place;
 pub(crate) mod reply;
 pub mod rng;
 pub(crate) mod scan;
+pub mod secret;
 pub(crate) mod span;
 pub(crate) mod sparse;
 pub mod time;

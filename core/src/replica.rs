@@ -345,7 +345,10 @@ impl Replica {
         self.clients.each_data(change);
         self.reads.cover(veil);
         self.state.cover(veil);
-        Arc::make_mut(&mut self.config).first_start.cover(veil);
+        let config = Arc::make_mut(&mut self.config);
+        config.first_start.cover(veil);
+        // Only a start needs them, and they may have the password of root.
+        config.endpoints.clear();
         self.blank();
     }
 

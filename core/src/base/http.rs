@@ -122,7 +122,7 @@ pub struct Call {
 }
 
 /// An HTTP proxy. Connections to it have no TLS.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq)]
 pub struct Via {
     /// A name or an address, without brackets.
     pub host: String,
@@ -130,6 +130,13 @@ pub struct Via {
     pub port: u16,
     /// The value of the header `Proxy-Authorization`, if the proxy wants one.
     pub credentials: Option<String>,
+}
+
+impl core::fmt::Debug for Via {
+    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+        let mut via = f.debug_struct("Via");
+        via.field("host", &self.host).field("port", &self.port).finish_non_exhaustive()
+    }
 }
 
 impl Call {

@@ -10,10 +10,11 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use percent_encoding::percent_decode_str;
 
+use super::secret::parse_redacting;
 use super::url::Scheme;
 
 /// An HTTP server, and the credentials for it.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq)]
 pub struct Place {
     /// `http` or `https`.
     pub scheme: Scheme,
@@ -33,6 +34,13 @@ impl Place {
     /// # Errors
     /// The cause in words.
     pub fn parse(text: &str) -> Result<(Self, &str), String> {
+        let measured = |text: &str| Self::read(text).map(|(place, rest)| (place, rest.len()));
+        let (place, rest) = parse_redacting(text, measured, invalid_user)?;
+        Ok((place, &text[text.len() - rest..]))
+    }
+
+    /// As [`Self::parse`], but the error may quote a password.
+    fn read(text: &str) -> Result<(Self, &str), String> {
         let malformed = |cause: &str| format!("parse {text:?}: {cause}");
         let Some((scheme, rest)) = text.split_once("://") else {
             return Err(format!("URL scheme must be http or https: {text}"));
@@ -75,11 +83,11 @@ impl Place {
     /// # Errors
     /// The cause in words.
     pub fn parse_all(text: &str) -> Result<Vec<Self>, String> {
-        let place = |url: &str| match Self::parse(url)? {
+        let place = |url: &str| match Self::read(url)? {
             (place, "" | "/") => Ok(place),
             (place, _) => Err(format!("no path may follow {place}")),
         };
-        text.split(',').map(place).collect()
+        parse_redacting(text, |text| text.split(',').map(place).collect(), invalid_user)
     }
 
     /// Whether both are the same server.
@@ -93,6 +101,16 @@ impl core::fmt::Display for Place {
     fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
         write!(f, "{}://{}", self.scheme.as_str(), self.authority)
     }
+}
+
+impl core::fmt::Debug for Place {
+    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+        write!(f, "Place({self})")
+    }
+}
+
+fn invalid_user(text: &str) -> String {
+    format!("parse {text:?}: invalid userinfo")
 }
 
 /// Host, without its brackets, and port.
@@ -167,7 +185,7 @@ mod tests {
             ("http://::1/", "parse \"http://::1/\": URL has no host"),
             ("http://[::1/", "parse \"http://[::1/\": invalid host"),
             ("http://[x]/", "parse \"http://[x]/\": invalid host"),
-            ("http://%ff@h", "parse \"http://%ff@h\": invalid userinfo"),
+            ("http://%ff@h", "parse \"http://***@h\": invalid userinfo"),
         ] {
             let said = Place::parse(text).unwrap_err();
             assert!(said == cause || cause.ends_with("no host"), "{text}: {said}");

@@ -18,6 +18,8 @@ use core::net::{IpAddr, Ipv6Addr};
 use percent_encoding::percent_decode_str;
 use serde::{Deserialize, Serialize};
 
+use super::secret::{REDACTED, parse_redacting};
+
 pub use parse::UrlError;
 
 /// `http` or `https`
@@ -42,8 +44,9 @@ impl Scheme {
 /// A URL of the form `scheme://host:port`.
 ///
 /// User information and a query do not belong to an address. But etcd accepts them, keeps them in
-/// the text and hashes them, so they are kept here too.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+/// the text and hashes them, so they are kept here too. `Display` and `Debug` redact the user
+/// information; protocols need [`Url::as_str`].
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Url {
     text: String,
     scheme: Scheme,
@@ -59,7 +62,7 @@ impl Url {
     /// ever connect there: a port that is empty or above 65535, and brackets around something other
     /// than an IPv6 address.
     pub fn parse(text: &str) -> Result<Self, UrlError> {
-        parse::parse(text)
+        parse_redacting(text, parse::parse, invalid_user)
     }
 
     /// Parses the value of a flag: URLs separated by commas. Returns them sorted by text, as etcd
@@ -68,7 +71,8 @@ impl Url {
     /// # Errors
     /// The error of the first invalid URL. An empty piece is invalid too.
     pub fn parse_list(text: &str) -> Result<Vec<Self>, UrlError> {
-        let mut urls = text.split(',').map(Self::parse).collect::<Result<Vec<_>, _>>()?;
+        let all = |text: &str| text.split(',').map(parse::parse).collect::<Result<Vec<_>, _>>();
+        let mut urls = parse_redacting(text, all, invalid_user)?;
         urls.sort_unstable();
         Ok(urls)
     }
@@ -88,7 +92,7 @@ impl Url {
         self.port
     }
 
-    /// The text that is hashed into IDs.
+    /// The text that is hashed into IDs, and sent to other members. It may have a password.
     pub fn as_str(&self) -> &str {
         &self.text
     }
@@ -100,8 +104,8 @@ impl Url {
     }
 
     /// A form that is equal for two URLs of the same place: the host in lower case, an IPv6 address
-    /// as in RFC 5952, the port without leading zeros. Only for comparisons and messages: IDs hash
-    /// [`Url::as_str`].
+    /// as in RFC 5952, the port without leading zeros. Only for comparisons: IDs hash
+    /// [`Url::as_str`]. It may have a password.
     pub fn canonical(&self) -> String {
         let (userinfo, tail) = self.surroundings();
         let host = self.canonical_host();
@@ -186,8 +190,21 @@ fn split_zone(host: &str) -> (&str, Option<&str>) {
 
 impl fmt::Display for Url {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.text)
+        match self.surroundings().0 {
+            "" => f.write_str(&self.text),
+            user => f.write_str(&self.text.replacen(user, &format!("{REDACTED}@"), 1)),
+        }
     }
+}
+
+impl fmt::Debug for Url {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Url({self})")
+    }
+}
+
+fn invalid_user(text: &str) -> UrlError {
+    UrlError::Malformed { text: text.into(), cause: "net/url: invalid userinfo".into() }
 }
 
 #[cfg(test)]

@@ -19,6 +19,7 @@ use bytes::Bytes;
 use crate::base::error::Refusal;
 use crate::base::http::{Answer, Call, Method};
 use crate::base::id::CallId;
+use crate::base::secret::redact;
 use crate::base::time::Duration;
 use crate::base::url::Url;
 use crate::boot::Part;
@@ -134,11 +135,16 @@ impl Enroll {
         }
         if let Some(other) = members.iter().find(|member| member.name == self.name) {
             return Err(Refusal::new(format!("the name {} is taken", self.name))
-                .hint(format!("member {} at {} has this name", other.id, other.peer_urls.join(",")))
+                .hint(format!(
+                    "member {} at {} has this name",
+                    other.id,
+                    redact(&other.peer_urls.join(","))
+                ))
                 .hint("give this member another -name"));
         }
         self.tries += 1;
-        let urls: Vec<String> = self.urls.iter().map(|url| format!("\"{url}\"")).collect();
+        let urls: Vec<String> =
+            self.urls.iter().map(|url| format!("\"{}\"", url.as_str())).collect();
         let body = format!("{{\"peerURLs\":[{}]}}", urls.join(","));
         let (method, body) = (Method::Post, Bytes::from(body));
         let mut request = Call { method, body, ..request(&self.endpoint, "") };
@@ -181,7 +187,7 @@ impl Enroll {
         let others = members.iter().filter(|member| !self.is_at(member));
         let others = others
             .flat_map(|member| member.peer_urls.iter().map(|url| format!("{}={url}", member.id)));
-        let own = self.urls.iter().map(|url| format!("{}={url}", self.name));
+        let own = self.urls.iter().map(|url| format!("{}={}", self.name, url.as_str()));
         let pairs: Vec<String> = others.chain(own).collect();
         InitialCluster::parse(&pairs.join(",")).map(Part::Done)
     }
@@ -197,7 +203,7 @@ impl Enroll {
             .hint(format!(
                 "{} lists it as {name} at {}",
                 self.endpoint.without_user(),
-                peer_urls.join(",")
+                redact(&peer_urls.join(","))
             ))
             .hint("if its data is in another directory, start it with that -data-dir")
             .hint(format!(

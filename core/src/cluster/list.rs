@@ -21,6 +21,7 @@ pub(crate) use spelling::spelt_differently;
 use crate::base::error::Refusal;
 use crate::base::id::{ClusterId, MemberId};
 use crate::base::member::Member;
+use crate::base::secret::{parse_redacting, redact};
 use crate::base::url::Url;
 
 /// The initial members of a cluster, by name.
@@ -38,6 +39,14 @@ impl InitialCluster {
     /// A piece has no `=`, or its URL is invalid. Whether the list makes sense is decided by
     /// [`InitialCluster::check`].
     pub fn parse(text: &str) -> Result<Self, Refusal> {
+        parse_redacting(text, Self::read, |text| {
+            setting_up("net/url: invalid userinfo")
+                .hint(format!("-initial-cluster is {text}; percent-encode the password"))
+        })
+    }
+
+    /// As [`Self::parse`], but the refusal may quote a password.
+    fn read(text: &str) -> Result<Self, Refusal> {
         let mut members: BTreeMap<String, Vec<Url>> = BTreeMap::new();
         for piece in text.split(',').filter(|piece| !piece.is_empty()) {
             // As in etcd, a piece without "=" is a name with an empty URL, and that is what the
@@ -150,7 +159,7 @@ impl InitialCluster {
                 let who = if first == name {
                     format!("{name} is listed twice with {url}")
                 } else {
-                    format!("{first} and {name} are both listed with {}", url.canonical())
+                    format!("{first} and {name} are both listed with {}", redact(&url.canonical()))
                 };
                 return Err(Refusal::new(format!("initial cluster {self} has duplicate url"))
                     .hint(who)
@@ -205,15 +214,25 @@ impl InitialCluster {
     }
 }
 
-impl core::fmt::Display for InitialCluster {
-    /// `NAME=URL` pairs, sorted and separated by commas: the form that a discovery service gets.
-    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
-        let mut pairs: Vec<String> = self
-            .iter()
-            .flat_map(|(name, urls)| urls.iter().map(move |url| format!("{name}={url}")))
-            .collect();
+impl InitialCluster {
+    /// The form that a discovery service gets: as `Display`, but with the passwords of the URLs.
+    pub fn expose(&self) -> String {
+        self.pairs(|url| url.as_str().into())
+    }
+
+    fn pairs(&self, text: impl Fn(&Url) -> String) -> String {
+        let urls = self.iter().flat_map(|(name, urls)| urls.iter().map(move |url| (name, url)));
+        let mut pairs: Vec<String> =
+            urls.map(|(name, url)| format!("{name}={}", text(url))).collect();
         pairs.sort_unstable();
-        f.write_str(&pairs.join(","))
+        pairs.join(",")
+    }
+}
+
+impl core::fmt::Display for InitialCluster {
+    /// `NAME=URL` pairs, sorted and separated by commas.
+    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+        f.write_str(&self.pairs(|url| format!("{url}")))
     }
 }
 

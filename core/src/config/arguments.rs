@@ -7,6 +7,7 @@ use alloc::vec::Vec;
 
 use super::{Flag, closest, copied};
 use crate::base::error::Refusal;
+use crate::base::secret::redact;
 
 /// What a command line requests.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -46,7 +47,7 @@ pub fn read(
             _ => return positional(arg),
         };
         if text.starts_with(['-', '=']) {
-            return Err(syntax(format!("bad flag syntax: {arg}")));
+            return Err(syntax(format!("bad flag syntax: {}", redact(arg))));
         }
         let (name, value) = match text.split_once('=') {
             Some((name, value)) => (name, Some(value)),
@@ -86,6 +87,7 @@ fn typed(arg: &str, flags: &[&Flag]) -> Option<String> {
 }
 
 fn positional(arg: &str) -> Result<Arguments, Refusal> {
+    let arg = redact(arg);
     Err(hint(Refusal::new(format!("error verifying flags, '{arg}' is not a valid flag"))).hint(
         "flags begin with a dash; a boolean flag takes its value after \"=\", as in \
          -force-new-cluster=true",

@@ -15,6 +15,7 @@ use super::grammar::Grammar;
 use super::settings::written;
 use super::{Flag, Given, Scope, Settings, Source, closest, flags};
 use crate::base::error::Refusal;
+use crate::base::secret::redact;
 
 /// The sections of a file, and the prefix that their flags have outside it.
 const SECTIONS: [(&str, &str); 2] =
@@ -52,7 +53,7 @@ impl Fault {
             return refused(path, &format!("line {line}: it begins with a tab"))
                 .hint("indent the line with spaces: YAML does not allow tabs there");
         }
-        let at = lines.next().map_or("", |(_, text)| text.trim());
+        let at = redact(lines.next().map_or("", |(_, text)| text.trim()));
         refused(path, &format!("line {line}: {cause}")).hint(format!("the line is {at:?}"))
     }
 }

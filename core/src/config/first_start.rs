@@ -13,6 +13,7 @@ use super::{Config, Given, Mode, Scope, Settings, flags, grammar};
 use crate::base::error::Refusal;
 use crate::base::http::Via;
 use crate::base::place::Place;
+use crate::base::secret::redact;
 use crate::base::time::Duration;
 use crate::base::url::{Scheme, Url};
 use crate::discovery::Token;
@@ -122,12 +123,12 @@ impl Config {
             _ => State::New,
         };
         let given = |flag: &str| settings.text(flag).map(String::from);
-        let list = settings.value("initial-cluster");
+        let list = settings.expose("initial-cluster");
         let patience = grammar::number(&settings.value("discovery-srv-timeout"));
         let patience = Duration::from_millis(patience.unwrap_or_default());
         let members = match (given("discovery"), given("discovery-srv")) {
             (Some(url), _) if state == State::Existing => return Err(discovery_of_existing(&url)),
-            (Some(url), _) => Members::Discovery(discovery(settings, &url)?),
+            (Some(_), _) => Members::Discovery(discovery(settings)?),
             (None, Some(domain)) => {
                 let service = settings.value("discovery-srv-name");
                 Members::Srv(Srv { domain, service, state, patience })
@@ -138,10 +139,10 @@ impl Config {
                 State::Auto => Members::Auto(list),
             },
         };
-        let urls = settings.value("initial-advertise-peer-urls");
-        let advertise_peer_urls = grammar::urls(&urls).map_err(|cause| {
-            verifying(&format!("-initial-advertise-peer-urls: {cause}"))
-                .hint(format!("its value is {urls}"))
+        let flag = "initial-advertise-peer-urls";
+        let advertise_peer_urls = grammar::urls(&settings.expose(flag)).map_err(|cause| {
+            verifying(&format!("-{flag}: {cause}"))
+                .hint(format!("its value is {}", settings.value(flag)))
         })?;
         let form = match settings.value("initial-cluster-form").as_str() {
             "majority" => Form::Majority,
@@ -185,10 +186,11 @@ impl Config {
     }
 }
 
-fn discovery(settings: &Settings, url: &str) -> Result<Discovery, Refusal> {
+fn discovery(settings: &Settings) -> Result<Discovery, Refusal> {
     // Like every value, it was checked before.
-    let token = Token::parse(url).map_err(|cause| verifying(&format!("-discovery: {cause}")))?;
-    let proxy = settings.value("discovery-proxy");
+    let token = Token::parse(&settings.expose("discovery"))
+        .map_err(|cause| verifying(&format!("-discovery: {cause}")))?;
+    let proxy = settings.expose("discovery-proxy");
     let via = if proxy.is_empty() { None } else { Some(via(&proxy)?) };
     let fallback = match settings.value("discovery-fallback").as_str() {
         "exit" => Fallback::Exit,
@@ -201,7 +203,7 @@ fn discovery(settings: &Settings, url: &str) -> Result<Discovery, Refusal> {
 fn via(text: &str) -> Result<Via, Refusal> {
     let url = if text.contains("://") { text.into() } else { format!("http://{text}") };
     let invalid = |cause: &str| {
-        Refusal::new(format!("invalid proxy address {text:?}: {cause}"))
+        Refusal::new(format!("invalid proxy address {:?}: {cause}", redact(text)))
             .hint("-discovery-proxy takes an HTTP proxy: [http://][USER:PASSWORD@]HOST:PORT")
     };
     let (place, _) = Place::parse(&url).map_err(|cause| invalid(&cause))?;

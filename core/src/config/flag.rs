@@ -136,6 +136,11 @@ impl Flag {
         self.scope == Scope::FirstStart && self.name != USED_WITH_DATA
     }
 
+    /// Whether its value has URLs or other addresses, which may have passwords.
+    pub(super) fn takes_addresses(&self) -> bool {
+        self.value.contains("URL") || self.value.contains("HOST:PORT")
+    }
+
     /// Whether a value means the same as the default.
     pub fn is_default(&self, text: &str) -> bool {
         match self.grammar {

@@ -55,7 +55,12 @@ pub(super) fn judge(settings: &Settings, flag: &Flag, given: &Given) -> Result<(
     if let Some(doubt) = settings.doubt(flag.name) {
         return Err(doubtful(flag, given, doubt));
     }
-    flag.grammar.check(&given.text).map_err(|cause| invalid(flag, given, &cause))
+    // The parsers of URLs quote no password in their errors.
+    let text = match flag.grammar {
+        Grammar::Urls | Grammar::Service => settings.expose(flag.name),
+        _ => given.text.clone(),
+    };
+    flag.grammar.check(&text).map_err(|cause| invalid(flag, given, &cause))
 }
 
 /// The refusal if a data directory exists under the name as it was written, but the name that is

@@ -10,15 +10,22 @@ use serde::{Deserialize, Serialize};
 use super::copied::{self, Reading};
 use super::grammar::Grammar;
 use super::{Flag, flags};
+use crate::base::secret::{Secret, redact};
 use crate::entry::veil::Veil;
 use crate::storage::provenance::Provenance;
 
 /// The given values of the flags as text, and where each was given. It matters whether a value was
 /// given at all: an explicit `-listen-client-urls` requires an explicit `-advertise-client-urls`,
 /// even if it repeats the default.
+///
+/// The passwords in addresses are kept apart. All values are redacted, except those of
+/// [`Settings::expose`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Settings {
     given: BTreeMap<String, Given>,
+    /// The whole text of the values that are redacted in `given`.
+    #[serde(skip)]
+    secrets: BTreeMap<String, Secret>,
     /// The original text of the values from which characters were removed.
     written: BTreeMap<String, String>,
     /// For each value that can be read in two ways, the character that is in doubt.
@@ -59,6 +66,7 @@ impl Settings {
     pub const fn new() -> Self {
         Self {
             given: BTreeMap::new(),
+            secrets: BTreeMap::new(),
             written: BTreeMap::new(),
             doubts: BTreeMap::new(),
             etcd_dir: None,
@@ -78,8 +86,27 @@ impl Settings {
     }
 
     /// Sets a value. The last one wins.
-    pub fn set(&mut self, flag: &str, given: Given) {
+    pub fn set(&mut self, flag: &str, mut given: Given) {
+        self.secrets.remove(flag);
+        let shown = redacted(flag, &given.text);
+        if shown != given.text {
+            let whole = core::mem::replace(&mut given.text, shown);
+            self.secrets.insert(flag.into(), Secret::new(whole));
+        }
         self.given.insert(flag.into(), given);
+    }
+
+    /// The effective value with its passwords, for a parser. It must not get into a message.
+    pub fn expose(&self, flag: &str) -> String {
+        let mut whole = self.clone();
+        whole.restore_secrets();
+        whole.value(flag)
+    }
+
+    fn restore_secrets(&mut self) {
+        for (flag, secret) in core::mem::take(&mut self.secrets) {
+            self.given.entry(flag).and_modify(|given| given.text = secret.expose().into());
+        }
     }
 
     /// What was given for a flag.
@@ -94,6 +121,7 @@ impl Settings {
 
     /// Replaces the token in the URL of a discovery service by letters.
     pub(crate) fn cover(&mut self, veil: &Veil) {
+        self.secrets.clear();
         for given in [
             self.given.get_mut("discovery").map(|given| &mut given.text),
             self.written.get_mut("discovery"),
@@ -168,6 +196,7 @@ impl Settings {
     pub fn read_as_meant(&mut self) -> Option<String> {
         let mut places = Vec::new();
         let mut characters = Vec::new();
+        self.restore_secrets();
         for (name, given) in &mut self.given {
             let Some(flag) = flags::find(name) else { continue };
             match copied::read(flag.grammar, &given.text, given.source) {
@@ -184,9 +213,12 @@ impl Settings {
                         places.push(written(name, given.source));
                     }
                     characters.extend(left_away);
-                    self.written.insert(name.clone(), text);
+                    self.written.insert(name.clone(), redacted(name, &text));
                 }
             }
+        }
+        for (name, given) in core::mem::take(&mut self.given) {
+            self.set(&name, given);
         }
         // On a command line, an empty member list is a script's variable that was not set. It must
         // not make this member a cluster of its own.
@@ -233,7 +265,17 @@ impl Settings {
     #[must_use]
     pub fn only(mut self, keep: impl Fn(&str) -> bool) -> Self {
         self.given.retain(|flag, _| keep(flag));
+        self.secrets.retain(|flag, _| keep(flag));
         self
+    }
+}
+
+/// A value without the passwords that its flag may have.
+fn redacted(flag: &str, text: &str) -> String {
+    if flags::find(flag).is_some_and(Flag::takes_addresses) {
+        redact(text).into()
+    } else {
+        text.into()
     }
 }
 

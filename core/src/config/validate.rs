@@ -147,7 +147,7 @@ fn number(settings: &Settings, flag: &str) -> u64 {
 
 /// The effective value as URLs. It must have been checked before.
 fn urls(settings: &Settings, flag: &str) -> Vec<Url> {
-    grammar::urls(&settings.value(flag)).unwrap_or_default()
+    grammar::urls(&settings.expose(flag)).unwrap_or_default()
 }
 
 /// The pieces of an effective value that is a list.
@@ -235,7 +235,8 @@ fn check_listeners(peer: &[Url], client: &[Url], metrics: &[Url]) -> Result<(), 
         let Some((first, _)) = before.find(|(_, other)| place(other) == place(url)) else {
             continue;
         };
-        let text = url.as_str().split_once("://").map_or("", |(_, address)| address);
+        let shown = format!("{url}");
+        let text = shown.split_once("://").map_or("", |(_, address)| address);
         let who = if first == flag {
             format!("{flag} has {url} twice")
         } else {

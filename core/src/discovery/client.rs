@@ -25,6 +25,7 @@ use crate::base::id::CallId;
 use crate::base::note::Note;
 use crate::base::place::Place;
 use crate::base::rng::Rng;
+use crate::base::secret::redact;
 use crate::base::time::{Duration, Instant};
 use crate::base::tls::Role;
 use crate::cluster::list::InitialCluster;
@@ -411,8 +412,12 @@ impl Client {
     }
 
     fn tell(&mut self, listing: &Listing, size: usize) {
-        let registered: Vec<String> =
-            listing.entries.iter().take(size).map(|entry| entry.value.clone()).collect();
+        let registered: Vec<String> = listing
+            .entries
+            .iter()
+            .take(size)
+            .map(|entry| redact(&entry.value).into_owned())
+            .collect();
         let missing = size - registered.len();
         let note = Note::Discovered { registered, missing };
         if self.told.as_ref() != Some(&note) {

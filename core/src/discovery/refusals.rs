@@ -7,6 +7,7 @@ use alloc::vec::Vec;
 use super::registered::Own;
 use super::{Entry, Registration, Token};
 use crate::base::error::Refusal;
+use crate::base::secret::redact;
 
 const NEW_TOKEN: &str = "a token forms only one cluster: create a new token for this cluster, and \
                          use it on all its members";
@@ -80,7 +81,8 @@ pub(super) fn registered_before(own: &Own, token: &Token, data_dir: &str) -> Ref
     .hint(format!(
         "{} is registered under {}, but the data directory {data_dir} has neither a log nor a \
          record of the registration",
-        own.registration.value, own.registration.key
+        redact(&own.registration.value),
+        own.registration.key
     ))
     .hint("if its data is in another directory, start it with that -data-dir")
     .hint("if it is lost, or the bootstrap has failed, use a new discovery token for all members")
@@ -92,7 +94,11 @@ pub(super) fn other_name(own: &Own, token: &Token, entry: &Entry) -> Refusal {
     Refusal::new(format!(
         "member ID {key} is registered by another member with discovery service token ({token})."
     ))
-    .hint(format!("the registration is {}, but this member would register {value}", entry.value))
+    .hint(format!(
+        "the registration is {}, but this member would register {}",
+        redact(&entry.value),
+        redact(value)
+    ))
     .hint(
         "IDs are derived from the peer URLs: use different -initial-advertise-peer-urls for each \
          member, or start this one with its earlier -name",
@@ -106,7 +112,9 @@ pub(super) fn changed(own: &Own, token: &Token, recorded: &Registration) -> Refu
     ))
     .hint(format!(
         "it registered {} under {}, but the flags now give {}",
-        recorded.value, recorded.key, own.registration.value
+        redact(&recorded.value),
+        recorded.key,
+        redact(&own.registration.value)
     ))
     .hint("start it with its earlier -name and -initial-advertise-peer-urls")
     .hint("or start over with an empty -data-dir, and a new discovery token for all members")
@@ -123,8 +131,8 @@ pub(super) fn same_name(token: &Token, name: &str, owners: &[&str]) -> Refusal {
 
 pub(super) fn same_url(token: &Token, list: &[Entry], url: &str) -> Refusal {
     let values: Vec<&str> = list.iter().map(|entry| entry.value.as_str()).collect();
-    Refusal::new(format!("discovery cluster {} has duplicate url", values.join(",")))
-        .hint(format!("more than one member has registered {url} with {token}"))
+    Refusal::new(format!("discovery cluster {} has duplicate url", redact(&values.join(","))))
+        .hint(format!("more than one member has registered {} with {token}", redact(url)))
         .hint("use different peer URLs for each member, and a new discovery token for all of them")
 }
 
@@ -133,12 +141,12 @@ pub(super) fn bad_value(token: &Token, entry: &Entry, cause: &str) -> Refusal {
         .hint(format!(
             "{} holds {:?}, which is not NAME=http://HOST:PORT: {cause}",
             token.url(&entry.key),
-            entry.value
+            redact(&entry.value)
         ))
         .hint(format!("it takes the place of a member. {NEW_TOKEN}"))
 }
 
 fn describe(members: &[Entry]) -> String {
     let values: Vec<&str> = members.iter().map(|entry| entry.value.as_str()).collect();
-    values.join(", ")
+    redact(&values.join(", ")).into_owned()
 }

@@ -33,7 +33,7 @@ impl Registration {
     pub fn new(token: &Token, own: &InitialCluster) -> Self {
         let urls = own.iter().next().map(|(_, urls)| urls).unwrap_or_default();
         let key = MemberId::derive(urls, token.as_str()).to_string();
-        Self { token: token.as_str().into(), key, value: own.to_string() }
+        Self { token: token.as_str().into(), key, value: own.expose() }
     }
 
     /// Reads the record.

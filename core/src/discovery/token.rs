@@ -5,11 +5,12 @@ use alloc::format;
 use alloc::string::String;
 
 use crate::base::place::Place;
+use crate::base::secret::Secret;
 
 /// The URL of a token. The URLs of all requests are made from it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Token {
-    text: String,
+    text: Secret,
     place: Place,
     path: String,
 }
@@ -22,12 +23,16 @@ impl Token {
     pub fn parse(text: &str) -> Result<Self, String> {
         let (place, rest) = Place::parse(text)?;
         let path = &rest[..rest.find(['?', '#']).unwrap_or(rest.len())];
-        Ok(Self { text: text.to_owned(), place, path: path.trim_end_matches('/').to_owned() })
+        Ok(Self {
+            text: Secret::new(text.to_owned()),
+            place,
+            path: path.trim_end_matches('/').to_owned(),
+        })
     }
 
     /// The URL as it was given: the token of the cluster, so a slash at its end counts.
     pub fn as_str(&self) -> &str {
-        &self.text
+        self.text.expose()
     }
 
     /// The service.
@@ -47,7 +52,7 @@ impl core::fmt::Display for Token {
     fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
         match self.place.credentials {
             Some(_) => f.write_str(&self.url("")),
-            None => f.write_str(&self.text),
+            None => f.write_str(self.text.expose()),
         }
     }
 }

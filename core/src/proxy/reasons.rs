@@ -7,6 +7,7 @@ use alloc::vec::Vec;
 use super::endpoints::leads_here;
 use crate::base::member::Member;
 use crate::base::note::Note;
+use crate::base::secret::redact;
 use crate::base::url::Url;
 
 /// Before anything is known.
@@ -49,7 +50,7 @@ pub(super) fn misled(members: &[Member], listeners: &[Url]) -> String {
 /// What is wrong with a client URL of a member, and the remedy. `None` if it may be right.
 fn wrong_url(member: &Member, text: &str, listeners: &[Url]) -> Option<String> {
     let Ok(url) = Url::parse(text) else {
-        return Some(format!("{text:?}, which is not a valid URL"));
+        return Some(format!("{:?}, which is not a valid URL", redact(text)));
     };
     let shown = url.without_user();
     let elsewhere = member.peer_urls.iter().find(|url| !url.is_local());

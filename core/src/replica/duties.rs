@@ -135,7 +135,12 @@ impl Replica {
         }
         let attributes = Attributes {
             name: self.config.name.clone(),
-            client_urls: self.config.advertise_client_urls.iter().map(|u| format!("{u}")).collect(),
+            client_urls: self
+                .config
+                .advertise_client_urls
+                .iter()
+                .map(|url| url.as_str().into())
+                .collect(),
         };
         let path = attributes_path(self.owner.member);
         let value = Bytes::from(attributes.encode());

@@ -56,7 +56,8 @@ fn differences(config: &Config, own: &Member, cluster: &Cluster, quorum: bool) -
     let given = |flag| config.first_start.text(flag).filter(|text| !text.is_empty());
     // Malformed flags are ignored like all others.
     let Ok(first) = config.bootstrap() else { return Vec::new() };
-    let list = given("initial-cluster").and_then(|text| InitialCluster::parse(text).ok());
+    let list = given("initial-cluster")
+        .and_then(|_| InitialCluster::parse(&config.first_start.expose("initial-cluster")).ok());
     let list = list.unwrap_or_default();
     let mut notes = Vec::new();
 

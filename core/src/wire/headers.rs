@@ -244,7 +244,7 @@ impl Local<'_> {
         if urls.iter().any(|url| certificate.is_valid_for(url)) {
             return Ok(());
         }
-        let urls: Vec<&str> = urls.iter().map(Url::as_str).collect();
+        let urls: Vec<String> = urls.iter().map(|url| format!("{url}")).collect();
         let (names, urls) = (certificate.names(), urls.join(", "));
         Err(self.plain(401, &format!("the certificate is for {names}; member {from} is at {urls}")))
     }

@@ -7,6 +7,7 @@ use std::time::Duration;
 use quorate_core::Config;
 use quorate_core::api::tokens::{Backend, Rules};
 use quorate_core::base::error::Refusal;
+use quorate_core::base::secret::redact;
 use quorate_core::config::{Given, Settings, Source};
 use quorate_core::interface::Exit;
 use quorate_shell::{Front, Options, Stopper};
@@ -74,13 +75,16 @@ fn prepare(parsed: &Parsed) -> Result<(Service, Runtime), Refusal> {
     let (service, manager) = match backend {
         None => {
             let dir = &config.data_dir;
-            info!("a discovery service at {} with data directory {dir}", rules.public_url);
+            info!("a discovery service at {} with data directory {dir}", redact(&rules.public_url));
             let mut member = Member::service(&runtime, &config, rules);
             let manager = member.tell_manager();
             (Service::Own(Box::new(member)), manager)
         }
         Some(backend) => {
-            info!("a discovery service at {} with its tokens in {backend}", rules.public_url);
+            info!(
+                "a discovery service at {} with its tokens in {backend}",
+                redact(&rules.public_url)
+            );
             config.security.check_listeners(&[], &config.listen_client_urls)?;
             let platform = Tokio::new(runtime.handle().clone(), &config, None);
             let (options, listen) = (Options::of(&config), config.listen_client_urls);
@@ -122,7 +126,8 @@ fn settings(parsed: &Parsed) -> Settings {
 }
 
 fn rules(parsed: &Parsed, config: &Config) -> Result<Rules, Refusal> {
-    let first = config.listen_client_urls.first().map(ToString::to_string).unwrap_or_default();
+    let first =
+        config.listen_client_urls.first().map(|url| url.as_str().to_owned()).unwrap_or_default();
     let url = parsed.own("public-url").map_or(first, str::to_owned);
     let seconds = match parsed.own("token-ttl").map(str::parse) {
         None => TOKEN_TTL_S,

@@ -9,7 +9,6 @@ use tracing::{error, info};
 use crate::flags::Parsed;
 use crate::logging;
 use crate::say;
-use crate::secrets::hide_users;
 
 /// Runs a command that has no log. Prints the notices about its command line first, then its result
 /// or why it was refused.
@@ -18,7 +17,7 @@ pub(crate) fn run(
     work: impl FnOnce(&Parsed) -> Result<Vec<String>, Refusal>,
 ) -> ExitCode {
     for notice in &parsed.notices {
-        say::error(format_args!("quorate: warning: {}", hide_users(notice)));
+        say::error(format_args!("quorate: warning: {notice}"));
     }
     match work(parsed) {
         Ok(lines) => {
@@ -50,8 +49,8 @@ fn print_refusal(refusal: &Refusal) {
         let hints: String = refusal.hints.iter().map(|hint| format!("; {hint}")).collect();
         error!("{}{hints}", refusal.message);
     }
-    say::error(format_args!("quorate: {}", hide_users(&refusal.message)));
+    say::error(format_args!("quorate: {}", refusal.message));
     for hint in &refusal.hints {
-        say::error(format_args!("  hint: {}", hide_users(hint)));
+        say::error(format_args!("  hint: {hint}"));
     }
 }

@@ -19,7 +19,6 @@ use tracing::warn;
 
 use crate::flags::{self, Parsed};
 use crate::platform::Tokio;
-use crate::secrets::hide_users;
 use crate::{logging, say, serve};
 
 pub(crate) fn main(mut parsed: Parsed) -> ExitCode {
@@ -89,7 +88,7 @@ fn as_text(findings: &Findings, log: &[String], settings: &Settings) -> String {
         lines.push("the log would say:".to_owned());
         lines.extend(log.iter().map(|line| format!("  {line}")));
     }
-    let mut text = hide_users(&lines.join("\n")).into_owned();
+    let mut text = lines.join("\n");
     text.push_str("\n\n");
     text.push_str(&flags::print_config(settings, false));
     text
@@ -98,22 +97,10 @@ fn as_text(findings: &Findings, log: &[String], settings: &Settings) -> String {
 fn as_json(findings: &Findings, log: &[String], settings: &Settings) -> String {
     let settings =
         serde_json::from_str(&flags::print_config(settings, true)).unwrap_or(Value::Null);
-    let log: Vec<String> = log.iter().map(|line| hide_users(line).into_owned()).collect();
     let mut all = json!(findings);
-    hide_in(&mut all);
     if let Value::Object(all) = &mut all {
         all.insert("log".to_owned(), json!(log));
         all.insert("settings".to_owned(), settings);
     }
     format!("{all:#}\n")
-}
-
-/// Hides names and passwords in the URLs of all texts.
-fn hide_in(value: &mut Value) {
-    match value {
-        Value::String(text) => *text = hide_users(text).into_owned(),
-        Value::Array(values) => values.iter_mut().for_each(hide_in),
-        Value::Object(values) => values.values_mut().for_each(hide_in),
-        Value::Null | Value::Bool(_) | Value::Number(_) => {}
-    }
 }

@@ -15,6 +15,7 @@ use std::fs;
 
 use clap_complete::Shell;
 use quorate_core::base::error::Refusal;
+use quorate_core::base::secret::redact;
 use quorate_core::cluster::version::Personality;
 use quorate_core::config::arguments::{self, Arguments};
 use quorate_core::config::{Flag, Given, Settings, Source, flags, meant, variable};
@@ -160,7 +161,7 @@ fn help(args: &[String]) -> Result<Parsed, Refusal> {
         [name, ..] => command::help(name),
     };
     let unknown = || {
-        let refusal = syntax(format!("there is no command '{}'", args.join(" ")));
+        let refusal = syntax(format!("there is no command '{}'", redact(&args.join(" "))));
         words::explain(refusal, args).hint("'quorate help' lists the commands and flags")
     };
     text.map(|text| Parsed::of(Command::Say(text))).ok_or_else(unknown)

@@ -23,7 +23,6 @@ mod replay;
 mod reset_root;
 mod restore;
 mod say;
-mod secrets;
 mod serve;
 mod signals;
 mod signing;

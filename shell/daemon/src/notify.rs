@@ -19,8 +19,6 @@ use quorate_shell::{Pulse, ReadinessListener};
 use rustix::time::{ClockId, clock_gettime};
 use tracing::warn;
 
-use crate::secrets::hide_users;
-
 /// The maximum length of a status in bytes. systemd ignores messages of more than 4096.
 const STATUS_MAX: usize = 1024;
 
@@ -143,7 +141,6 @@ fn pass_on(
 
 /// Puts a status on one line, because each line of a message is an assignment.
 fn status(words: &str) -> String {
-    let words = hide_users(words);
     let mut line: String = words.chars().map(|c| if c.is_control() { ' ' } else { c }).collect();
     if line.len() > STATUS_MAX {
         line.truncate(line.floor_char_boundary(STATUS_MAX));
@@ -196,6 +193,5 @@ mod tests {
     fn a_status_is_one_short_line() {
         let long = status(&"ä".repeat(5000));
         assert!(long.len() <= STATUS_MAX + '…'.len_utf8() && long.ends_with('…'));
-        assert_eq!(status("ask http://u:p@h"), "ask http://***@h");
     }
 }

@@ -177,7 +177,7 @@ fn boot(note: &Note, names: Names<'_>) {
 }
 
 fn list(urls: &[Url]) -> String {
-    urls.iter().map(Url::as_str).collect::<Vec<_>>().join(" ")
+    urls.iter().map(Url::to_string).collect::<Vec<_>>().join(" ")
 }
 
 fn storage(note: &Note) {

@@ -12,6 +12,7 @@ use super::listed::{Listed, ask, request};
 use super::{Enroll, Step, TRIES};
 use crate::base::error::Refusal;
 use crate::base::http::{Answer, Call, Method};
+use crate::base::secret::redact;
 use crate::base::time::Duration;
 use crate::base::tls::Role;
 use crate::boot::Part;
@@ -46,7 +47,7 @@ impl Enroll {
             return Err(Refusal::new(format!(
                 "member {} is running: it answers at {}",
                 own.id,
-                own.peer_urls.join(",")
+                redact(&own.peer_urls.join(","))
             ))
             .hint("only a member that has stopped can be replaced; nothing was changed")
             .hint("check whether another process on this machine uses these URLs"));

@@ -12,6 +12,7 @@ use core::net::IpAddr;
 
 use super::{InitialCluster, setting_up};
 use crate::base::error::Refusal;
+use crate::base::secret::redact;
 use crate::base::url::Url;
 
 /// The results of looking up host names.
@@ -45,7 +46,7 @@ impl Resolved {
     }
 
     fn describe(&self, url: &Url) -> String {
-        let canonical = url.canonical();
+        let canonical = redact(&url.canonical()).into_owned();
         match self.hosts.get(&url.canonical_host()) {
             None => canonical,
             Some(Err(cause)) => format!("{canonical} (not resolved: {cause})"),
@@ -162,7 +163,7 @@ fn mismatch(
         if texts.is_empty() { "nothing".into() } else { texts.join(", ") }
     };
     let pairs: Vec<String> = advertised.iter().map(|url| format!("{name}={url}")).collect();
-    let flag: Vec<&str> = listed.iter().map(Url::as_str).collect();
+    let flag: Vec<String> = listed.iter().map(|url| format!("{url}")).collect();
     setting_up(&format!(
         "{name} has different advertised URLs in the cluster and advertised peer URLs list"
     ))

@@ -169,3 +169,20 @@ fn a_member_with_data_is_told_what_it_ignores() {
     assert_eq!(ignored, expected);
     let _: String = config.bootstrap().unwrap_err().message;
 }
+
+#[test]
+fn settings_are_printed_and_recorded_without_passwords() {
+    let mut settings = flag("discovery", "http://user:hunter2@d/token")
+        .flag("discovery-proxy", "\"user:hunter2,hunter2@proxy:1\"");
+    settings.read_as_meant();
+    let config = validate(settings).unwrap();
+    let recorded = postcard::to_allocvec(&config).unwrap();
+    let first = config.bootstrap().unwrap();
+    let printed = std::format!("{config:?} {first:?} {}", String::from_utf8_lossy(&recorded));
+    // The second is `user:hunter` in base64.
+    assert!(!printed.contains("hunter2") && !printed.contains("dXNlcjpodW50ZX"), "{printed}");
+    let Members::Discovery(discovery) = first.members else { panic!("{first:?}") };
+    assert_eq!(discovery.token.as_str(), "http://user:hunter2@d/token");
+    let credentials = discovery.via.unwrap().credentials.unwrap();
+    assert_eq!(credentials, "Basic dXNlcjpodW50ZXIyLGh1bnRlcjI=");
+}

@@ -386,7 +386,7 @@ impl Replica {
         let Some(checkpoint) = &mut self.snapshots.uploads.checkpoint else { return };
         let Some(segment) = checkpoint.reading.remove(&done.ticket) else { return };
         let own = self.state.cluster.members.get(&self.owner.member);
-        let urls = own.into_iter().flat_map(|own| &own.peer_urls).map(ToString::to_string);
+        let urls = own.into_iter().flat_map(|own| &own.peer_urls).map(|url| url.as_str().into());
         let is_usable = match &done.result {
             Ok(Found::Bytes(file)) => checkpoint.add(segment, file, urls),
             Err(error) if error.kind.is_lack() => {

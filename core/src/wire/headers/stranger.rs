@@ -14,6 +14,7 @@ use percent_encoding::{CONTROLS, utf8_percent_encode};
 use super::{CLUSTER_ID, Local, MEMBERS, SERVER_FROM, header, said, said_peer_urls};
 use crate::base::http::{Head, Reply};
 use crate::base::id::{ClusterId, MemberId};
+use crate::base::secret::redact;
 use crate::base::url::Url;
 use crate::cluster::identity::Introduction;
 use crate::cluster::version::Version;
@@ -48,10 +49,10 @@ impl Local<'_> {
         }
         let urls = said_peer_urls(head);
         let place = match urls.first() {
-            Some(_) => urls.iter().map(Url::as_str).collect::<Vec<_>>().join(", "),
+            Some(_) => urls.iter().map(Url::to_string).collect::<Vec<_>>().join(", "),
             None => "an unknown address".into(),
         };
-        let list = list.map(|list| bounded(&list));
+        let list = list.map(|list| bounded(&redact(&list)));
         let with = list.as_ref().map(|list| format!(" with the members {list}"));
         let cause = format!(
             "it belongs to cluster {theirs} at {place}{}, and this member to cluster {} with the \
@@ -94,7 +95,7 @@ impl Local<'_> {
         if status != MISMATCH || theirs == self.cluster_id {
             return None;
         }
-        let list = header(MEMBERS).map(|list| bounded(&list));
+        let list = header(MEMBERS).map(|list| bounded(&redact(&list)));
         let with = list.as_ref().map(|list| format!(" with the members {list}"));
         let reason = match &list {
             Some(list) if same_places(list, &self.list()) => SAME_LIST,

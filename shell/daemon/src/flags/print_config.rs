@@ -2,11 +2,10 @@
 
 use std::fmt::Write as _;
 
+use quorate_core::base::secret::REDACTED;
 use quorate_core::config::flags::{FLAGS, find};
 use quorate_core::config::{Flag, Group, Origin, Settings, Source, variable};
 use serde_json::{Map, Value, json};
-
-use crate::secrets::{HIDDEN, hide_users};
 
 /// Returns each effective value with its origin, as text or as a JSON object. Passwords in URLs are
 /// hidden. So are discovery tokens, because anyone who has a token can register with it.
@@ -80,10 +79,9 @@ fn shown(
 
 fn effective(settings: &Settings, flag: &Flag) -> (String, Origin) {
     let (value, origin) = settings.effective(flag.name);
-    let value = hide_users(&value);
     match flag.name {
         "discovery" => (hide_token(&value), origin),
-        _ => (value.into_owned(), origin),
+        _ => (value, origin),
     }
 }
 
@@ -94,5 +92,5 @@ fn hide_token(url: &str) -> String {
         return url.to_owned();
     };
     let shown: String = token.chars().take(4).collect();
-    format!("{scheme}://{before}/{shown}{HIDDEN}")
+    format!("{scheme}://{before}/{shown}{REDACTED}")
 }

@@ -13,8 +13,6 @@ use quorate_core::config::LogOutput;
 use tracing::{Level, Metadata};
 use tracing_subscriber::fmt::MakeWriter;
 
-use crate::secrets::hide_users;
-
 /// The socket of systemd's journal.
 const JOURNAL: &str = "/run/systemd/journal/socket";
 /// The longest line in bytes, because the size of a datagram is limited. Longer lines are cut.
@@ -129,8 +127,7 @@ impl<'a> MakeWriter<'a> for Outputs {
 impl Write for Line<'_> {
     /// Each call brings a whole line.
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let text = String::from_utf8_lossy(bytes);
-        let line = hide_users(&text);
+        let line = String::from_utf8_lossy(bytes);
         for output in &self.outputs.0 {
             let _ = output.write(&line, self.level);
         }
@@ -155,14 +152,14 @@ mod tests {
     }
 
     #[test]
-    fn lines_are_added_to_files_without_secrets() {
+    fn lines_are_added_to_files() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("log");
         std::fs::write(&path, "before\n").unwrap();
         let file = LogOutput::File(path.display().to_string());
         let outputs = Outputs::open(&[file]).unwrap();
-        outputs.make_writer().write_all(b"at http://u:p@h:1\n").unwrap();
-        assert_eq!(std::fs::read_to_string(&path).unwrap(), "before\nat http://***@h:1\n");
+        outputs.make_writer().write_all(b"after\n").unwrap();
+        assert_eq!(std::fs::read_to_string(&path).unwrap(), "before\nafter\n");
         assert!(!outputs.have_stderr());
         let refusal = Outputs::open(&[LogOutput::File(format!("{}/x", path.display()))]);
         assert!(refusal.is_err_and(|refusal| refusal.message.starts_with("cannot write the log")));

@@ -23,7 +23,8 @@ pub(super) fn note(note: &Note) {
             let given = list(flags);
             if *quorum {
                 let urls: Vec<String> = flags.iter().map(|url| format!("\"{url}\"")).collect();
-                let client = client.as_ref().map_or("http://CLIENT-URL", Url::as_str);
+                let client =
+                    client.as_ref().map_or_else(|| "http://CLIENT-URL".into(), Url::to_string);
                 warn!(
                     "other members connect to {who} at {known}, but the flags set {given}. The \
                      flags apply only at the first start. If this member has moved, tell the \
@@ -66,5 +67,5 @@ pub(super) fn note(note: &Note) {
 }
 
 fn list(urls: &[Url]) -> String {
-    urls.iter().map(Url::as_str).collect::<Vec<_>>().join(",")
+    urls.iter().map(Url::to_string).collect::<Vec<_>>().join(",")
 }

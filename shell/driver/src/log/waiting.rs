@@ -67,6 +67,6 @@ fn causes(missing: &[(String, String)]) -> String {
 
 /// The name and ID of a member, and the URLs where it is expected.
 fn place(member: &Member) -> String {
-    let urls: Vec<&str> = member.peer_urls.iter().map(Url::as_str).collect();
+    let urls: Vec<String> = member.peer_urls.iter().map(Url::to_string).collect();
     format!("{} at {}", named(&member.name, member.id), urls.join(", "))
 }

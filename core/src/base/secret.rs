@@ -1,0 +1,114 @@
+//! Secrets in settings: a type that cannot be printed, and the redacted form of values that hold one.
+//!
+//! A value is redacted where it is read, while it is still known to be an address. So no message can have
+//! the secret, and nothing searches the program's output for one.
+
+use alloc::borrow::Cow;
+use alloc::string::String;
+use core::fmt;
+
+/// What is shown instead of a secret.
+pub const REDACTED: &str = "***";
+
+/// Text that holds a secret. It implements neither `Display` nor `Serialize`, and `Debug` redacts it.
+#[derive(Clone, PartialEq, Eq)]
+pub(crate) struct Secret(String);
+
+impl Secret {
+    pub(crate) const fn new(text: String) -> Self {
+        Self(text)
+    }
+
+    /// The text, for a parser or a protocol. It must not get into a message.
+    pub(crate) fn expose(&self) -> &str {
+        &self.0
+    }
+}
+
+impl fmt::Debug for Secret {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(REDACTED)
+    }
+}
+
+/// An address, or a list of addresses, without user names and passwords. The scheme is optional.
+///
+/// The value may be malformed, and a password may have any character. So everything up to the last `@` of
+/// each address is redacted.
+pub fn redact(addresses: &str) -> Cow<'_, str> {
+    const SCHEME_END: &str = "://";
+    if !addresses.contains('@') {
+        return addresses.into();
+    }
+    let mut shown = String::new();
+    for (index, part) in addresses.split(SCHEME_END).enumerate() {
+        let has_scheme = index > 0;
+        if has_scheme {
+            shown.push_str(SCHEME_END);
+        }
+        // Before the first scheme, an `@` without a password may belong to the name of a member.
+        match part.rfind('@').filter(|at| has_scheme || part[..*at].contains(':')) {
+            Some(at) => shown.extend([REDACTED, &part[at..]]),
+            None => shown.push_str(part),
+        }
+    }
+    shown.into()
+}
+
+/// Parses addresses so that the error quotes no password: it is the error of the redacted text. If only the
+/// redacted part is malformed, `invalid_user` makes the error from that text.
+pub(crate) fn parse_redacting<T, E>(
+    text: &str,
+    parse: impl Fn(&str) -> Result<T, E>,
+    invalid_user: impl FnOnce(&str) -> E,
+) -> Result<T, E> {
+    parse(text).map_err(|error| match redact(text) {
+        shown if shown == text => error,
+        shown => parse(&shown).err().unwrap_or_else(|| invalid_user(&shown)),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use alloc::format;
+
+    use super::*;
+    use crate::base::place::Place;
+    use crate::base::url::Url;
+
+    #[test]
+    fn user_information_is_redacted_whatever_its_characters() {
+        for (text, shown) in [
+            ("a=http://u:p@h:1,b=https://q@[::1]:2", "a=http://***@h:1,b=https://***@[::1]:2"),
+            ("http://u:a,b/c d@e@h:1", "http://***@h:1"),
+            ("u:p@h:1", "***@h:1"),
+            ("me@home=http://h:1", "me@home=http://h:1"),
+            ("http://h:1", "http://h:1"),
+            ("", ""),
+        ] {
+            assert_eq!(redact(text), shown);
+        }
+    }
+
+    #[test]
+    fn addresses_and_their_errors_print_no_password() {
+        for password in
+            ["hunter2", "hunter2,x", "hunter2/x", "hunter2 x", "hunter2#x", "hunter2%ff"]
+        {
+            for address in ["h:1", "h:x", "h:1/path", ""] {
+                let text = format!("http://user:{password}@{address}");
+                let printed = format!(
+                    "{:?} {:?} {:?} {:?} {:?}",
+                    Url::parse(&text),
+                    Url::parse(&text).map(|url| format!("{url}")),
+                    Url::parse_list(&text),
+                    Place::parse(&text).map(|(place, _)| place),
+                    Place::parse_all(&text),
+                );
+                // The second is `user:hunter` in base64.
+                let leaks = printed.contains("hunter2") || printed.contains("dXNlcjpodW50ZX");
+                assert!(!leaks, "{printed}");
+            }
+        }
+    }
+}
