@@ -3,6 +3,7 @@
 //! All modules are one program, which is linked once. Tests that take minutes or hours are separate
 //! programs.
 
+mod access;
 mod addresses;
 mod auth;
 mod backup;

@@ -17,6 +17,9 @@ const DEPTH: usize = 6;
 /// About how many records of the v3 API are looked at. Of more records, only a part is.
 const SAMPLES: usize = 100_000;
 
+/// The longest prefix that is counted. Prefixes go into the log, and a key may have megabytes.
+const PREFIX_BYTES: usize = 256;
+
 /// How many prefixes are named.
 const NAMED: usize = 3;
 
@@ -67,7 +70,8 @@ impl Sizes {
     fn add(&mut self, key: &[u8], bytes: u64) {
         self.all += bytes;
         // A slash at the start separates nothing.
-        let slashes = key.iter().enumerate().skip(1).filter(|(_, byte)| **byte == b'/');
+        let slashes =
+            key.iter().enumerate().take(PREFIX_BYTES).skip(1).filter(|(_, byte)| **byte == b'/');
         for (at, _) in slashes.take(DEPTH) {
             if let Some(size) = self.prefixes.get_mut(&key[..=at]) {
                 *size += bytes;

@@ -26,6 +26,9 @@ const SHOWN: [&str; 2] = ["error", "port"];
 /// The field of a span that distinguishes several members in one process.
 const NODE: &str = "node";
 
+/// The length at which a field of a text line is cut off.
+const FIELD_BYTES: usize = 16 << 10;
+
 /// The log level, once the log has started.
 static LEVEL: OnceLock<Handle<LevelFilter, Registry>> = OnceLock::new();
 
@@ -56,10 +59,31 @@ pub(crate) fn start(logging: &Logging) -> Result<(), Refusal> {
 /// Writes the fields of a line of text.
 fn text_fields() -> impl for<'a> FormatFields<'a> + Send + Sync + 'static {
     debug_fn(|writer: &mut Writer<'_>, field: &Field, value: &dyn Debug| match field.name() {
-        "message" | NODE => write!(writer, "{value:?}"),
-        name if SHOWN.contains(&name) => write!(writer, " {name}={value:?}"),
+        "message" | NODE => writer.write_str(&one_line(value)),
+        name if SHOWN.contains(&name) => write!(writer, " {name}={}", one_line(value)),
         _ => Ok(()),
     })
+}
+
+/// A field as text of bounded length, without control characters. Messages quote keys, names and
+/// responses that others chose, and those must not forge a line or steer a terminal.
+fn one_line(value: &dyn Debug) -> String {
+    let mut line = String::new();
+    for character in format!("{value:?}").chars() {
+        if line.len() >= FIELD_BYTES {
+            line.push('…');
+            break;
+        }
+        // The others separate lines, or change the direction of the text.
+        let is_unsafe = character.is_control()
+            || matches!(character, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
+        if is_unsafe {
+            line.extend(character.escape_default());
+        } else {
+            line.push(character);
+        }
+    }
+    line
 }
 
 /// Lines of the log that are kept in memory.
