@@ -1,5 +1,6 @@
 //! What clients without the right login can see and cause.
 
+use std::collections::BTreeMap;
 use std::fs;
 
 use base64::Engine as _;
@@ -8,7 +9,7 @@ use serde_json::json;
 
 use crate::support::cluster::Cluster;
 use crate::support::wait::{wait_for, wait_until};
-use crate::v3_users::{ask, guard};
+use crate::v3_users::{ask, guard, log_in};
 
 #[test]
 fn keys_cannot_forge_or_flood_log_lines() {
@@ -26,5 +27,33 @@ fn keys_cannot_forge_or_flood_log_lines() {
         let log = fs::read_to_string(cluster.process(0).log_file()).expect("the log is text");
         assert!(!log.contains("\n2026 ERROR forged") && !log.contains('\x1b'), "{log}");
         assert!(log.lines().all(|line| line.len() < 2000));
+    }
+}
+
+#[test]
+fn restarted_member_answers_only_once_it_knows_its_users_and_members() {
+    let mut cluster = Cluster::started(3);
+    guard(&cluster);
+    // The next entry brings the commit index to the disk.
+    log_in(&cluster, 1, "root");
+    log_in(&cluster, 1, "root");
+    cluster.kill_all();
+    for (method, path, body) in [
+        ("GET", "/quorate/status", None),
+        ("PUT", "/config/local/log", Some(r#"{"Level":"DEBUG"}"#)),
+        ("POST", "/v3/maintenance/status", Some("{}")),
+        ("POST", "/v3/cluster/member/list", Some("{}")),
+    ] {
+        cluster.start(1);
+        let url = cluster.url(1, path);
+        let first = wait_for("the port is open", || {
+            cluster.client.request(method, &url, &BTreeMap::new(), body).ok()
+        });
+        if path.ends_with("list") {
+            assert_eq!(first.at("/members").as_array().map(Vec::len), Some(3), "{first:?}");
+        } else {
+            assert!(matches!(first.status, 400 | 401), "{path}: {first:?}");
+        }
+        cluster.kill(1);
     }
 }

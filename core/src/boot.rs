@@ -163,6 +163,11 @@ impl Boot {
         matches!(self.stage, Stage::WritingTold(..) | Stage::Creating(_))
     }
 
+    /// Whether this member waits for others to form a new cluster, which has no users yet.
+    pub(crate) const fn founds(&self) -> bool {
+        matches!(self.stage, Stage::Forming(..) | Stage::Discovering(_))
+    }
+
     /// A disk operation has ended.
     pub(crate) fn disk(&mut self, now: Instant, done: Done, fx: &mut Effects<'_>) -> Progress {
         self.take_disk(now, done, fx).unwrap_or_else(Progress::Refused)

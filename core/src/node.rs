@@ -39,6 +39,7 @@ use crate::interface::effects::Effects;
 use crate::proxy::Proxy;
 use crate::raft::Message;
 use crate::replica::Replica;
+use crate::users::Users;
 use early::Early;
 
 /// One process: starting, a member, or a proxy.
@@ -288,6 +289,7 @@ fn view_before_start(boot: &Boot) -> View {
         },
         formed: boot.has_cluster(),
         unlisted: boot.unlisted(),
+        users: Users::new().image().provisional(!boot.founds()),
         ..View::new(boot.members())
     }
 }

@@ -17,6 +17,7 @@ mod duties;
 mod expiry;
 mod history;
 mod known_peers;
+mod known_users;
 mod leadership;
 mod leases;
 mod log_place;
@@ -121,6 +122,8 @@ pub(crate) struct Replica {
     /// Whether this member has applied everything that it may have shown to clients before its
     /// restart.
     pub(crate) ready: bool,
+    /// The index from which on the applied state tells whether authentication is on.
+    users_known_at: u64,
     /// The last entry that was in the log when this member was restarted. The notes about entries
     /// up to here were logged before.
     noted_until: u64,
@@ -175,6 +178,7 @@ impl Replica {
         };
         let began = Acked::by_log(hard.term, log.last());
         let noted_until = if fresh { 0 } else { log.last().index };
+        let users_known_at = known_users::known_at(&log, hard.commit.max(last.index));
         let start = Start { hard, log, conf, applied: last.index };
         let rng = Rng::new(seed, Stream::Election);
         let sure_at = now.mono + settings.election_timeout;
@@ -204,6 +208,7 @@ impl Replica {
             log_place: None,
             reserve: Reserve::Unknown,
             ready: planted!(ReadTooEarly),
+            users_known_at,
             noted_until,
             flags: if fresh { Compared::Done } else { Compared::No },
             replies: Vec::new(),
@@ -554,7 +559,11 @@ impl Replica {
             auth: self.state.auth.clone(),
             store: self.state.store.image(),
             keys,
-            users: self.state.users.image(),
+            users: self
+                .state
+                .users
+                .image()
+                .provisional(self.raft.applied_index() < self.users_known_at),
             alarms: self.state.alarms.clone(),
             has_v3: self.state.has_v3,
             tally: self.api.tally(),

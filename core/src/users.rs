@@ -56,7 +56,11 @@ pub struct Users {
 
 /// A version of users, roles and logins. It never changes. Cloning is O(1).
 #[derive(Clone)]
-pub struct Image(Arc<State>);
+pub struct Image {
+    state: Arc<State>,
+    /// Whether the member may still have to learn that authentication is on.
+    is_provisional: bool,
+}
 
 /// The content of an image.
 #[derive(Clone)]
@@ -105,7 +109,7 @@ impl Users {
 
     /// The state, for writing in place. If images share it, it is copied first. That is O(1) too.
     fn state_mut(&mut self) -> &mut State {
-        Arc::make_mut(&mut self.image.0)
+        Arc::make_mut(&mut self.image.state)
     }
 }
 
@@ -117,26 +121,35 @@ impl Default for Users {
 
 impl Image {
     fn new(state: State) -> Self {
-        Self(Arc::new(state))
+        Self { state: Arc::new(state), is_provisional: false }
+    }
+
+    /// The same users in a view, which is [provisional](crate::interface::View::knows_users) or not.
+    pub(crate) fn provisional(self, is_provisional: bool) -> Self {
+        Self { is_provisional, ..self }
+    }
+
+    pub(crate) const fn is_provisional(&self) -> bool {
+        self.is_provisional
     }
 
     fn state(&self) -> &State {
-        &self.0
+        &self.state
     }
 
     /// Whether requests are checked at all.
     pub fn enabled(&self) -> bool {
-        self.0.enabled
+        self.state.enabled
     }
 
     /// The auth revision.
     pub fn revision(&self) -> u64 {
-        self.0.revision
+        self.state.revision
     }
 
     /// As long as this stays the same, so do the rights of all users. Logins do not change it.
     pub fn version(&self) -> (bool, u64) {
-        (self.0.enabled, self.0.revision)
+        (self.state.enabled, self.state.revision)
     }
 }
 

@@ -80,6 +80,12 @@ impl View {
         Introduction { evidence: self.peers.get(&peer).copied(), ..self.said }
     }
 
+    /// Whether the view can decide who may see or change this member. That needs no quorum, but a member
+    /// that restarts must have read its data, and one that joins must have caught up.
+    pub const fn knows_users(&self) -> bool {
+        self.ready || !self.users.is_provisional()
+    }
+
     /// The checkpoint transfers from and to this member.
     pub fn transfers(&self) -> &Transfers {
         self.keys.transfers.as_deref().unwrap_or(Transfers::NONE)

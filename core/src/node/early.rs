@@ -32,6 +32,7 @@ struct Shown {
     owner: Option<Owner>,
     incarnation: Option<Incarnation>,
     formed: bool,
+    founds: bool,
     unlisted: BTreeSet<MemberId>,
 }
 
@@ -87,6 +88,7 @@ impl Early {
             owner: boot.owner(),
             incarnation: boot.incarnation(),
             formed: boot.has_cluster(),
+            founds: boot.founds(),
             unlisted: boot.unlisted(),
         });
         if self.shown != shown {

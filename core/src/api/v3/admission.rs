@@ -10,9 +10,12 @@ const fn is_always_served(method: Method) -> bool {
 }
 
 /// Whether `view` is good enough to begin with a request. A restarted member must not show less than
-/// it has shown before.
+/// it has shown before. Requests about the member itself need no quorum.
 pub const fn is_ready(method: Method, view: &View) -> bool {
-    view.ready || is_always_served(method)
+    match method {
+        Method::HealthCheck => true,
+        _ => view.ready || is_always_served(method) && view.knows_users(),
+    }
 }
 
 /// Whether a new or restored cluster is about to find out that all its members are Quorate. Requests

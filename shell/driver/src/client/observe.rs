@@ -71,8 +71,8 @@ impl<P: Platform> Port<P> {
         caller: &Caller,
         body: &mut Incoming<'_>,
     ) -> Result<Reply, Reply> {
-        // Any view will do: the log level may be needed because this member finds no quorum.
-        self.only_root(head, caller, |_| true).await?;
+        // The member need not be ready: the log level may be needed because it finds no quorum.
+        self.only_root(head, caller, View::knows_users).await?;
         let body = self.read(body, log_level::BODY_LIMIT).await?;
         self.platform.log_at(log_level::parse(&body)?);
         Ok(log_level::done())

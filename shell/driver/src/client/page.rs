@@ -33,7 +33,7 @@ impl<P: Platform> Port<P> {
         if !self.shared.options.limits.status_page {
             return Err(page::off());
         }
-        let view = self.view(|_| true).await?;
+        let view = self.view(View::knows_users).await?;
         if page::needs_root(&view) && !self.may(head, caller, &view, Access::Root).await? {
             return Err(page::refused());
         }

@@ -157,7 +157,10 @@ impl<P: Platform> Port<P> {
     }
 
     async fn resource(&self, resource: Resource) -> Result<Reply, Reply> {
-        let reply = resource.reply(&*self.view(|_| true).await?);
+        // This list has no way to say that the member is still starting.
+        let holds =
+            if resource == Resource::Machines { View::knows_users } else { |_: &View| true };
+        let reply = resource.reply(&*self.view(holds).await?);
         if matches!(resource, Resource::Health(_)) {
             self.shared.counted.metrics.health(reply.status);
         }
