@@ -57,3 +57,13 @@ fn restarted_member_answers_only_once_it_knows_its_users_and_members() {
         cluster.kill(1);
     }
 }
+
+#[test]
+fn names_that_etcd_cannot_restore_are_refused() {
+    let cluster = Cluster::started(1);
+    for path in ["auth/user/add", "auth/role/add"] {
+        let add = |len| ask(&cluster, 0, "", path, &json!({"name": "n".repeat(len)})).status;
+        wait_until("the longest name is accepted", || add(32_768) == 200);
+        assert_eq!(add(32_769), 400);
+    }
+}

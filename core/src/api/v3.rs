@@ -12,6 +12,7 @@
 
 pub mod admission;
 pub mod answer;
+mod binary_password;
 pub mod call;
 pub mod caller;
 pub mod check;

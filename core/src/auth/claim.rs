@@ -5,7 +5,7 @@ use alloc::string::String;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
-use super::password::counted;
+use super::password::from_bytes;
 use super::{Access, Auth};
 use crate::base::http::Head;
 use crate::messages::log::RequestHeader;
@@ -92,9 +92,9 @@ pub(super) fn encoded(header: &str) -> Option<&str> {
 
 /// The name and password in a header `Basic …`.
 pub(super) fn basic(header: &str) -> Option<(String, String)> {
-    let decoded = String::from_utf8(STANDARD.decode(encoded(header)?).ok()?).ok()?;
-    let (name, password) = decoded.split_once(':')?;
-    Some((name.into(), counted(password).into()))
+    let decoded = STANDARD.decode(encoded(header)?).ok()?;
+    let (name, password) = decoded.split_at(decoded.iter().position(|byte| *byte == b':')?);
+    Some((str::from_utf8(name).ok()?.into(), from_bytes(&password[1..])))
 }
 
 #[cfg(test)]

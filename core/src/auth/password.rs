@@ -4,6 +4,7 @@
 
 use alloc::format;
 use alloc::string::String;
+use alloc::vec::Vec;
 
 use base64::Engine as _;
 use base64::alphabet::BCRYPT;
@@ -22,6 +23,10 @@ const TEXT_CHARS: usize = SALT_CHARS + 31;
 const HASH_BYTES: usize = 23;
 /// How many bytes of a password bcrypt uses. etcd ignores the rest silently, too.
 const PASSWORD_BYTES: usize = 72;
+
+/// Marks a password that is not UTF-8: each character after it stands for one byte. Unicode reserves it for
+/// internal use.
+const BINARY: char = '\u{fdd0}';
 
 const ENGINE: GeneralPurpose = GeneralPurpose::new(&BCRYPT, NO_PAD);
 
@@ -53,8 +58,25 @@ pub(crate) fn is_hash(stored: &str) -> bool {
 }
 
 /// The part of a password that bcrypt uses, and maybe a few bytes more. The rest need not be kept.
-pub(crate) fn counted(password: &str) -> &str {
+fn counted(password: &str) -> &str {
     &password[..password.ceil_char_boundary(PASSWORD_BYTES)]
+}
+
+/// A password of any bytes as text, which is hashed as etcd hashes those bytes.
+pub(crate) fn from_bytes(password: &[u8]) -> String {
+    match str::from_utf8(password) {
+        Ok(text) if !text.starts_with(BINARY) => counted(text).into(),
+        _ => {
+            let bytes = password.iter().take(PASSWORD_BYTES).copied().map(char::from);
+            [BINARY].into_iter().chain(bytes).collect()
+        }
+    }
+}
+
+fn to_bytes(password: &str) -> Vec<u8> {
+    let binary = password.strip_prefix(BINARY);
+    let binary = binary.and_then(|text| text.chars().map(|byte| u8::try_from(byte).ok()).collect());
+    binary.unwrap_or_else(|| password.into())
 }
 
 /// Splits a stored hash into the cost, and salt and hash.
@@ -73,7 +95,7 @@ fn decoded(salt: &str) -> Option<[u8; 16]> {
 }
 
 fn computed(password: &str, cost: u32, salt: [u8; 16]) -> String {
-    let mut bytes = alloc::vec::Vec::from(password.as_bytes());
+    let mut bytes = to_bytes(password);
     bytes.push(0);
     bytes.truncate(PASSWORD_BYTES);
     let hash = bcrypt::bcrypt(cost, salt, &bytes);

@@ -22,6 +22,10 @@ use crate::messages::log::{LoginRequest, RequestHeader};
 /// How many sessions are kept. One more ends the one that has not been renewed for the longest time.
 pub const SESSIONS: usize = 1 << 16;
 
+/// From this many sessions on, the logins of one user share a token. So a flood of
+/// logins does not reach [`SESSIONS`], where it would end the sessions of other users.
+const SHARED_FROM: usize = SESSIONS / 4;
+
 /// How often a session in use is renewed during its time to live.
 const RENEWALS: u32 = 10;
 
@@ -61,6 +65,8 @@ pub(super) struct Sessions {
     by_index: RedBlackTreeMap<u64, Session, ArcTK>,
     /// The same by their last renewal.
     by_renewal: RedBlackTreeSet<(Wall, u64), ArcTK>,
+    /// The index of each user's last login, while its session is kept.
+    latest: RedBlackTreeMap<String, u64, ArcTK>,
 }
 
 impl Default for Sessions {
@@ -68,6 +74,7 @@ impl Default for Sessions {
         Self {
             by_index: RedBlackTreeMap::new_with_ptr_kind(),
             by_renewal: RedBlackTreeSet::new_with_ptr_kind(),
+            latest: RedBlackTreeMap::new_with_ptr_kind(),
         }
     }
 }
@@ -84,6 +91,9 @@ impl Sessions {
         {
             self.remove(oldest);
         }
+        if self.latest.get(&session.user).is_none_or(|latest| *latest < index) {
+            self.latest.insert_mut(session.user.clone(), index);
+        }
         self.by_renewal.insert_mut((session.renewed, index));
         self.by_index.insert_mut(index, session);
     }
@@ -91,6 +101,9 @@ impl Sessions {
     fn remove(&mut self, index: u64) {
         if let Some(session) = self.by_index.get(&index) {
             self.by_renewal.remove_mut(&(session.renewed, index));
+            if self.latest.get(&session.user) == Some(&index) {
+                self.latest.remove_mut(&session.user);
+            }
             self.by_index.remove_mut(&index);
         }
     }
@@ -137,6 +150,15 @@ impl Image {
     pub fn renewal(&self, token: &str, now: Wall, ttl: Duration) -> Option<u64> {
         let session = self.session(token, now, ttl)?;
         (now >= after(session.renewed, ttl / RENEWALS)).then(|| login_index(token))?
+    }
+
+    /// The token to give to a user who has just shown its password, instead of a new one. There is one if
+    /// sessions are scarce, and that of the user's last login has a whole `ttl` left.
+    pub(crate) fn shared_token(&self, user: &str, now: Wall, ttl: Duration) -> Option<&str> {
+        let Sessions { by_index, latest, .. } = &self.state().sessions;
+        let index = latest.get(user).filter(|_| by_index.size() >= SHARED_FROM)?;
+        let token = &self.session(&by_index.get(index)?.token, now, ttl)?.token;
+        self.renewal(token, now, ttl).is_none().then_some(token)
     }
 
     /// When the first session ends, if none is renewed until then.

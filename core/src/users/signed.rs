@@ -16,7 +16,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
-use serde_json::Number;
+use serde_json::{Number, Value};
 use sha2::{Digest as _, Sha256};
 
 use super::{Error, Image};
@@ -122,7 +122,11 @@ struct Header {
 #[derive(Serialize, Deserialize)]
 struct Payload {
     #[serde(skip_serializing_if = "Option::is_none")]
+    aud: Option<Value>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     exp: Option<Number>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    iat: Option<Number>,
     #[serde(skip_serializing_if = "Option::is_none")]
     nbf: Option<Number>,
     revision: Number,
@@ -140,7 +144,9 @@ impl Claims {
     pub fn to_sign(&self, algorithm: Algorithm) -> String {
         let header = format!(r#"{{"alg":"{}","typ":"JWT"}}"#, algorithm.name());
         let payload = Payload {
+            aud: None,
             exp: self.end.map(Number::from),
+            iat: None,
             nbf: self.begin.map(Number::from),
             revision: self.revision.into(),
             username: self.user.clone(),
@@ -202,10 +208,14 @@ impl<'a> Unverified<'a> {
         fits.then_some(Self { signed, signature })
     }
 
-    /// The claims, after the signature was verified. `None` if they are not those of a user.
+    /// The claims, after the signature was verified. `None` if they are not those of a user, or are
+    /// for another service.
     pub fn claims(&self) -> Option<Claims> {
         let (_, payload) = self.signed.split_once('.')?;
-        let Payload { exp, nbf, revision, username } = decoded(payload)?;
+        let Payload { aud, exp, iat, nbf, revision, username } = decoded(payload)?;
+        if aud.is_some_and(|audience| !is_for_us(&audience)) {
+            return None;
+        }
         let time = |time: Option<Number>| match time {
             Some(time) => whole(&time).map(Some),
             None => Some(None),
@@ -213,7 +223,7 @@ impl<'a> Unverified<'a> {
         Some(Claims {
             user: username,
             revision: u64::try_from(whole(&revision)?).ok()?,
-            begin: time(nbf)?,
+            begin: time(nbf)?.max(time(iat)?),
             end: time(exp)?,
         })
     }
@@ -224,19 +234,29 @@ impl Image {
     /// leader's clock for times to live.
     ///
     /// # Errors
-    /// The token has expired, or its user was deleted or has got another password since.
+    /// The token has expired, or its user was deleted or has got another password since. Or the
+    /// token names an auth revision that this image has not reached.
     pub fn identify_signed(&self, claims: &Claims, now: Wall) -> Result<RequestHeader, Error> {
         if !self.enabled() {
             return Ok(RequestHeader::NOBODY);
         }
         let user = self.state().users.get(&claims.user);
-        let counts = user.is_some_and(|user| claims.revision >= user.password_revision);
+        // A revision in the future would outlive the user's next password.
+        let counts = user.is_some_and(|user| {
+            (user.password_revision..=self.revision()).contains(&claims.revision)
+        });
         if !counts || !claims.hold_at(now) {
             return Err(Error::InvalidAuthToken);
         }
         let (username, auth_revision) = (claims.user.clone(), claims.revision);
         Ok(RequestHeader { id: 0, username, auth_revision })
     }
+}
+
+/// Whether the claim `aud` names this service. One key may sign tokens for several (RFC 7519, 4.1.3).
+fn is_for_us(audience: &Value) -> bool {
+    let names = audience.as_array().map_or(core::slice::from_ref(audience), Vec::as_slice);
+    names.iter().any(|name| matches!(name.as_str(), Some("etcd" | "quorate")))
 }
 
 fn decoded<T: for<'a> Deserialize<'a>>(part: &str) -> Option<T> {

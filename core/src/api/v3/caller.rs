@@ -12,6 +12,7 @@ use super::method::Method;
 use super::observe::Observer;
 use super::status::Status;
 use crate::auth::{Auth, Claim, Shown, Visitor};
+use crate::base::secret::Secret;
 use crate::base::time::{Duration, Now};
 use crate::interface::View;
 use crate::keyspace::watch::Stream;
@@ -36,13 +37,21 @@ pub struct Credentials<'a> {
     pub v2: Shown<'a>,
 }
 
-/// The client of a request. A stream keeps this until it ends, even if the session of the login ends
-/// before. Only a change of the password makes it void.
+/// The client of a request. What a stream has begun continues even if the token expires. Only a change of
+/// the password makes it void.
 #[derive(Clone, Debug)]
 pub struct Caller {
     user: Result<RequestHeader, Error>,
     /// Who it is in the v2 API.
     visitor: Visitor,
+    token: Option<Token>,
+}
+
+/// The token that a client has shown.
+#[derive(Clone, Debug)]
+enum Token {
+    Session(Secret),
+    Signed(Claims),
 }
 
 /// What a view knows of a client.
@@ -79,7 +88,11 @@ impl Credentials<'_> {
     /// Identifies the client. `ttl` is how long a session lives after its last use.
     pub fn identify(self, view: &View, now: Now, ttl: Duration) -> Identified {
         let known = |user| {
-            let caller = Caller { user, visitor: self.v2.visitor() };
+            let token = match self.signed {
+                Some(claims) => Some(Token::Signed(claims.clone())),
+                None => self.token.map(|token| Token::Session(Secret::new(token.into()))),
+            };
+            let caller = Caller { user, visitor: self.v2.visitor(), token };
             Identified { caller, is_early: false, renews: None }
         };
         let Some(token) = self.token else {
@@ -151,7 +164,7 @@ impl Caller {
 impl Default for Caller {
     /// A client without credentials.
     fn default() -> Self {
-        Self { user: Ok(RequestHeader::NOBODY), visitor: Visitor::Guest }
+        Self { user: Ok(RequestHeader::NOBODY), visitor: Visitor::Guest, token: None }
     }
 }
 
@@ -187,6 +200,23 @@ impl Guard {
     /// Nothing is checked yet.
     pub const fn new(caller: Caller) -> Self {
         Self { caller, checked: None }
+    }
+
+    /// Checks that the token of the stream is still valid, as each new watch must. Returns the session to
+    /// renew, as [`Identified::renews`]. `ttl` is how long a session lives after its last use.
+    ///
+    /// # Errors
+    /// The token has expired.
+    pub fn check_token(&self, view: &View, now: Now, ttl: Duration) -> Result<Option<u64>, Status> {
+        let (users, now) = (&view.users, view.clock.read(now));
+        match &self.caller.token {
+            None => Ok(None),
+            Some(Token::Signed(claims)) => Ok(users.identify_signed(claims, now).map(|_| None)?),
+            Some(Token::Session(token)) => {
+                users.identify(Some(token.expose()), None, now, ttl)?;
+                Ok(users.renewal(token.expose(), now, ttl))
+            }
+        }
     }
 
     /// Checks whether the client may begin to watch.

@@ -84,6 +84,8 @@ pub fn fields(request: &Request, limits: &Limits) -> Result<(), Status> {
         }
         Request::MemberAdd(request) => urls(&request.peer_ur_ls)?,
         Request::MemberUpdate(request) => urls(&request.peer_ur_ls)?,
+        Request::UserAdd(request) => name(&request.name)?,
+        Request::RoleAdd(request) => name(&request.name)?,
         Request::Alarm(request) => alarm(*request)?,
         Request::Unlock(request) => key(&request.key)?,
         Request::Proclaim(request) if request.leader.is_none() => {
@@ -91,6 +93,16 @@ pub fn fields(request: &Request, limits: &Limits) -> Result<(), Status> {
         }
         Request::Resign(request) if request.leader.is_none() => return Err(Status::NO_LEADER_KEY),
         _ => {}
+    }
+    Ok(())
+}
+
+/// Names of users and roles are keys in the database that `etcdctl snapshot save` gets.
+fn name(name: &str) -> Result<(), Status> {
+    /// The limit of bbolt.
+    const KEY_BYTES: usize = 32_768;
+    if name.len() > KEY_BYTES {
+        return Err(Status::new(Code::InvalidArgument, "the name has more than 32768 bytes"));
     }
     Ok(())
 }

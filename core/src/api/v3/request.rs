@@ -58,6 +58,7 @@ macro_rules! requests {
             /// # Errors
             /// It is malformed.
             pub fn decode(method: Method, message: Bytes) -> Result<Self, Status> {
+                let message = super::binary_password::as_text(method, message);
                 match method {
                     $(Method::$name => $request::decode(message).map(Self::$name)),*
                 }

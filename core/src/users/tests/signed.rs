@@ -102,3 +102,28 @@ proptest! {
         prop_assert_eq!(Unverified::read(&token, hs256()).unwrap().claims(), Some(claims));
     }
 }
+
+#[test]
+fn token_with_a_future_revision_is_refused() {
+    let users = enabled_after([add_user("ann", "annpw")]);
+    let token = claims("ann", users.as_image().revision() + 1);
+    assert_eq!(users.as_image().identify_signed(&token, at(1)), Err(Error::InvalidAuthToken));
+}
+
+#[test]
+fn token_for_another_audience_or_from_the_future_is_refused() {
+    let holds = |claim: &str| {
+        let payload = alloc::format!(r#"{{"username":"ann","revision":1,{claim}}}"#);
+        let token = token(r#"{"alg":"HS256"}"#, &payload);
+        let claims = Unverified::read(&token, hs256()).unwrap().claims();
+        claims.is_some_and(|claims| claims.hold_at(at(100)))
+    };
+    for claim in [r#""aud":"etcd""#, r#""aud":["mail","quorate"]"#, r#""iat":1700000100"#] {
+        assert!(holds(claim), "{claim}");
+    }
+    for claim in
+        [r#""aud":"mail""#, r#""aud":[]"#, r#""iat":1700000101"#, r#""iat":1700000101,"nbf":1"#]
+    {
+        assert!(!holds(claim), "{claim}");
+    }
+}

@@ -109,6 +109,13 @@ impl Next {
                 Err(error) => refuse(error.into()),
             };
         }
+        let (view, ttl) = (scene.view, scene.settings.session_ttl);
+        if view.users.confirm(&request.name, revision).is_ok()
+            && let Some(token) = view.users.shared_token(&request.name, view.clock.read(now), ttl)
+        {
+            let header = Some(header(view, view.keys.revision()));
+            return done(AuthenticateResponse { header, token: token.into() });
+        }
         let login = LoginRequest {
             name: request.name.clone(),
             password: String::new(),

@@ -4,12 +4,13 @@ use std::net::IpAddr;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use quorate_core::api::v3::caller::{Credentials, Identified};
+use quorate_core::api::v3::caller::{Credentials, Guard, Identified};
 use quorate_core::api::v3::renewals::Renewals;
 use quorate_core::api::v3::{Caller, Error, Method, Status};
 use quorate_core::base::time::Wall;
 use quorate_core::interface::v3::{Ask, Told};
 use quorate_core::interface::{Request as Asked, Response, View};
+use quorate_core::messages::watch::WatchCreateRequest;
 
 use super::Terms;
 use crate::client::port::Port;
@@ -79,6 +80,20 @@ impl<P: Platform> Port<P> {
             wrong = Some(claim);
         }
         Ok(identified.caller)
+    }
+
+    /// Checks a new watch, which counts as a use of the stream's token.
+    pub(super) fn admit_watch(
+        &self,
+        guard: &Guard,
+        request: &WatchCreateRequest,
+        view: &View,
+    ) -> Result<(), Status> {
+        let (now, ttl) = (self.platform.now(), self.shared.options.v3.session_ttl);
+        if let Some(login) = guard.check_token(view, now, ttl)? {
+            self.renew(login);
+        }
+        guard.admit(request, view)
     }
 
     fn look_up(&self, credentials: Credentials<'_>) -> Result<Identified, Status> {

@@ -80,7 +80,7 @@ impl<P: Platform> Watch<P> {
     }
 
     fn create(&mut self, request: &WatchCreateRequest, view: &View) {
-        if let Err(status) = self.guard.admit(request, view) {
+        if let Err(status) = self.port.admit_watch(&self.guard, request, view) {
             return self.stream.refuse(&view.keys, status.in_go());
         }
         let Ok(permit) = Arc::clone(&self.port.watchers).try_acquire_owned() else {

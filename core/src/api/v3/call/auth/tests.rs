@@ -424,3 +424,33 @@ fn watches_end_with_the_permission() {
     assert_eq!(ended, (0, true, reason));
     assert_eq!((after.len(), after[1].watch_id, after[1].events.len()), (2, 1, 1));
 }
+
+#[test]
+fn new_watch_needs_a_token_that_has_not_expired() {
+    let mut server = guarded();
+    let session = server.log_in("ann", "annpw").unwrap();
+    let algorithm = Algorithm::named("RS256").unwrap();
+    server.settings.signed_tokens = Some(Terms { algorithm, ttl: TTL, issues: true });
+    let signed = server.log_in("ann", "annpw").unwrap();
+    for (token, renews) in [(&session, users::login_index(&session)), (&signed, None)] {
+        let guard = Guard::new(server.identify(token));
+        assert_eq!(guard.check_token(&server.view, at(200), TTL), Ok(renews));
+        let expired = guard.check_token(&server.view, at(1000), TTL);
+        assert_eq!(expired, Err(Error::InvalidAuthToken.into()));
+    }
+}
+
+#[test]
+fn flood_of_logins_ends_no_session_of_another_user() {
+    let mut server = guarded();
+    let root = server.log_in("root", "rootpw").unwrap();
+    let mut last = String::new();
+    for _ in 0..=users::SESSIONS {
+        last = server.log_in("ann", "annpw").unwrap();
+    }
+    for token in [root, last] {
+        let caller = server.identify(&token);
+        server.call(&caller, put("a", 0)).unwrap();
+    }
+    assert_eq!(server.log_in("ann", "wrong"), Err(Error::AuthenticationFailed));
+}
