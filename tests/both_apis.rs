@@ -1,12 +1,15 @@
 //! The users of the v2 API protect the v3 API until that has users of its own.
 
 use std::collections::BTreeMap;
+use std::fs;
+use std::process::Command;
 
 use serde_json::{Value, json};
 
 use crate::auth::{ROOT, ask, reset_root};
+use crate::support::QUORATE;
 use crate::support::client::Answer;
-use crate::support::cluster::Cluster;
+use crate::support::cluster::{Cluster, isolate};
 use crate::support::transcript::follow;
 use crate::support::wait::{PATIENCE, wait_until};
 
@@ -96,6 +99,35 @@ fn an_upgrade_does_not_open_a_protected_cluster() {
         assert_eq!(status(member, &token, "cluster/member/remove", &remove), 403);
         assert_eq!(status(member, ROOT, "cluster/member/remove", &remove), 404);
     }
+}
+
+#[test]
+fn backup_needs_the_root_of_both_apis_and_has_no_token() {
+    const V3_ROOT: &str = "Basic cm9vdDpuZXc="; // root:new
+    let cluster = guarded(1);
+    turn_on(&cluster);
+    let status = |who, path| {
+        let headers = BTreeMap::from([("Authorization".to_owned(), String::from(who))]);
+        let answer = cluster.client.request("GET", &cluster.url(0, path), &headers, None);
+        answer.expect("answered").status
+    };
+    for who in [ROOT, V3_ROOT] {
+        assert_eq!(status(who, "/quorate/status"), 200);
+        assert_eq!(status(who, "/quorate/backup"), 401);
+    }
+    assert_eq!(status(WRONG, "/quorate/status"), 401);
+
+    let token = |password| log_in(&cluster, password).ok().at("/token");
+    let (old, change) = (token("new"), json!({"name": "root", "password": "pw"}));
+    post(&cluster, 0, old.as_str().expect("a token"), "auth/user/changepw", &change).ok();
+    let (live, file) = (token("pw"), cluster.dir().join("backup"));
+    let mut backup = Command::new(QUORATE);
+    isolate(&mut backup);
+    let endpoint = cluster.url(0, "").replace("://", "://root:pw@");
+    let taken = backup.args(["backup", "-endpoints", &endpoint, "-to"]).arg(&file).output();
+    assert!(taken.as_ref().expect("it runs").status.success(), "{taken:?}");
+    let file = fs::read(file).expect("it was written");
+    assert!(!String::from_utf8_lossy(&file).contains(live.as_str().expect("a token")));
 }
 
 #[test]

@@ -14,7 +14,7 @@ mod visitor;
 use alloc::collections::BTreeMap;
 use alloc::string::String;
 
-pub use claim::{Verdict, judge, judge_by_both};
+pub use claim::{Verdict, judge, judge_by_both, judge_v3_root};
 pub use record::{Permissions, Role, RoleForm, User, UserForm};
 pub use verified::Verified;
 pub use visitor::{Claim, Shown, Visitor};

@@ -29,6 +29,7 @@ use crate::base::reply;
 use crate::base::time::Wall;
 use crate::base::time::rfc3339::Rfc3339;
 use crate::interface::View;
+use crate::storage::dump::Dump;
 
 pub use bump::Bump;
 pub use etcd::{decode_etcd, decode_etcd_unbumped, read_etcd};
@@ -126,4 +127,18 @@ pub fn is_local(request: &Request) -> bool {
 /// The reply while this member is taking as many backups as it can.
 pub fn busy() -> Reply {
     reply::text(503, "another backup is being taken from this member\n")
+}
+
+/// What a backup of `view` holds. Logins are left out: a reader of the file could use their tokens.
+pub fn state(view: &View) -> Dump {
+    let mut state = view.dump();
+    if let Some(v3) = &mut state.v3 {
+        v3.users = v3.users.without_sessions();
+    }
+    state
+}
+
+/// The reply to a root of the v2 API who is not root in the v3 API.
+pub fn needs_both_roots() -> Reply {
+    reply::message(401, "Insufficient credentials: a backup needs the role root in both APIs")
 }

@@ -69,6 +69,15 @@ pub fn judge_by_both(
     if auth.enabled || !users.enabled() || access != Access::Root {
         return judge(auth, head, common_name, access);
     }
+    judge_v3_root(users, head, common_name)
+}
+
+/// Judges an HTTP request that needs a user of the v3 API with the role `root`, if that API has
+/// authentication on.
+pub fn judge_v3_root(users: &users::Image, head: &Head, common_name: Option<&str>) -> Verdict {
+    if !users.enabled() {
+        return Verdict::Granted;
+    }
     let administers = |name: &str| {
         let header = RequestHeader { username: name.into(), ..users::header_of_member() };
         let rights = users.rights(&header);

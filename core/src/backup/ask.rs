@@ -62,7 +62,8 @@ impl Members {
     pub fn refused(&mut self, answer: &Answer) {
         let why = match answer.status {
             401 => "auth is on, so only root may take a backup: \
-                    use -endpoints http://root:PASSWORD@HOST:PORT"
+                    use -endpoints http://root:PASSWORD@HOST:PORT. If both APIs have auth on, the \
+                    user must be root in both"
                 .into(),
             404 => format!("it does not serve {BACKUP}, so it is not a Quorate member"),
             _ => answer.outline(),

@@ -14,7 +14,7 @@ use alloc::string::String;
 use archery::ArcTK;
 use rpds::{RedBlackTreeMap, RedBlackTreeSet};
 
-use super::{Error, Image, Users};
+use super::{Error, Image, State, Users};
 use crate::base::time::{Duration, Wall};
 use crate::messages::auth::AuthenticateResponse;
 use crate::messages::log::{LoginRequest, RequestHeader};
@@ -127,6 +127,11 @@ impl Image {
         let lives = now < end(session.renewed, ttl);
         let valid = lives && session.auth_revision >= user.password_revision;
         (valid && equal(&session.token, token)).then_some(session)
+    }
+
+    /// The same users and roles, without any login.
+    pub(crate) fn without_sessions(&self) -> Self {
+        Self::new(State { sessions: Sessions::default(), ..self.state().clone() })
     }
 
     /// Checks that a user still has the password that was right at an auth revision.

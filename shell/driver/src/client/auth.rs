@@ -8,7 +8,7 @@ use quorate_core::api::password_queue::{Source, Turns};
 use quorate_core::api::v2::auth::change::{Change, Step};
 use quorate_core::api::v2::auth::{self, Parsed, Target};
 use quorate_core::api::v2::read::admit;
-use quorate_core::auth::{Access, Claim, Verdict, Verified, judge_by_both};
+use quorate_core::auth::{Access, Claim, Verdict, Verified, judge_by_both, judge_v3_root};
 use quorate_core::base::http::{Head, Reply};
 use quorate_core::interface::{Computed, Request, Task, View};
 use tokio::sync::oneshot;
@@ -101,24 +101,45 @@ impl<P: Platform> Port<P> {
         view: &View,
         access: Access<'_>,
     ) -> Result<bool, Reply> {
-        let common_name = common_name(caller);
+        let name = common_name(caller);
+        let judge = |view: &View| judge_by_both(&view.auth, &view.users, head, name, access);
+        self.is_granted(caller, view, judge).await
+    }
+
+    /// Whether the caller is root in the v3 API, or that has authentication off.
+    pub(super) async fn is_v3_root(
+        &self,
+        head: &Head,
+        caller: &Caller,
+        view: &View,
+    ) -> Result<bool, Reply> {
+        let judge = |view: &View| judge_v3_root(&view.users, head, common_name(caller));
+        self.is_granted(caller, view, judge).await
+    }
+
+    /// Verifies the password that the verdict of `judge` depends on.
+    async fn is_granted(
+        &self,
+        caller: &Caller,
+        view: &View,
+        judge: impl Fn(&View) -> Verdict + Send,
+    ) -> Result<bool, Reply> {
         let (mut view, mut latest) = (view, None);
         loop {
-            let (user, password, hash) =
-                match judge_by_both(&view.auth, &view.users, head, common_name, access) {
-                    Verdict::Granted => return Ok(true),
-                    Verdict::Refused => return Ok(false),
-                    Verdict::Password { user, password, hash, granted } => {
-                        let kept = self.passwords.kept();
-                        if kept.verified.knows(&user, &password, &hash) {
-                            return Ok(granted);
-                        }
-                        if kept.verified.refuses(&password, &hash) {
-                            return Ok(false);
-                        }
-                        (user, password, hash)
+            let (user, password, hash) = match judge(view) {
+                Verdict::Granted => return Ok(true),
+                Verdict::Refused => return Ok(false),
+                Verdict::Password { user, password, hash, granted } => {
+                    let kept = self.passwords.kept();
+                    if kept.verified.knows(&user, &password, &hash) {
+                        return Ok(granted);
                     }
-                };
+                    if kept.verified.refuses(&password, &hash) {
+                        return Ok(false);
+                    }
+                    (user, password, hash)
+                }
+            };
             self.verify(caller.address, user, password, hash).await?;
             // The password may have been changed while this client waited for its turn.
             view = latest.insert(self.view(|_| true).await?);

@@ -47,7 +47,11 @@ impl<P: Platform> Port<P> {
             }
         }
         let view = self.view(admit).await?;
-        let (state, taken) = (view.dump(), self.platform.wall());
+        // It has the keys of both APIs.
+        if !self.is_v3_root(head, caller, &view).await? {
+            return Err(backup::needs_both_roots());
+        }
+        let (state, taken) = (backup::state(&view), self.platform.wall());
         let label = Label::of(&view, 0, self.platform.entropy(), taken);
         let label = label.ok_or_else(backup::no_id)?;
         let to = caller.address.map(|address| address.to_string()).unwrap_or_default();

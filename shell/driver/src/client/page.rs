@@ -34,7 +34,11 @@ impl<P: Platform> Port<P> {
             return Err(page::off());
         }
         let view = self.view(View::knows_users).await?;
-        if page::needs_root(&view) && !self.may(head, caller, &view, Access::Root).await? {
+        // The page is about what both APIs share, so the root of either may see it.
+        if page::needs_root(&view)
+            && !self.is_v3_root(head, caller, &view).await?
+            && !self.may(head, caller, &view, Access::Root).await?
+        {
             return Err(page::refused());
         }
         match part {
