@@ -210,3 +210,17 @@ fn prometheus_accepts_the_queries_and_alerts_fire() {
     fs::write(&file, rules).expect("a file is written");
     check(&["check", "rules"], &file);
 }
+
+#[test]
+fn full_store_shows_in_the_metrics() {
+    let mut cluster = Cluster::new(1).with_flags(&["-quota-backend-bytes=100000"]);
+    cluster.start_all();
+    cluster.await_ready();
+    let metrics = || cluster.client.get(&cluster.url(0, "/metrics")).expect("answered").body;
+    assert!(metrics().contains("\nquorate_alarm_nospace 0\n"));
+    let put = serde_json::json!({"key": "aw==", "value": "eHh4".repeat(1000)});
+    wait_until("the alarm shows", || {
+        crate::v3_users::ask(&cluster, 0, "", "kv/put", &put);
+        metrics().contains("\nquorate_alarm_nospace 1\n")
+    });
+}

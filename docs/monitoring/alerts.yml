@@ -1,4 +1,5 @@
-# Alerts for Prometheus. They expect that the job of the members has "quorate" in its name.
+# Alerts for Prometheus. They expect that the job of the members has "quorate" in its name, and that each
+# cluster has a job of its own.
 # docs/monitoring.md explains how to use them, and what to do about each.
 groups:
   - name: quorate
@@ -13,7 +14,7 @@ groups:
           description: "The cluster works while most of its members do. Read the log of this one: the last line says why it ended."
 
       - alert: QuorateQuorumLost
-        expr: sum without (instance) (up{job=~".*quorate.*"}) < (count without (instance) (up{job=~".*quorate.*"}) + 1) / 2
+        expr: sum by (job) (up{job=~".*quorate.*"}) < (count by (job) (up{job=~".*quorate.*"}) + 1) / 2
         for: 1m
         labels:
           severity: critical
@@ -47,6 +48,23 @@ groups:
           summary: "Member {{ $labels.instance }} of {{ $labels.job }} has no space left, or no file descriptors."
           description: "It refuses writes, and tries again every second. Free space on the disk of its data directory."
 
+      - alert: QuorateStoreFilling
+        expr: etcd_mvcc_db_total_size_in_bytes{job=~".*quorate.*"} / (etcd_server_quota_backend_bytes{job=~".*quorate.*"} > 0) > 0.8
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Member {{ $labels.instance }} of {{ $labels.job }} uses {{ $value | humanizePercentage }} of its quota."
+          description: "At the quota, it refuses writes. Compact the history (-auto-compaction-retention), delete keys, or raise -quota-backend-bytes."
+
+      - alert: QuorateStoreFull
+        expr: max by (job) (quorate_alarm_nospace{job=~".*quorate.*"}) == 1
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.job }} has raised the alarm NOSPACE. It refuses writes."
+          description: "Delete keys and compact the history, or raise -quota-backend-bytes or the memory. The log names the limit and the largest prefixes."
+
       - alert: QuorateSlowDisk
         expr: histogram_quantile(0.99, rate(etcd_disk_wal_fsync_duration_seconds_bucket{job=~".*quorate.*"}[5m])) > 0.5
         for: 10m
@@ -66,7 +84,7 @@ groups:
           description: "If the members are that far apart, raise -heartbeat-interval and -election-timeout on all of them."
 
       - alert: QuorateMemberBehind
-        expr: max without (instance) (etcd_server_proposals_applied_total{job=~".*quorate.*"}) - on (job) group_right () etcd_server_proposals_applied_total{job=~".*quorate.*"} > 10000
+        expr: max by (job) (etcd_server_proposals_applied_total{job=~".*quorate.*"}) - on (job) group_right () etcd_server_proposals_applied_total{job=~".*quorate.*"} > 10000
         for: 10m
         labels:
           severity: warning

@@ -2,6 +2,7 @@
 
 use prometheus::{IntCounter, IntGauge};
 use quorate_core::interface::View;
+use quorate_core::messages::maintenance::AlarmType;
 
 use super::metrics::Maker;
 
@@ -36,6 +37,7 @@ pub(super) struct KeySizes {
     /// The two names that etcd has for the size, and the one for the part in use.
     bytes: [IntGauge; 3],
     quota: IntGauge,
+    is_full: IntGauge,
     keys: IntGauge,
     revision: IntGauge,
     compacted: IntGauge,
@@ -66,6 +68,7 @@ impl KeySizes {
                 "etcd_server_quota_backend_bytes",
                 "Bytes that the keys may take; 0 for no limit.",
             ),
+            is_full: make.gauge("quorate_alarm_nospace", "1 while the alarm NOSPACE is raised."),
             keys: gauge("keys_total", "Keys of the v3 API."),
             revision: gauge("current_revision", "The revision of the last change."),
             compacted: gauge("compact_revision", "The revision of the last compaction."),
@@ -89,6 +92,7 @@ impl KeySizes {
         };
         self.bytes.iter().for_each(|gauge| gauge.set(view.bytes().cast_signed()));
         self.quota.set(quota.map_or(0, |bytes| i64::try_from(bytes).unwrap_or(i64::MAX)));
+        self.is_full.set(view.alarms.has(AlarmType::Nospace).into());
         self.keys.set(i64::try_from(view.keys.len()).unwrap_or(i64::MAX));
         self.revision.set(view.keys.revision());
         self.compacted.set(view.keys.compacted());

@@ -132,7 +132,7 @@ impl Metrics {
             "etcd_network_peer_round_trip_time_seconds",
             "Round-trip time of heartbeats to a peer.",
             0.0001,
-            15,
+            16,
         );
         let duration = Maker::options(
             "etcd_http_successful_duration_seconds",
