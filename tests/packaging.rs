@@ -1,6 +1,7 @@
 //! The files of the packages: unit, settings, manual page and completions.
 
 use std::fs;
+use std::os::unix::process::ExitStatusExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -34,6 +35,25 @@ fn the_manual_page_is_that_of_the_program() {
     isolate(&mut command);
     let output = command.arg("man").output().expect("it runs");
     assert_file("docs/generated/quorate.1", &String::from_utf8_lossy(&output.stdout));
+}
+
+/// A minimal system has a shell, but no `/bin/kill`.
+#[test]
+fn reload_needs_no_other_package() {
+    let unit = read(&packaged("debian/quorate.service"));
+    let script = unit.lines().find_map(|line| line.strip_prefix("ExecReload=/bin/sh -c "));
+    let script = script.expect("the shell reloads").trim_matches('\'').replace("$$", "$");
+    let mut member = Command::new("sleep").arg("600").spawn().expect("it runs");
+    let mut reload = Command::new("/bin/sh");
+    reload.args(["-c", &script]).env("PATH", "/nowhere").env("MAINPID", member.id().to_string());
+    assert!(reload.status().expect("it runs").success());
+    assert_eq!(member.wait().expect("it ends").signal(), Some(Signal::HUP.as_raw()));
+}
+
+/// Tests and `cargo run` must see the daemon use memory as its users do.
+#[test]
+fn cargo_does_not_configure_the_allocator() {
+    assert!(!read(&root().join(".cargo/config.toml")).contains("MIMALLOC_"));
 }
 
 /// `systemd-analyze` also looks for the program, so the unit gets one that exists.

@@ -2,7 +2,9 @@
 
 mod cli;
 
-use std::process::ExitCode;
+use std::env;
+use std::os::unix::process::CommandExt as _;
+use std::process::{self, ExitCode};
 
 use clap::{Parser, Subcommand};
 use sim::oracle::Kind;
@@ -30,7 +32,23 @@ enum Command {
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
+/// Starts this process again with the allocator set to keep freed memory. A world is made and dropped forty
+/// times a second, and the system would clear its pages each time. mimalloc reads the variable before `main`.
+/// Cargo's `[env]` cannot set it: the daemon would get it too.
+fn keep_freed_memory() {
+    const VARIABLE: &str = "MIMALLOC_PURGE_DELAY";
+    if env::var_os(VARIABLE).is_none()
+        && let Ok(program) = env::current_exe()
+    {
+        // If this fails, the simulator only runs slower.
+        drop(
+            process::Command::new(program).args(env::args_os().skip(1)).env(VARIABLE, "-1").exec(),
+        );
+    }
+}
+
 fn main() -> ExitCode {
+    keep_freed_memory();
     let result = match Arguments::parse().command {
         Command::Run(command) => command.run(),
         Command::Replay(command) => command.run(),

@@ -37,15 +37,17 @@ fn of_groups(named: &str, mount: &Path) -> Option<u64> {
     let files = named.lines().flat_map(|line| {
         let mut fields = line.splitn(3, ':').skip(1);
         let (kinds, path) = (fields.next().unwrap_or_default(), fields.next().unwrap_or_default());
-        let (mount, file) = match kinds {
-            "" => (mount.to_owned(), "memory.max"),
+        // Above `memory.high`, the kernel throttles the process until it seems to hang.
+        let (mount, names): (_, &[&str]) = match kinds {
+            "" => (mount.to_owned(), &["memory.max", "memory.high"]),
             _ if kinds.split(',').any(|kind| kind == "memory") => {
-                (mount.join("memory"), "memory.limit_in_bytes")
+                (mount.join("memory"), &["memory.limit_in_bytes"])
             }
             _ => return Vec::new(),
         };
         let path = Path::new(path.trim_start_matches('/'));
-        path.ancestors().map(|group| mount.join(group).join(file)).collect()
+        let groups = path.ancestors().map(|group| mount.join(group));
+        groups.flat_map(|group| names.iter().map(move |name| group.join(name))).collect()
     });
     // The text `max` and absent files mean no limit.
     let number = |file: PathBuf| fs::read_to_string(file).ok()?.trim().parse().ok();
@@ -72,6 +74,8 @@ mod tests {
         assert_eq!(of("0::/a/b\n"), Some(3000));
         assert_eq!(of("0::/\n"), Some(5000));
         assert_eq!(of("0::/unseen/outside\n"), Some(5000));
+        write("a/b/memory.high", "2500\n");
+        assert_eq!(of("0::/a/b\n"), Some(2500));
         write("memory/c/memory.limit_in_bytes", "2000\n");
         assert_eq!(of("3:cpu:/c\n7:hugetlb,memory:/c\n0::/a\n"), Some(2000));
         assert_eq!(of(""), None);
