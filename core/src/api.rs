@@ -11,6 +11,7 @@
 //! [`Route`] lists the resources. [`peer`] has those that other members read on the peer port. The
 //! [`Gate`] checks each request first, and keeps out web pages that run in a browser.
 
+pub mod budget;
 pub mod exposure;
 pub mod front;
 pub mod health;

@@ -24,6 +24,7 @@ mod notices;
 mod proxying;
 mod recording;
 mod refusals;
+mod resources;
 pub mod security;
 mod settings;
 mod signed_tokens;
@@ -44,6 +45,7 @@ pub use logging::{LogOutput, Logging};
 pub use missing::not_supported;
 pub use proxying::{Mode, Proxying};
 pub use recording::Recording;
+pub use resources::{Keepalive, Resources};
 pub use security::Security;
 pub use settings::{Given, Settings, Source, variable};
 pub use signed_tokens::SignedTokens;
@@ -80,7 +82,7 @@ pub struct Config {
     pub advertise_client_urls: Vec<Url>,
     /// The flags for the first start, as they were given. A member with data ignores them.
     /// [`Config::bootstrap`] checks them only if they are needed. The flags of
-    /// [`Config::exposure`] are kept here too.
+    /// [`Config::exposure`] and of [`Resources`] are kept here too.
     pub first_start: Settings,
     /// Client URLs of a cluster that a member without data adds itself to: [`Config::joining`].
     pub endpoints: Vec<Url>,

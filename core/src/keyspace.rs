@@ -23,6 +23,7 @@
 mod builder;
 mod change;
 mod compaction;
+mod cost;
 mod encode;
 mod error;
 mod growth;
@@ -45,6 +46,7 @@ use alloc::vec::Vec;
 
 pub use change::Change;
 pub(crate) use compaction::Dropped;
+pub(crate) use cost::KEY_OVERHEAD;
 pub(crate) use encode::Encoder;
 pub use encode::{Damaged, Records, Unfit};
 pub use error::Error;

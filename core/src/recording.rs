@@ -5,7 +5,7 @@
 //! turn, it compares what the member did: both sides keep a digest of all outputs.
 //!
 //! ```text
-//! file    = "quorate recording 3\n" frame*
+//! file    = "quorate recording 4\n" frame*
 //! frame   = length (4 bytes) CRC-32 (4 bytes) kind (1 byte) content
 //! content = head | replicated state | copy of the member | events
 //! ```

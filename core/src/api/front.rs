@@ -108,7 +108,9 @@ pub fn route(head: &Head) -> Route {
     if let Some(id) = below(&path, b"/v2/members") {
         return members(head.method, id);
     }
-    if let Some(found) = gateway::route(head.method, &path) {
+    if let Some(found) =
+        gateway::route_websocket(head, &path).map(Ok).or_else(|| gateway::route(head.method, &path))
+    {
         return found.map_or_else(Route::Reply, Route::V3);
     }
     if let Some(rest) = below(&path, b"/v2/auth") {

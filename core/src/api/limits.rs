@@ -104,6 +104,12 @@ pub fn too_many_peer_connections(limit: usize) -> Reply {
     )
 }
 
+/// The memory for clients is used up, so no more connections are served.
+pub fn no_memory_for_connections() -> Reply {
+    let hint = "hint: close idle connections, or raise -max-client-memory-bytes";
+    closing(reply::text(503, format!("the memory for clients is in use\n{hint}\n")))
+}
+
 fn all_in_use(limit: usize, remedy: &str) -> Reply {
     let cause = format!("all {limit} connections are in use, and no more are accepted");
     closing(reply::text(503, format!("{cause}\nhint: {remedy}\n")))

@@ -16,6 +16,7 @@ mod binary_password;
 pub mod call;
 pub mod caller;
 pub mod check;
+pub mod cost;
 pub mod error;
 pub mod frame;
 pub mod gateway;
@@ -33,6 +34,7 @@ pub mod snapshot;
 pub mod status;
 #[cfg(test)]
 mod tests;
+pub mod timeout;
 
 pub use answer::Answer;
 pub use caller::Caller;

@@ -74,7 +74,9 @@ impl Gate {
             origin if self.has(origin) => Some(origin.to_owned()),
             _ => None,
         };
-        let reads = matches!(head.method, Method::Get | Method::Head | Method::Options);
+        // Browsers let any page read and write a WebSocket.
+        let reads = matches!(head.method, Method::Get | Method::Head | Method::Options)
+            && !super::http::websocket::is_upgrade(head);
         if by.is_none() && !reads && !is_of(origin, host) {
             return Err(reply::message(
                 403,

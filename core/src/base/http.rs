@@ -7,6 +7,7 @@
 pub mod extent;
 pub mod malformed;
 pub mod received;
+pub mod websocket;
 
 use alloc::format;
 use alloc::string::String;

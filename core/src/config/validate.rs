@@ -94,6 +94,7 @@ impl Config {
             first_start: settings.only(|flag| {
                 ["name", "peer-addr"].contains(&flag)
                     || exposure::FLAGS.contains(&flag)
+                    || super::resources::FLAGS.contains(&flag)
                     || is_first(flag)
             }),
             entropy,

@@ -105,7 +105,7 @@ impl View {
 
     /// About how many bytes the keys of both APIs take, with their values.
     pub fn bytes(&self) -> u64 {
-        self.store.bytes().saturating_add(self.keys.bytes())
+        self.store.bytes().saturating_add(self.keys.bytes() + self.keys.lease_bytes())
     }
 
     /// The replicated state, for a backup.

@@ -10,6 +10,9 @@ use super::record::Record;
 use crate::base::transfer::Transfers;
 use crate::base::tree::Tree;
 
+/// The memory of a lease, with the leader's timers for it. It was measured.
+const LEASE_BYTES: u64 = 320;
+
 /// A version of the keyspace, structurally shared with the keyspace that it was taken from. It never
 /// changes. Cloning is O(1).
 #[derive(Clone)]
@@ -42,6 +45,8 @@ pub(super) struct Size {
     total: u64,
     /// The part of it that can stay on disk.
     on_disk: u64,
+    /// The heap that all removed records had. Older images may still hold it.
+    freed: u64,
 }
 
 impl Size {
@@ -51,6 +56,7 @@ impl Size {
     }
 
     pub(super) fn remove(&mut self, record: &Record) {
+        self.freed += record.heap_bytes();
         self.total = self.total.saturating_sub(record.bytes());
         self.on_disk = self.on_disk.saturating_sub(record.disk_bytes());
     }
@@ -113,6 +119,16 @@ impl Image {
     /// structures that find them. The rest are long values, which checkpoints move to the disk.
     pub fn index_bytes(&self) -> u64 {
         self.state.size.total.saturating_sub(self.state.size.on_disk)
+    }
+
+    /// About how many bytes the leases take. They count towards the quota, as in etcd.
+    pub(crate) fn lease_bytes(&self) -> u64 {
+        self.state.leases.live() as u64 * LEASE_BYTES
+    }
+
+    /// The heap that compactions have freed since this keyspace was loaded, in bytes.
+    pub(crate) fn freed_bytes(&self) -> u64 {
+        self.state.size.freed
     }
 
     /// The [index bytes](Self::index_bytes) that only the next compaction frees: those among the

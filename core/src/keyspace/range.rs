@@ -178,7 +178,7 @@ const fn is_filtered(request: &RangeRequest) -> bool {
 }
 
 /// Whether a key passes the filters of a request.
-fn passes(request: &RangeRequest, kv: &Numbers) -> bool {
+pub(super) fn passes(request: &RangeRequest, kv: &Numbers) -> bool {
     let within = |revision, least, greatest| {
         (least == 0 || revision >= least) && (greatest == 0 || revision <= greatest)
     };

@@ -185,6 +185,12 @@ impl Record {
         self.long_value().map_or(0, Value::len) as u64
     }
 
+    /// How many of its [`bytes`](Self::bytes) are on the heap now.
+    pub(super) fn heap_bytes(&self) -> u64 {
+        let stored = self.long_value().is_some_and(Value::is_in_segment);
+        self.bytes() - if stored { self.disk_bytes() } else { 0 }
+    }
+
     /// Moves a long value into a segment: see [`Value::relocate`].
     pub(super) fn relocate(&self, segment: SegmentId, file: &Bytes, stored: &[u8]) {
         if let Some(value) = self.long_value() {

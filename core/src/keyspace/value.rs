@@ -43,6 +43,10 @@ impl Value {
         location.bytes.len() - if location.segment.is_some() { segment::CRC } else { 0 }
     }
 
+    pub(super) fn is_in_segment(&self) -> bool {
+        self.0.read().segment.is_some()
+    }
+
     /// The content.
     ///
     /// # Panics

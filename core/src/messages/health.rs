@@ -2,6 +2,9 @@
 
 use alloc::string::String;
 
+/// The path of the method that streams the health of a service.
+pub const WATCH_PATH: &str = "/grpc.health.v1.Health/Watch";
+
 /// Asks whether a service is healthy.
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
 pub struct HealthCheckRequest {

@@ -11,7 +11,7 @@ use thiserror::Error;
 use super::{Event, Head};
 
 /// The first line.
-const MAGIC: &[u8] = b"quorate recording 3\n";
+const MAGIC: &[u8] = b"quorate recording 4\n";
 
 /// How the first line begins, whatever the layout of the members in it.
 const ANY: &[u8] = b"quorate recording ";

@@ -24,6 +24,8 @@ pub(super) struct Clients {
     deadlines: VecDeque<(Instant, u64)>,
     unproposed: VecDeque<(u64, Draft)>,
     unproposed_bytes: usize,
+    /// The sum of [`Waiting::kept_bytes`].
+    kept_bytes: u64,
 }
 
 /// The data of an entry that is to be proposed.
@@ -49,6 +51,8 @@ pub(super) struct Waiting {
     pub(super) since: Instant,
     /// Whether the result of the entry does not matter, only that it came through the log.
     pub(super) confirms: bool,
+    /// Bytes of the values that the request writes again without carrying them.
+    kept_bytes: u64,
 }
 
 impl Clients {
@@ -66,6 +70,7 @@ impl Clients {
             deadlines: VecDeque::new(),
             unproposed: VecDeque::new(),
             unproposed_bytes: 0,
+            kept_bytes: 0,
         }
     }
 
@@ -91,7 +96,7 @@ impl Clients {
     ) {
         let draft = draft.into();
         let (until, confirms) = (now + timeout, false);
-        self.waiting.insert(id, Waiting { client, since: now, confirms });
+        self.waiting.insert(id, Waiting { client, since: now, confirms, kept_bytes: 0 });
         self.by_client.insert(client, id);
         // Mostly, the last request has the most time left.
         let after = self.deadlines.iter().rev().take_while(|(other, _)| *other > until).count();
@@ -105,6 +110,21 @@ impl Clients {
         if let Some(waiting) = self.waiting.get_mut(&id) {
             waiting.confirms = true;
         }
+    }
+
+    /// Records that a request makes the store larger by `bytes` more than its length.
+    pub(super) fn keeps(&mut self, id: u64, bytes: u64) {
+        if bytes > 0
+            && let Some(waiting) = self.waiting.get_mut(&id)
+        {
+            waiting.kept_bytes = bytes;
+            self.kept_bytes += bytes;
+        }
+    }
+
+    /// The sum of those bytes, for all requests that are not applied yet.
+    pub(super) const fn kept_bytes(&self) -> u64 {
+        self.kept_bytes
     }
 
     /// Shows the data of each request that was not proposed to `change`, which must keep its length.
@@ -134,6 +154,7 @@ impl Clients {
     pub(super) fn take(&mut self, id: u64) -> Option<Waiting> {
         let waiting = self.waiting.remove(&id)?;
         self.by_client.remove(&waiting.client);
+        self.kept_bytes -= waiting.kept_bytes;
         while self.deadlines.front().is_some_and(|(_, id)| !self.waiting.contains_key(id)) {
             self.deadlines.pop_front();
         }

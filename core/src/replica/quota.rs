@@ -11,7 +11,7 @@
 //! values that are no longer than before.
 //!
 //! The keys of the v3 API count too. They keep their history, so each write of one makes the store
-//! larger. Only a compaction makes it smaller, so whatever leads to one is always allowed.
+//! larger. Only a compaction makes it smaller, so whatever leads to one is always allowed. Leases count too.
 
 use alloc::vec::Vec;
 
@@ -20,7 +20,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::note::Note;
 use crate::base::time::{Duration, Instant};
-use crate::messages::kv::{Operation, RequestOp, TxnRequest};
+use crate::messages::kv::{Operation, PutRequest, RequestOp, TxnRequest};
 use crate::messages::log::Proposal;
 use crate::store::{Command, Image, Verb};
 
@@ -32,6 +32,10 @@ const COMPACTS: &[u8] = b"compact_rev_key";
 
 /// The longest value of that key that is always allowed. It is a revision.
 const REVISION: usize = 32;
+
+/// How often that key may be written into a full store between two compactions. Each API server writes it
+/// once in five minutes.
+const COMPACTION_KEY_WRITES: u32 = 1000;
 
 /// The least time between two reports of a store that is filling. Its size may go up and down.
 const REPORTS: Duration = Duration::from_secs(3600);
@@ -53,6 +57,8 @@ pub(crate) struct Quota {
     /// When the largest prefixes were last reported, and when because the store was full.
     reported: Option<Instant>,
     reported_full: Option<Instant>,
+    /// The last compaction, and the writes of [`COMPACTS`] into the full store since.
+    compaction_key_writes: (i64, u32),
 }
 
 /// A size and its limit, in bytes.
@@ -73,7 +79,14 @@ enum QuotaState {
 impl Quota {
     pub(crate) const fn new(limit: Option<u64>) -> Self {
         let standing = QuotaState::Within;
-        Self { limit, heap: None, standing, reported: None, reported_full: None }
+        Self {
+            limit,
+            heap: None,
+            standing,
+            reported: None,
+            reported_full: None,
+            compaction_key_writes: (0, 0),
+        }
     }
 
     /// Records how many bytes of the store stay on the heap, and how many the process may use.
@@ -165,6 +178,24 @@ impl Quota {
         self.judge(is_half_empty || !grows(proposal) || self.fits(bytes, growth() as u64))
     }
 
+    /// Whether a request that [`admits_v3`](Self::admits_v3) lets into a full store may be proposed. Writes of
+    /// [`COMPACTS`] add history too, so they must lead to a compaction. `compacted` is the last one.
+    pub(super) fn admits_compaction_key(
+        &mut self,
+        bytes: u64,
+        proposal: &Proposal,
+        compacted: i64,
+    ) -> bool {
+        let Proposal::Txn(txn) = proposal else { return true };
+        if self.fits(bytes, 0) || !has_put(txn, |_| true) {
+            return true;
+        }
+        let (since, writes) = self.compaction_key_writes;
+        let writes = if since == compacted { writes.saturating_add(1) } else { 1 };
+        self.compaction_key_writes = (compacted, writes);
+        self.judge(writes <= COMPACTION_KEY_WRITES)
+    }
+
     const fn judge(&mut self, fits: bool) -> bool {
         if !fits && matches!(self.standing, QuotaState::Within) {
             self.standing = QuotaState::Reached;
@@ -208,20 +239,18 @@ fn growth(store: &Image, asked: &Command) -> u64 {
 pub(super) fn grows(proposal: &Proposal) -> bool {
     match proposal {
         Proposal::Put(_) | Proposal::LeaseGrant(_) => true,
-        Proposal::Txn(txn) => has_put(txn),
+        Proposal::Txn(txn) => has_put(txn, |put| put.key != COMPACTS || put.value.len() > REVISION),
         _ => false,
     }
 }
 
-/// Whether a transaction may write a key. That of a compaction does not count.
-fn has_put(txn: &TxnRequest) -> bool {
+/// Whether a transaction has a write that `counts`.
+fn has_put(txn: &TxnRequest, counts: impl Fn(&PutRequest) -> bool) -> bool {
     let mut open = Vec::from([txn]);
     while let Some(txn) = open.pop() {
         for RequestOp { request } in txn.success.iter().chain(&txn.failure) {
             match request {
-                Some(Operation::Put(put)) if put.key == COMPACTS && put.value.len() <= REVISION => {
-                }
-                Some(Operation::Put(_)) => return true,
+                Some(Operation::Put(put)) if counts(put) => return true,
                 Some(Operation::Txn(txn)) => open.push(txn),
                 _ => {}
             }
@@ -236,7 +265,7 @@ mod tests {
 
     use super::*;
     use crate::keyspace::Keyspace;
-    use crate::messages::kv::{CompactionRequest, DeleteRangeRequest, PutRequest};
+    use crate::messages::kv::{CompactionRequest, DeleteRangeRequest};
     use crate::store::{Store, Ttl};
 
     fn asked(verb: Verb, path: &str, len: usize) -> Command {
@@ -298,6 +327,14 @@ mod tests {
         assert!(!grows(&txn("compact_rev_key", 5)));
         assert!(grows(&txn("compact_rev_key", 500)));
         assert!(grows(&txn("another_key", 5)));
+
+        let (mut quota, write) = (Quota::new(Some(1000)), txn("compact_rev_key", 5));
+        for compacted in [-1, 7] {
+            let admitted =
+                (0..5000).filter(|_| quota.admits_compaction_key(2000, &write, compacted));
+            assert_eq!(admitted.count(), COMPACTION_KEY_WRITES as usize);
+        }
+        assert!(quota.admits_compaction_key(500, &write, 7));
     }
 
     #[test]

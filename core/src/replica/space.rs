@@ -45,7 +45,8 @@ impl Replica {
     /// About how many bytes the keys of both APIs take, as far as the quota counts them.
     pub(super) fn bytes(&self) -> u64 {
         let (store, keys) = (self.state.store.as_image(), self.state.keys.as_image());
-        store.bytes().saturating_add(keys.bytes().saturating_sub(self.space.unreadable.1))
+        let v3 = keys.bytes().saturating_sub(self.space.unreadable.1) + keys.lease_bytes();
+        store.bytes().saturating_add(v3)
     }
 
     /// Reports a store that becomes full, and ends alarms.
@@ -56,7 +57,7 @@ impl Replica {
             self.space.lingering = keys.lingering_index_bytes();
         }
         let (unreadable, deletions) = self.space.lingering;
-        let index = keys.index_bytes().saturating_sub(unreadable);
+        let index = keys.index_bytes().saturating_sub(unreadable) + keys.lease_bytes();
         let heap = self.state.store.as_image().bytes().saturating_add(index);
         let heap = heap.saturating_add(self.snapshots.unsaved_bytes());
         self.quota.observe_heap(heap, deletions, self.config.first_start.memory());

@@ -18,6 +18,7 @@ use super::{Replica, request_timeout};
 use crate::base::id::{ClientId, MemberId};
 use crate::base::time::{Duration, Instant, Now, Wall};
 use crate::cluster::identity::Introduction;
+use crate::config::Resources;
 use crate::interface::v3::{Ask, Outcome, Refused, Tally, Told, Write};
 use crate::interface::{Effects, Failure, Response};
 use crate::keyspace::{Error, Lease, Written};
@@ -40,6 +41,9 @@ const SWEEP: usize = 1000;
 /// How long watches may still read that history, so that those that are only a little behind miss
 /// nothing.
 const SWEEP_DELAY: Duration = Duration::from_secs(1);
+
+/// Bytes of a response that fits any budget.
+const SMALL_RESPONSE: usize = 4 << 20;
 
 /// What the v3 API needs besides the replicated state.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -104,12 +108,18 @@ impl Replica {
 
     fn write(&mut self, now: Instant, client: ClientId, write: Write) {
         let Write { proposal, user, auth_revision } = write;
-        if !self.quota.admits_v3(self.bytes(), &proposal) {
+        let keys = self.state.keys.as_image();
+        let kept_bytes = keys.kept_bytes(&proposal);
+        let bytes = self.bytes() + self.clients.kept_bytes() + kept_bytes;
+        if !self.quota.admits_v3(bytes, &proposal)
+            || !self.quota.admits_compaction_key(bytes, &proposal, keys.compacted())
+        {
             self.lacks_space();
             return self.reply(client, Response::V3(Told::Refused(Refused::NoSpace)), true);
         }
         let header = RequestHeader { id: 0, username: user, auth_revision };
-        self.submit(now, client, proposal, header);
+        let id = self.submit(now, client, proposal, header);
+        self.clients.keeps(id, kept_bytes);
     }
 
     /// Submits a request for a client, as the member itself.
@@ -117,19 +127,21 @@ impl Replica {
         self.submit(now, client, proposal, header_of_member());
     }
 
+    /// Returns the ID of the request.
     fn submit(
         &mut self,
         now: Instant,
         client: ClientId,
         proposal: Proposal,
         header: RequestHeader,
-    ) {
+    ) -> u64 {
         let id = self.clients.fresh_id();
         let header = Some(RequestHeader { id, ..header });
         let request = RaftRequest { id: 0, proposal: Some(proposal), header };
         let timeout = request_timeout(&self.config);
         let data = Bytes::from(request.encode_to_vec());
         self.clients.add(id, client, data, now, timeout);
+        id
     }
 
     /// Proposes a request that no client waits for. Returns its ID, or nothing if no leader took it.
@@ -262,15 +274,6 @@ impl Replica {
         header: &RequestHeader,
         mut proposal: Proposal,
     ) -> Result<Outcome, Refused> {
-        fn outcome<T>(
-            written: Result<Written<T>, Error>,
-            tally: &mut Tally,
-            outcome: impl FnOnce(T) -> Outcome,
-        ) -> Result<Outcome, Refused> {
-            let Written { response, changes } = written?;
-            tally.count(&changes);
-            Ok(outcome(response))
-        }
         let leases = self.state.keys.as_image();
         let keys_of = |id| leases.lease(id).into_iter().flat_map(Lease::keys);
         self.state.users.as_image().authorize(header, &proposal, keys_of)?;
@@ -279,8 +282,36 @@ impl Replica {
             changed?;
             return Ok(Outcome::Done);
         }
-        if !self.clients.is_waiting(header.id) {
+        let is_awaited = self.clients.is_waiting(header.id);
+        let responds = is_awaited && self.response_fits(&proposal);
+        if !responds {
             omit_values(&mut proposal);
+        }
+        let outcome = self.change_state(now, header, proposal)?;
+        Ok(if responds { outcome } else { Outcome::Done })
+    }
+
+    /// Whether the response to a write may be built. The driver has reserved memory for it, but by a
+    /// view that may have lagged far behind.
+    fn response_fits(&self, proposal: &Proposal) -> bool {
+        let fits = |limit| self.state.keys.as_image().write_cost(proposal, limit) <= limit;
+        fits(SMALL_RESPONSE) || fits(Resources::of(&self.config).connection_bytes())
+    }
+
+    fn change_state(
+        &mut self,
+        now: Instant,
+        header: &RequestHeader,
+        proposal: Proposal,
+    ) -> Result<Outcome, Refused> {
+        fn outcome<T>(
+            written: Result<Written<T>, Error>,
+            tally: &mut Tally,
+            outcome: impl FnOnce(T) -> Outcome,
+        ) -> Result<Outcome, Refused> {
+            let Written { response, changes } = written?;
+            tally.count(&changes);
+            Ok(outcome(response))
         }
         let (keys, tally) = (&mut self.state.keys, &mut self.api.tally);
         match proposal {

@@ -25,6 +25,9 @@ use super::{Action, Code, Error, Event, History, NodeView, Stats, path};
 /// nested answer is built, written and dropped by recursive code.
 const MAX_LISTED_LEVELS: u32 = 512;
 
+/// Bytes that a listed node takes besides its path and value, as a structure and as JSON.
+const LISTED_NODE_BYTES: usize = 300;
+
 /// A version of the store: the tree, its index, its event history and its counters, structurally
 /// shared with the store that it was taken from. It never changes. Cloning is O(1).
 #[derive(Clone)]
@@ -234,6 +237,26 @@ impl Image {
             index: self.0.index,
             refresh: false,
         })
+    }
+
+    /// Bytes of memory for the children in the response to a read. Counting stops above `limit`.
+    pub(crate) fn listing_cost(&self, path: &str, recursive: bool, limit: usize) -> usize {
+        let path = path::clean(path);
+        let top = self.0.tree.lookup(&path).ok().and_then(Node::directory);
+        let mut open = Vec::from_iter(top.map(|id| (id, path.len())));
+        let mut cost = 0;
+        while let Some((id, parent_len)) = open.pop() {
+            for node in self.0.tree.children(id).iter() {
+                if cost > limit {
+                    return cost;
+                }
+                let path_len = parent_len + 1 + node.name().len();
+                // The path is in the node and in the JSON, and the buffer for that doubles.
+                cost += LISTED_NODE_BYTES + 3 * path_len + 2 * node.value().map_or(0, <[u8]>::len);
+                open.extend(node.directory().filter(|_| recursive).map(|id| (id, path_len)));
+            }
+        }
+        cost
     }
 
     pub(super) fn lookup(&self, path: &str) -> Result<&Node, Error> {

@@ -8,7 +8,7 @@ use quorate_core::Config;
 use quorate_core::api::tokens::{Backend, Rules};
 use quorate_core::base::error::Refusal;
 use quorate_core::base::secret::redact;
-use quorate_core::config::{Given, Settings, Source};
+use quorate_core::config::{Given, Resources, Settings, Source};
 use quorate_core::interface::Exit;
 use quorate_shell::{Front, Options, Stopper};
 use tokio::runtime::Runtime;
@@ -87,8 +87,10 @@ fn prepare(parsed: &Parsed) -> Result<(Service, Runtime), Refusal> {
             );
             config.security.check_listeners(&[], &config.listen_client_urls)?;
             let platform = Tokio::new(runtime.handle().clone(), &config, None);
+            let resources = Resources::of(&config);
             let (options, listen) = (Options::of(&config), config.listen_client_urls);
-            let mut front = Front::new(platform, listen, options, rules, backend);
+            let front = Front::new(platform, listen, options, rules, backend);
+            let mut front = front.with_resources(resources);
             let manager = Manager::from_environment(None);
             manager.iter().for_each(|manager| front.tell(manager.listener()));
             (Service::Others(Box::new(front)), manager)

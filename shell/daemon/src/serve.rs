@@ -10,7 +10,7 @@ use quorate_core::Node;
 use quorate_core::api::tokens::Rules;
 use quorate_core::base::error::Refusal;
 use quorate_core::config::environment_proxy::EnvironmentProxy;
-use quorate_core::config::{Config, Recording, Settings};
+use quorate_core::config::{Config, Recording, Resources, Settings};
 use quorate_core::interface::Exit;
 use quorate_core::storage::disk_state::ROOT;
 use quorate_core::storage::provenance::Provenance;
@@ -165,6 +165,7 @@ impl Member {
         let recorded = Recorded::new(node, config, recording);
         let recording = recorded.switch();
         let driver = Driver::new(platform, recorded, options).exposing(config.exposure());
+        let driver = driver.with_resources(Resources::of(config));
         Self { driver, recording, span }
     }
 

@@ -10,13 +10,14 @@ mod backup;
 mod keys;
 mod observe;
 mod page;
+mod pinned;
 mod port;
 mod read_ahead;
 mod v3;
 mod watch;
 
 use quorate_core::api::limits::{head_bytes, too_many_connections};
-use quorate_core::config::Limits;
+use quorate_core::config::{Limits, Resources};
 
 use crate::http::Door;
 use crate::mailbox::BATCH;
@@ -24,7 +25,7 @@ use crate::mailbox::BATCH;
 pub(crate) use port::{Audience, Port, let_in, read};
 
 /// The limits of the client port.
-pub(crate) const fn door(limits: &Limits) -> Door {
+pub(crate) const fn door(limits: &Limits, resources: Resources) -> Door {
     Door {
         name: "client",
         connections: limits.connections,
@@ -33,6 +34,7 @@ pub(crate) const fn door(limits: &Limits) -> Door {
         idle_timeout: limits.idle_timeout,
         head_bytes: head_bytes(limits),
         http2: true,
+        resources: Some(resources),
     }
 }
 

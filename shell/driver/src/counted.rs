@@ -3,6 +3,7 @@
 //! The loop reports notes, messages and disk operations. The ports report requests and bytes.
 //! Nothing here has an effect on the node.
 
+mod budget;
 mod calls;
 mod followed;
 mod keys;
@@ -13,6 +14,7 @@ mod store;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use quorate_core::api::budget::Budget;
 use quorate_core::base::disk::{Done, Op};
 use quorate_core::base::note::Note;
 use quorate_core::base::time::{Instant, Now};
@@ -43,6 +45,7 @@ pub(crate) struct Seen<'a> {
     pub(crate) vitals: Option<Vitals>,
     /// How many bytes the store may take.
     pub(crate) quota: Option<u64>,
+    pub(crate) budget: &'a Budget,
 }
 
 impl Counted {

@@ -36,6 +36,7 @@ pub(crate) const fn door(limits: &Limits) -> Door {
         idle_timeout: Duration::from_secs(30),
         head_bytes: 64 << 10,
         http2: false,
+        resources: None,
     }
 }
 

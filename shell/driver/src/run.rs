@@ -14,9 +14,10 @@ use std::future::poll_fn;
 use std::sync::Arc;
 use std::task::Poll;
 
+use quorate_core::api::budget::Budget;
 use quorate_core::base::time::{Instant, Now};
 use quorate_core::base::timer::Timer;
-use quorate_core::config::Exposure;
+use quorate_core::config::{Exposure, Resources};
 use quorate_core::interface::{Exit, Input, Output};
 use quorate_core::node::Node;
 
@@ -60,6 +61,7 @@ pub struct Driver<P: Platform, M> {
     machine: M,
     options: Options,
     exposure: Arc<Exposure>,
+    resources: Resources,
     inbox: Inbox,
     mailbox: Mailbox,
     pulse: Pulse,
@@ -71,8 +73,8 @@ impl<P: Platform, M: Machine> Driver<P, M> {
     pub fn new(platform: P, machine: M, options: Options) -> Self {
         let (mailbox, inbox) = inbox::channels(options.queues.inputs);
         let (pulse, listener) = (Pulse::new(mailbox.control.clone()), None);
-        let exposure = Arc::default();
-        Self { platform, machine, options, exposure, inbox, mailbox, pulse, listener }
+        let (exposure, resources) = Default::default();
+        Self { platform, machine, options, exposure, resources, inbox, mailbox, pulse, listener }
     }
 
     /// Serves only what [`Config::exposure`](quorate_core::Config::exposure) allows, instead of what the
@@ -80,6 +82,12 @@ impl<P: Platform, M: Machine> Driver<P, M> {
     #[must_use]
     pub fn exposing(self, exposure: Exposure) -> Self {
         Self { exposure: Arc::new(exposure), ..self }
+    }
+
+    /// Limits what clients may cost. Without this call, the defaults of the flags hold.
+    #[must_use]
+    pub fn with_resources(self, resources: Resources) -> Self {
+        Self { resources, ..self }
     }
 
     /// Reports the readiness of the node to `listener`.
@@ -99,13 +107,24 @@ impl<P: Platform, M: Machine> Driver<P, M> {
 
     /// Runs the node until it halts, then ends its tasks and closes its disk.
     pub async fn run(self) -> Exit {
-        let Self { platform, mut machine, options, exposure, mut inbox, mailbox, pulse, listener } =
-            self;
+        let Self {
+            platform,
+            mut machine,
+            options,
+            exposure,
+            resources,
+            mut inbox,
+            mailbox,
+            pulse,
+            listener,
+        } = self;
         let (life, mut ender) = Life::new();
         let disk = platform.disk(Reports(mailbox.control.clone()));
         let counted = Arc::new(Counted::new(platform.now()));
         let (asker, published) = (Asker::new(mailbox.clone()), Arc::new(Published::new()));
-        let shared = Shared { options, exposure, mailbox, asker, published, counted };
+        let budget = Budget::new(resources.memory_bytes);
+        let shared =
+            Shared { options, exposure, resources, budget, mailbox, asker, published, counted };
         let mut effects = Effects::new(platform.clone(), life, shared, disk, listener);
         let exit = turn(&platform, &mut machine, &mut inbox, &mut effects, &pulse).await;
         let disk = effects.into_disk();

@@ -4,11 +4,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_core::Config;
+use quorate_core::api::budget::Budget;
 use quorate_core::api::tokens::Rules;
 use quorate_core::api::v3;
 use quorate_core::base::gate::Gate;
 use quorate_core::base::url::Url;
-use quorate_core::config::{Exposure, Limits};
+use quorate_core::config::{Exposure, Limits, Resources};
 
 use crate::ask::Asker;
 use crate::counted::Counted;
@@ -24,6 +25,9 @@ const REQUEST_TIMEOUT_BASE: Duration = Duration::from_secs(5);
 pub(crate) struct Shared {
     pub(crate) options: Options,
     pub(crate) exposure: Arc<Exposure>,
+    pub(crate) resources: Resources,
+    /// The memory of the clients.
+    pub(crate) budget: Budget,
     pub(crate) mailbox: Mailbox,
     pub(crate) asker: Asker,
     pub(crate) published: Arc<Published>,

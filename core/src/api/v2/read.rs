@@ -23,6 +23,11 @@ pub struct Read {
 }
 
 impl Read {
+    /// Bytes of the [budget](crate::api::budget) for listing a directory. Counting stops above `limit`.
+    pub fn cost(&self, view: &View, limit: usize) -> usize {
+        view.store.listing_cost(&self.path, self.recursive, limit)
+    }
+
     /// Reads the store of the view. The response has the stamp of the same view.
     pub fn answer(&self, view: &View) -> Response {
         let result = view.store.read(&self.path, self.recursive);

@@ -78,6 +78,14 @@ macro_rules! answers {
                 }
             }
 
+            /// How many bytes the message has in protobuf.
+            pub fn encoded_len(&self) -> usize {
+                match self {
+                    $(Self::$name(answer) => answer.encoded_len(),)*
+                    $(Self::$other(answer) => answer.encoded_len(),)*
+                }
+            }
+
             /// The message in JSON.
             pub fn to_json(&self) -> Bytes {
                 match self {

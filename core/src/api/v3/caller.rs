@@ -11,6 +11,7 @@ use alloc::sync::Arc;
 use super::method::Method;
 use super::observe::Observer;
 use super::status::Status;
+use crate::api::budget::{Account, Exhausted, Reservation};
 use crate::auth::{Auth, Claim, Shown, Visitor};
 use crate::base::secret::Secret;
 use crate::base::time::{Duration, Now};
@@ -45,6 +46,8 @@ pub struct Caller {
     /// Who it is in the v2 API.
     visitor: Visitor,
     token: Option<Token>,
+    /// Where its responses are reserved. `None` if the driver keeps no budget.
+    account: Option<Account>,
 }
 
 /// The token that a client has shown.
@@ -92,7 +95,7 @@ impl Credentials<'_> {
                 Some(claims) => Some(Token::Signed(claims.clone())),
                 None => self.token.map(|token| Token::Session(Secret::new(token.into()))),
             };
-            let caller = Caller { user, visitor: self.v2.visitor(), token };
+            let caller = Caller { user, visitor: self.v2.visitor(), token, account: None };
             Identified { caller, is_early: false, renews: None }
         };
         let Some(token) = self.token else {
@@ -124,6 +127,36 @@ impl Caller {
     pub fn verified(self, claim: Claim) -> Self {
         let claim = Claim { password: String::new(), ..claim };
         Self { visitor: Visitor::Verified(claim), ..self }
+    }
+
+    /// The same client, whose responses must fit `account`.
+    #[must_use]
+    pub fn with_account(self, account: Account) -> Self {
+        Self { account: Some(account), ..self }
+    }
+
+    /// Whether authentication is on, and the client is a user of neither API.
+    pub fn is_anonymous(&self, view: &View) -> bool {
+        let is_named = self.user.as_ref().is_ok_and(|user| !user.username.is_empty());
+        let is_v3_user = view.users.enabled() && is_named;
+        let is_v2_user = matches!(self.visitor, Visitor::Certified(_) | Visitor::Verified(_));
+        (view.users.enabled() || view.auth.enabled) && !is_v3_user && !is_v2_user
+    }
+
+    /// Whether a response of `bytes` fits now.
+    pub(super) fn has_room_for(&self, bytes: usize) -> bool {
+        self.account.as_ref().is_none_or(|account| account.fits(bytes))
+    }
+
+    /// Reserves memory for a response. `cost` may stop counting above its argument.
+    ///
+    /// # Errors
+    /// It does not fit.
+    pub(super) fn reserve(
+        &self,
+        cost: impl FnOnce(usize) -> usize,
+    ) -> Result<Option<Reservation>, Exhausted> {
+        self.account.as_ref().map(|account| account.reserve(cost(account.share()))).transpose()
     }
 
     /// The caller as log entries name it.
@@ -164,7 +197,12 @@ impl Caller {
 impl Default for Caller {
     /// A client without credentials.
     fn default() -> Self {
-        Self { user: Ok(RequestHeader::NOBODY), visitor: Visitor::Guest, token: None }
+        Self {
+            user: Ok(RequestHeader::NOBODY),
+            visitor: Visitor::Guest,
+            token: None,
+            account: None,
+        }
     }
 }
 

@@ -45,8 +45,10 @@ impl Reader {
         if self.filled < HEAD {
             return Ok(None);
         }
-        let missing = self.length()? - self.message.len();
+        let missing = self.length_in(self.head)? - self.message.len();
         let message = if data.len() < missing {
+            // The driver has reserved the announced length, and growing would overshoot it.
+            self.message.reserve(missing);
             self.message.extend_from_slice(data);
             data.clear();
             return Ok(None);
@@ -54,10 +56,18 @@ impl Reader {
             data.split_to(missing)
         } else {
             self.message.extend_from_slice(&data.split_to(missing));
-            self.message.split().freeze()
+            core::mem::take(&mut self.message).freeze()
         };
         self.filled = 0;
         Ok(Some(message))
+    }
+
+    /// The length of the next message, if its head is complete with `data`. A driver reserves that much
+    /// before it calls [`read`](Self::read). `None` too if `read` will refuse the message.
+    pub fn announced(&self, data: &[u8]) -> Option<usize> {
+        let mut head = self.head;
+        head[self.filled..].copy_from_slice(data.get(..HEAD - self.filled)?);
+        self.length_in(head).ok()
     }
 
     /// Checks that the body does not end within a message.
@@ -68,9 +78,9 @@ impl Reader {
         if self.filled == 0 { Ok(()) } else { Err(Status::new(Code::Internal, "unexpected EOF")) }
     }
 
-    /// The length of the message that the head announces.
-    fn length(&self) -> Result<usize, Status> {
-        let [compression, length @ ..] = self.head;
+    /// The length of the message that a head announces.
+    fn length_in(&self, head: [u8; HEAD]) -> Result<usize, Status> {
+        let [compression, length @ ..] = head;
         let length = usize::try_from(u32::from_be_bytes(length)).unwrap_or(usize::MAX);
         match compression {
             0 if length <= self.limit => Ok(length),

@@ -15,7 +15,7 @@ use super::json::Splitter;
 use super::method::{Method, Streams};
 use super::request::Request;
 use super::status::Status;
-use crate::base::http::{self, Reply};
+use crate::base::http::{self, Head, Reply, websocket};
 use crate::base::json::Writer;
 use crate::base::reply;
 
@@ -36,6 +36,13 @@ pub fn route(method: http::Method, path: &[u8]) -> Option<Result<Method, Reply>>
         (http::Method::Post, Some(method)) => Ok(method),
         _ => Err(reply::method_not_allowed(&[http::Method::Post])),
     })
+}
+
+/// The streaming method for which a request opens a WebSocket, if it does. Each message is then one request or
+/// one [`line()`].
+pub(crate) fn route_websocket(head: &Head, path: &[u8]) -> Option<Method> {
+    let method = websocket::is_upgrade(head).then(|| route(http::Method::Post, path))??.ok()?;
+    Some(method).filter(|method| method.streams() != Streams::None)
 }
 
 /// The bytes that the body of a request may have. A message of `limit` bytes fits, because base64

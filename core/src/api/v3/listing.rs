@@ -7,6 +7,7 @@
 use bytes::{BufMut as _, Bytes, BytesMut};
 use prost::Message as _;
 
+use super::cost::PinnedHistory;
 use super::parts::Parts;
 use super::{Status, frame, json};
 use crate::keyspace::{Error, Image};
@@ -29,7 +30,7 @@ pub struct Listing {
 
 impl Listing {
     /// Whether the answer to a request may have very many keys, and can be read in parts.
-    pub(super) fn suits(request: &RangeRequest) -> bool {
+    fn suits(request: &RangeRequest) -> bool {
         let is_short = (1..=MANY as i64).contains(&request.limit);
         !is_short && in_order(request)
     }
@@ -46,17 +47,32 @@ impl Listing {
         if !Self::suits(request) {
             return Ok(None);
         }
+        let listing = Self::new(request, header, image)?;
+        Ok(Some(listing).filter(|listing| listing.keys.left() > MANY))
+    }
+
+    /// The response to a request for at least one key, [in order](in_order).
+    ///
+    /// # Errors
+    /// The revision cannot be read.
+    pub(super) fn new(
+        request: &RangeRequest,
+        header: ResponseHeader,
+        image: &Image,
+    ) -> Result<Self, Error> {
         let limit = usize::try_from(request.limit).ok().filter(|limit| *limit > 0);
         let counting = RangeRequest { count_only: true, ..request.clone() };
         let count = image.range(&counting)?.count;
         let all = usize::try_from(count).unwrap_or_default();
         let left = limit.map_or(all, |limit| limit.min(all));
-        if left <= MANY {
-            return Ok(None);
-        }
         let keys = Parts::new(image.clone(), request.clone(), left);
         let measured = (0, keys.clone());
-        Ok(Some(Self { header, count, more: left < all, keys, measured }))
+        Ok(Self { header, count, more: left < all, keys, measured })
+    }
+
+    /// The history that this reader pins.
+    pub fn pinned(&self) -> PinnedHistory {
+        PinnedHistory::of(self.keys.image())
     }
 
     /// Measures the next part for gRPC. Returns whether more are left.
@@ -128,7 +144,7 @@ impl Listing {
 
 /// Whether the keys are asked for in their order and without filters, so that the first ones can be
 /// sent before the last are read.
-fn in_order(request: &RangeRequest) -> bool {
+pub(super) fn in_order(request: &RangeRequest) -> bool {
     let RangeRequest { range_end, sort_order, sort_target, .. } = request;
     let is_sorted =
         *sort_target == i32::from(SortTarget::Key) && *sort_order != i32::from(SortOrder::Descend);

@@ -27,6 +27,15 @@ impl Parts {
         Self { image, request, left: limit }
     }
 
+    pub(super) const fn image(&self) -> &Image {
+        &self.image
+    }
+
+    /// How many keys may still come.
+    pub(super) const fn left(&self) -> usize {
+        self.left
+    }
+
     /// Whether as many keys have come as there may be.
     pub(super) const fn is_full(&self) -> bool {
         self.left == 0

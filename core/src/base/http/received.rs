@@ -149,7 +149,10 @@ impl<'a> Received<'a> {
             early,
             fields,
             body,
-            persistent: !read.closes && (!early || read.keeps),
+            // A proxy before this server may have gone by the length (RFC 9112, 6.1).
+            persistent: !read.closes
+                && (!early || read.keeps)
+                && !(read.chunked && read.length.is_some()),
             waits_to_send: read.expects && !early,
         })
     }

@@ -20,7 +20,20 @@ pub const LIMITS: &[Flag] = &[
         "16384",
         "Maximum number of simultaneous client connections.",
     ),
-    number("max-watchers", "N", "10000", "Maximum number of simultaneous watches."),
+    number(
+        "max-client-memory-bytes",
+        "N",
+        "0",
+        "Memory for the connections, requests, responses and watches of all clients, in bytes; at \
+         least 16 MiB. With 0, a quarter of the usable memory.",
+    ),
+    number(
+        "max-watchers",
+        "N",
+        "10000",
+        "Maximum number of simultaneous v2 watches. If it is given, v3 watches have the same limit, \
+         counted separately.",
+    ),
     number(
         "max-header-bytes",
         "N",
@@ -45,6 +58,13 @@ pub const LIMITS: &[Flag] = &[
         "MS",
         "60000",
         "Timeout for receiving the body of a request, in milliseconds.",
+    ),
+    number(
+        "send-timeout",
+        "MS",
+        "60000",
+        "Time after which a response that the client does not read is dropped, in milliseconds. With \
+         0, never.",
     ),
     number(
         "idle-timeout",

@@ -7,7 +7,7 @@ use crate::config::grammar::Grammar;
 use crate::config::{Flag, Scope};
 
 const DATABASE: Scope = no_effect("the v3 keys are not in a database like etcd's");
-const PINGS: Scope = no_effect("the system notices when a client is gone, without pings of HTTP/2");
+const PINGS: Scope = no_effect("clients may send pings as often as they like");
 const CHECKS: Scope = no_effect("this version does not compare the v3 keys of the members");
 const CHECKPOINTS: Scope = no_effect("the remaining time of long leases is always kept");
 const EXPERIMENT: Scope = no_effect("the client port serves the v3 API");
@@ -99,16 +99,17 @@ pub const V3: &[Flag] = &[
         "Minimum time between two keepalive pings from a client.",
     )
     .of(PINGS),
-    time("grpc-keepalive-interval", "2h", "Time between two keepalive pings to a client.")
-        .of(PINGS),
-    time("grpc-keepalive-timeout", "20s", "Timeout for the response to a keepalive ping.")
-        .of(PINGS),
+    time(
+        "grpc-keepalive-interval",
+        "2h",
+        "Silence after which an HTTP/2 client gets a keepalive ping. With 0, never.",
+    ),
+    time("grpc-keepalive-timeout", "20s", "Timeout for the response to a keepalive ping."),
     count(
         "max-concurrent-streams",
         "4294967295",
-        "Maximum number of simultaneous streams of a client.",
-    )
-    .of(no_effect("-max-watchers limits the streams of all clients")),
+        "Maximum number of simultaneous streams of an HTTP/2 connection.",
+    ),
     time("backend-batch-interval", "", "Maximum time between two commits of etcd's database.")
         .of(DATABASE),
     integer(

@@ -4,7 +4,9 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
+use quorate_core::api::budget::Account;
 use quorate_core::api::v2::read::admit;
+use quorate_core::api::v3::cost::PinnedHistory;
 use quorate_core::backup::{self, Head as Label, Pieces};
 use quorate_core::base::http::{Head, Reply};
 use quorate_core::cluster::record::MEMBERS;
@@ -13,6 +15,7 @@ use quorate_core::store::{Command, Verb};
 use tokio::sync::OwnedSemaphorePermit;
 use tracing::info;
 
+use super::pinned::Pinned;
 use super::port::Port;
 use super::read_ahead::ReadAhead;
 use crate::http::{Answer, Broken, Parts, Streamed};
@@ -24,6 +27,7 @@ pub(super) const AT_A_TIME: usize = 1;
 /// A backup as parts of a body.
 struct BackupBody<P> {
     pieces: ReadAhead<P, Pieces>,
+    pinned: Pinned,
     _room: OwnedSemaphorePermit,
 }
 
@@ -31,12 +35,21 @@ impl<P: Platform> Parts for BackupBody<P> {
     fn poll_part(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Bytes, Broken>>> {
         self.pieces.poll_next(cx).map(|piece| piece.map(Ok))
     }
+
+    fn review(&mut self) -> Result<(), Broken> {
+        Ok(self.pinned.review()?)
+    }
 }
 
 impl<P: Platform> Port<P> {
     /// `/quorate/backup`: what this member has applied. Unless the request is local, this includes
     /// everything that was acknowledged before it.
-    pub(super) async fn backup(&self, head: &Head, caller: &Caller) -> Result<Answer, Reply> {
+    pub(super) async fn backup(
+        &self,
+        head: &Head,
+        caller: &Caller,
+        account: &Account,
+    ) -> Result<Answer, Reply> {
         self.only_root(head, caller, admit).await?;
         let room = Arc::clone(&self.backups).try_acquire_owned().map_err(|_| backup::busy())?;
         if !backup::is_local(head) {
@@ -51,6 +64,7 @@ impl<P: Platform> Port<P> {
         if !self.is_v3_root(head, caller, &view).await? {
             return Err(backup::needs_both_roots());
         }
+        let pinned = Pinned::new(&self.shared.published, PinnedHistory::of(&view.keys), account);
         let (state, taken) = (backup::state(&view), self.platform.wall());
         let label = Label::of(&view, 0, self.platform.entropy(), taken);
         let label = label.ok_or_else(backup::no_id)?;
@@ -59,7 +73,7 @@ impl<P: Platform> Port<P> {
         let pieces = self.platform.run_blocking(move || Pieces::streaming(label, state)).await;
         let pieces = ReadAhead::new(self.platform.clone(), pieces);
         let streamed = Streamed {
-            parts: Box::new(BackupBody { pieces, _room: room }),
+            parts: Box::new(BackupBody { pieces, pinned, _room: room }),
             length: None,
             waits: false,
         };

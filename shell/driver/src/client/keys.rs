@@ -5,11 +5,12 @@ use quorate_core::api::exposure::v2_keys_closed;
 use quorate_core::api::v2::keys;
 use quorate_core::api::v2::members::change;
 use quorate_core::api::v2::read::admit;
-use quorate_core::api::{Parsed, Target};
+use quorate_core::api::{Parsed, Read, Target};
 use quorate_core::auth::Access;
 use quorate_core::base::http::{Head, Reply};
 use quorate_core::base::time::Instant;
 use quorate_core::interface::{Request, View};
+use quorate_core::store::Verb;
 
 use super::port::{Port, Unread};
 use super::watch::watch;
@@ -52,6 +53,7 @@ impl<P: Platform> Port<P> {
         } else if let Some(whole) = body.whole().filter(|whole| whole.len() <= limit) {
             parse(whole)?
         } else {
+            Box::pin(self.confine_anonymous(head, caller, body)).await;
             let read = self.try_read(body, limit).await;
             parse(&read.map_err(|unread| self.not_read(unread))?)?
         };
@@ -70,15 +72,24 @@ impl<P: Platform> Port<P> {
         }
         match parsed {
             Parsed::Read(read) => {
-                let answer = |view: &View| (read.answer(view), view.cluster_id);
+                let mut answer = |view: &View| {
+                    reserve_listing(&read, view, body)
+                        .map(|()| (read.answer(view), view.cluster_id))
+                };
                 let found = self.shared.published.look(|view| admit(view).then(|| answer(view)));
                 let (found, cluster) = match found.flatten() {
                     Some(found) => found,
                     None => answer(&*self.view(admit).await?),
-                };
+                }?;
                 Ok(self.about_keys(&found, cluster, false))
             }
             Parsed::Command { command, no_value_on_success } => {
+                if command.verb == Verb::Get {
+                    let read = Read { path: command.path.clone(), recursive: command.recursive };
+                    let reserved =
+                        self.shared.published.look(|view| reserve_listing(&read, view, body));
+                    reserved.transpose()?;
+                }
                 let answered = self.ask_since(began, Request::Keys(command)).await;
                 Ok(self.about_keys(&answered, self.cluster(), no_value_on_success))
             }
@@ -94,7 +105,7 @@ impl<P: Platform> Port<P> {
         match unread {
             Unread::TooLong(_) => keys::body_too_long(self.cluster()),
             Unread::CutOff => keys::body_is_cut_off(self.cluster()),
-            Unread::Late => unread.into(),
+            Unread::Late | Unread::NoMemory(_) => unread.into(),
         }
     }
 
@@ -117,4 +128,10 @@ impl<P: Platform> Port<P> {
         let answered = self.ask(Request::Members(request.clone())).await;
         Ok(change::render(&request, &answered, self.cluster()))
     }
+}
+
+/// Reserves the memory for the response to a read, before it is built.
+fn reserve_listing(read: &Read, view: &View, request: &mut Incoming<'_>) -> Result<(), Reply> {
+    let cost = read.cost(view, request.reservation.account().share());
+    request.reservation.grow(cost).map_err(|exhausted| exhausted.reply())
 }

@@ -43,7 +43,13 @@ impl<P: Platform> Port<P> {
     pub(crate) fn measured(&self, view: &View) -> String {
         let (watchers, vitals) = (self.open_watches(), self.platform.vitals());
         let quota = self.shared.options.v3.quota;
-        self.shared.counted.text(&Seen { view, watchers, vitals, quota })
+        self.shared.counted.text(&Seen {
+            view,
+            watchers,
+            vitals,
+            quota,
+            budget: &self.shared.budget,
+        })
     }
 
     /// `/debug/vars`

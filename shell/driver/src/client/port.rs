@@ -9,6 +9,7 @@ use std::task::Poll;
 use bytes::Bytes;
 use hyper::Response;
 use hyper::body::Body as _;
+use quorate_core::api::budget::Exhausted;
 use quorate_core::api::front::{self, Resource};
 use quorate_core::api::v2::read::not_ready;
 use quorate_core::api::v2::render;
@@ -25,11 +26,14 @@ use super::backup::AT_A_TIME;
 use super::page::Surveys;
 use super::v3::{Chance, SNAPSHOTS, Sessions, SignedTokens};
 use crate::ask::Asker;
-use crate::http::{Answer, Call, Incoming, Outgoing, Request, Service, Whole, buffers, read_body};
+use crate::http::{Answer, Call, Incoming, Outgoing, Request, Service, buffers};
 use crate::life::Life;
 use crate::platform::{Caller, Platform};
 use crate::proxy::Forwarder;
 use crate::shared::{Options, Shared};
+
+/// A body is in memory so many times: as it came, decoded, and as a log entry.
+const BODY_COPIES: usize = 3;
 
 /// Answers clients.
 pub(crate) struct Port<P: Platform> {
@@ -43,6 +47,7 @@ pub(crate) struct Common<P: Platform> {
     pub(super) shared: Shared,
     pub(crate) asker: Asker,
     pub(crate) watchers: Arc<Semaphore>,
+    pub(super) v3_watches: Arc<Semaphore>,
     pub(super) passwords: Arc<Passwords>,
     pub(super) backups: Arc<Semaphore>,
     pub(super) snapshots: Arc<Semaphore>,
@@ -94,8 +99,7 @@ impl<P: Platform> Service for Port<P> {
 impl<P: Platform> Port<P> {
     pub(crate) fn new(platform: P, life: Life, shared: Shared) -> Self {
         let asker = shared.asker.clone();
-        let watchers =
-            Arc::new(Semaphore::new(shared.options.limits.watchers.min(Semaphore::MAX_PERMITS)));
+        let [watchers, v3_watches] = watch_limits(&shared).map(Semaphore::new).map(Arc::new);
         let passwords = Arc::new(Passwords::new(platform.entropy(), life.clone()));
         let backups = Arc::new(Semaphore::new(AT_A_TIME));
         let snapshots = Arc::new(Semaphore::new(SNAPSHOTS));
@@ -107,6 +111,7 @@ impl<P: Platform> Port<P> {
             shared,
             asker,
             watchers,
+            v3_watches,
             passwords,
             backups,
             snapshots,
@@ -134,7 +139,7 @@ impl<P: Platform> Port<P> {
             Route::Keys(target) => return Some(self.keys(head, caller, &target, body).await),
             Route::V3(method) => return Box::pin(self.gateway(method, head, caller, body)).await,
             Route::Backup => {
-                let backup = Box::pin(self.backup(head, caller));
+                let backup = Box::pin(self.backup(head, caller, body.reservation.account()));
                 return Some(backup.await.unwrap_or_else(Answer::from));
             }
             Route::Members(target) => {
@@ -185,8 +190,8 @@ impl<P: Platform> Port<P> {
 
     /// How many watches are open.
     pub(super) fn open_watches(&self) -> u64 {
-        let all = self.shared.options.limits.watchers.min(Semaphore::MAX_PERMITS);
-        all.saturating_sub(self.watchers.available_permits()) as u64
+        let [v2, v3] = watch_limits(&self.shared);
+        (v2 - self.watchers.available_permits() + (v3 - self.v3_watches.available_permits())) as u64
     }
 
     /// Reads a body of at most `limit` bytes.
@@ -278,6 +283,12 @@ impl<P: Platform> Port<P> {
     }
 }
 
+/// How many watches may be open: those of v2, and those of v3.
+fn watch_limits(shared: &Shared) -> [usize; 2] {
+    let v3 = shared.resources.v3_watches.unwrap_or(usize::MAX);
+    [shared.options.limits.watchers, v3].map(|limit| limit.min(Semaphore::MAX_PERMITS))
+}
+
 /// Which requests a port takes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Audience {
@@ -319,6 +330,8 @@ pub(super) enum Unread {
     Late,
     /// It ended early.
     CutOff,
+    /// The client's budget has no room for it.
+    NoMemory(Exhausted),
 }
 
 impl From<Unread> for Reply {
@@ -327,6 +340,7 @@ impl From<Unread> for Reply {
             Unread::TooLong(limit) => limits::body_too_long(limit),
             Unread::Late => limits::body_is_late(),
             Unread::CutOff => limits::body_is_cut_off(),
+            Unread::NoMemory(exhausted) => exhausted.reply(),
         }
     }
 }
@@ -350,11 +364,24 @@ async fn try_read<P: Platform>(
     body: &mut Incoming<'_>,
     limit: usize,
 ) -> Result<Bytes, Unread> {
-    match in_time(platform, options, read_body(body, limit)).await? {
-        Whole::Bytes(bytes) => Ok(bytes),
-        Whole::TooLong(_) => Err(Unread::TooLong(limit)),
-        Whole::Broken(_) => Err(Unread::CutOff),
+    in_time(platform, options, read_reserved(body, limit)).await?
+}
+
+/// Reads a body, and reserves memory as it arrives.
+async fn read_reserved(body: &mut Incoming<'_>, limit: usize) -> Result<Bytes, Unread> {
+    let mut whole = Vec::new();
+    while let Some(frame) = poll_fn(|cx| Pin::new(&mut *body).poll_frame(cx)).await {
+        let data = frame.map_err(|_| Unread::CutOff)?.into_data().unwrap_or_default();
+        if data.len() > limit - whole.len() {
+            return Err(Unread::TooLong(limit));
+        }
+        body.reservation.grow(BODY_COPIES * data.len()).map_err(Unread::NoMemory)?;
+        if whole.is_empty() && body.is_end_stream() {
+            return Ok(data);
+        }
+        whole.extend_from_slice(&data);
     }
+    Ok(whole.into())
 }
 
 async fn skip_body(body: &mut Incoming<'_>) -> Result<(), Unread> {

@@ -12,6 +12,7 @@ use quorate_core::base::id::MemberId;
 use quorate_core::base::note::Note;
 use quorate_core::interface::View;
 
+use super::budget::BudgetUsage;
 use super::calls::Calls;
 use super::followed::Kind;
 use super::keys::{KeyCounts, KeySizes};
@@ -68,6 +69,7 @@ struct Copied {
     watchers: IntGauge,
     store: StoreCounts,
     keys: KeySizes,
+    budget: BudgetUsage,
     process: Process,
 }
 
@@ -293,6 +295,7 @@ impl Metrics {
         let copied = lock(&self.copied);
         copied.take(seen, leader_changes);
         copied.keys.take(seen.view, seen.quota, &self.keys);
+        copied.budget.take(seen.budget);
         let gathered = self.registry.gather();
         drop(copied);
         // Text of names and numbers is always valid.
@@ -332,6 +335,7 @@ impl Copied {
             watchers: make.gauge("etcd_debugging_store_watchers", "Open watches."),
             store: StoreCounts::new(make),
             keys: KeySizes::new(make),
+            budget: BudgetUsage::new(make),
             process: Process::new(make),
         }
     }

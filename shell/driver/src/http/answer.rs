@@ -42,6 +42,19 @@ pub(crate) trait Parts: Send {
     /// Returns the next part, or why the body breaks off, or `None` at the end.
     fn poll_part(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Bytes, Broken>>>;
 
+    /// Called about once a second while the client does not take the last part.
+    ///
+    /// # Errors
+    /// What the remaining parts keep in memory does not fit the client's budget any more.
+    fn review(&mut self) -> Result<(), Broken> {
+        Ok(())
+    }
+
+    /// After status 101: the place for more of what the client sends, if the last was used up.
+    fn input(&mut self) -> Option<&mut Bytes> {
+        None
+    }
+
     /// The headers that follow the last part. Only HTTP/2 sends them.
     fn trailers(&mut self) -> Option<HeaderMap> {
         None
@@ -86,6 +99,11 @@ impl Answer {
         matches!(self.reply.status, 100..=199 | 204 | 304)
     }
 
+    /// Whether another protocol follows the head. Its output is the streamed body.
+    pub(super) const fn upgrades(&self) -> bool {
+        self.reply.status == 101
+    }
+
     /// Whether the server closes the connection after this answer.
     pub(super) fn closes(&self) -> bool {
         let closes = |(name, value): &(&str, String)| *name == "Connection" && value == "close";
@@ -121,7 +139,7 @@ impl Answer {
             None => write_line("Transfer-Encoding", "chunked", out),
         }
         let connection = match keeps {
-            false if !self.closes() => Some("close"),
+            false if !self.closes() && !self.upgrades() => Some("close"),
             true if terms.early => Some("keep-alive"),
             _ => None,
         };

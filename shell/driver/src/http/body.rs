@@ -7,6 +7,7 @@ use std::task::{Context, Poll};
 use bytes::{Bytes, BytesMut};
 use http_body_util::BodyExt as _;
 use hyper::body::{Frame, SizeHint};
+use quorate_core::api::budget::Exhausted;
 use tokio::sync::mpsc;
 
 /// The body of a request that this program sends.
@@ -50,6 +51,18 @@ impl Broken {
     /// This server stops.
     pub(crate) fn stopping() -> Self {
         Self("this server is stopping".to_owned())
+    }
+}
+
+impl From<h2::Error> for Broken {
+    fn from(error: h2::Error) -> Self {
+        Self(error.to_string())
+    }
+}
+
+impl From<Exhausted> for Broken {
+    fn from(exhausted: Exhausted) -> Self {
+        Self(exhausted.to_string())
     }
 }
 

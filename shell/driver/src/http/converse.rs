@@ -6,15 +6,17 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
+use quorate_core::api::budget::{Account, Reservation};
 use quorate_core::api::limits;
 use quorate_core::base::http::{Head, Method, Reply};
 use tracing::debug;
 
-use super::answer::{Answer, LastDate, Streamed, write_chunk};
+use super::answer::{Answer, LastDate, Parts, Streamed, write_chunk};
 use super::buffers;
 use super::incoming::{Incoming, Request, Source as _};
 use super::line::{Line, Terms};
 use super::serve::{Place, Service};
+use super::stall::Stall;
 use crate::alarm::Alarm;
 use crate::life::Draining;
 use crate::platform::{Caller, Platform};
@@ -52,9 +54,10 @@ pub(super) async fn converse<P: Platform, S: Service>(
     place: &Place<P, S>,
     stream: P::Stream,
     caller: &Caller,
+    account: &Account,
 ) -> Option<(P::Stream, Vec<u8>)> {
     let (line, date) = (Line::new(stream), LastDate::default());
-    let mut talk = Talk { place, line, alarm: Alarm::new(), date };
+    let mut talk = Talk { place, line, buffer: account.charge(0), alarm: Alarm::new(), date };
     let mut draining = place.life.draining();
     loop {
         let after = match talk.next(&mut draining).await {
@@ -67,7 +70,7 @@ pub(super) async fn converse<P: Platform, S: Service>(
             }
             Next::Request(head, terms) => {
                 let without_body = head.method == Method::Head;
-                let body = Incoming::new(&mut talk.line);
+                let body = Incoming::new(&mut talk.line, account.charge(0));
                 let answer = place.service.answer(Request { head, body }, caller).await;
                 let answer = answer?;
                 let stops =
@@ -76,9 +79,10 @@ pub(super) async fn converse<P: Platform, S: Service>(
                 let keeps = terms.persistent
                     && !stops
                     && !answer.closes()
+                    && !answer.upgrades()
                     && !ends_with_connection
                     && talk.line.has_whole_body();
-                let without_body = without_body || answer.is_bare();
+                let without_body = without_body || answer.is_bare() && !answer.upgrades();
                 talk.send(answer, terms, keeps, without_body).await
             }
         };
@@ -101,6 +105,8 @@ pub(super) async fn converse<P: Platform, S: Service>(
 struct Talk<'a, P: Platform, S> {
     place: &'a Place<P, S>,
     line: Line<P::Stream>,
+    /// The memory of a long head.
+    buffer: Reservation,
     alarm: Alarm<P>,
     date: LastDate,
 }
@@ -123,6 +129,10 @@ impl<P: Platform, S: Service> Talk<'_, P, S> {
         loop {
             if door.http2 && self.line.is_http2() {
                 return Poll::Ready(Next::Http2);
+            }
+            // The parsed head is a copy.
+            if let Err(exhausted) = self.buffer.resize(2 * self.line.grown_bytes()) {
+                return Poll::Ready(Next::Refused(exhausted.reply()));
             }
             match self.line.take_head(door.head_bytes) {
                 Some(Ok((head, terms))) => return Poll::Ready(Next::Request(head, terms)),
@@ -160,30 +170,30 @@ impl<P: Platform, S: Service> Talk<'_, P, S> {
         keeps: bool,
         without_body: bool,
     ) -> io::Result<After> {
+        let mut stall = Stall::new(self.place.doors.door.send_timeout());
         let mut out = buffers::take();
         out.reserve(256 + answer.body().len().min(TOGETHER));
         let date = self.date.at(self.place.platform.wall());
         answer.write_head(terms, keeps, date, &mut out);
         let after = match answer.streamed.take().filter(|_| !without_body) {
             Some(streamed) => {
-                let chunked = streamed.length.is_none() && !terms.early;
-                self.stream(streamed, chunked, out).await?
+                let chunked = streamed.length.is_none() && !terms.early && !answer.upgrades();
+                self.stream(streamed, chunked, out, &mut stall).await?
             }
             None => {
                 let body = if without_body { &[] } else { answer.body() };
                 if body.len() <= TOGETHER {
                     out.extend_from_slice(body);
-                    self.write(&out).await?;
+                    self.write(&out, &mut stall, None).await?;
                 } else {
-                    self.write(&out).await?;
-                    self.write(body).await?;
+                    self.write(&out, &mut stall, None).await?;
+                    self.write(body, &mut stall, None).await?;
                 }
                 buffers::give_back(out);
                 answer.about_keys.into_iter().for_each(|(_, body)| buffers::give_back(body));
                 After::NextRequest
             }
         };
-        poll_fn(|cx| self.line.poll_flush(cx)).await?;
         if let After::BreakOff = after {
             return Ok(after);
         }
@@ -198,14 +208,14 @@ impl<P: Platform, S: Service> Talk<'_, P, S> {
         mut streamed: Streamed,
         chunked: bool,
         mut out: Vec<u8>,
+        stall: &mut Stall<P>,
     ) -> io::Result<After> {
         loop {
             let ended = poll_fn(|cx| self.gather(cx, &mut streamed, chunked, &mut out)).await;
-            self.write(&out).await?;
+            self.write(&out, stall, Some(&mut *streamed.parts)).await?;
             if let Some(after) = ended {
                 return Ok(after);
             }
-            poll_fn(|cx| self.line.poll_flush(cx)).await?;
             // Most streams are silent for long, and there may be many.
             buffers::give_back(std::mem::take(&mut out));
         }
@@ -221,6 +231,14 @@ impl<P: Platform, S: Service> Talk<'_, P, S> {
         out: &mut Vec<u8>,
     ) -> Poll<Option<After>> {
         while out.len() < TOGETHER {
+            let mut awaits_input = false;
+            if let Some(input) = streamed.parts.input() {
+                match self.line.poll_upgraded(cx) {
+                    Poll::Ready(Some(arrived)) => *input = arrived,
+                    Poll::Ready(None) => return Poll::Ready(Some(After::BreakOff)),
+                    Poll::Pending => awaits_input = true,
+                }
+            }
             match streamed.parts.poll_part(cx) {
                 Poll::Ready(Some(Ok(part))) => {
                     if out.capacity() == 0 && !part.is_empty() {
@@ -239,6 +257,7 @@ impl<P: Platform, S: Service> Talk<'_, P, S> {
                     return Poll::Ready(Some(After::NextRequest));
                 }
                 Poll::Pending if !out.is_empty() => break,
+                Poll::Pending if !awaits_input && streamed.parts.input().is_some() => {}
                 Poll::Pending if streamed.waits => {
                     return self.line.poll_closed(cx).map(|()| Some(After::BreakOff));
                 }
@@ -248,14 +267,39 @@ impl<P: Platform, S: Service> Talk<'_, P, S> {
         Poll::Ready(None)
     }
 
-    async fn write(&mut self, mut bytes: &[u8]) -> io::Result<()> {
-        poll_fn(|cx| self.line.poll_write(cx, &mut bytes)).await
+    /// Writes and flushes `bytes`. While that is blocked, they count towards the client's budget.
+    async fn write(
+        &mut self,
+        mut bytes: &[u8],
+        stall: &mut Stall<P>,
+        mut parts: Option<&mut (dyn Parts + 'static)>,
+    ) -> io::Result<()> {
+        let (len, mut held) = (bytes.len(), None);
+        poll_fn(|cx| {
+            let before = bytes.len();
+            let written = self.line.poll_write(cx, &mut bytes)?;
+            if bytes.len() < before {
+                stall.progress();
+            }
+            if written.is_ready() && self.line.poll_flush(cx)?.is_ready() {
+                return Poll::Ready(Ok(()));
+            }
+            held.get_or_insert_with(|| self.buffer.account().responses().charge(len));
+            let cause = ready!(stall.poll(&self.place.platform, cx, parts.as_deref_mut()));
+            Poll::Ready(Err(io::Error::new(io::ErrorKind::TimedOut, cause)))
+        })
+        .await
     }
 
     /// Closes the connection so that the last answer arrives.
     async fn end(&mut self, cut_short: bool) {
-        let closed = poll_fn(|cx| self.line.poll_shutdown(cx)).await;
-        if closed.is_err() || !cut_short {
+        let mut stall = Stall::new(self.place.doors.door.send_timeout());
+        // TLS has a last message, which a client that does not read can block.
+        let closed = poll_fn(|cx| match self.line.poll_shutdown(cx) {
+            Poll::Ready(closed) => Poll::Ready(closed.is_ok()),
+            Poll::Pending => stall.poll(&self.place.platform, cx, None).map(|_| false),
+        });
+        if !closed.await || !cut_short {
             return;
         }
         tokio::select! {

@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use quorate_core::api::limits::no_memory_for_connections;
 use quorate_core::base::http::Reply;
 use quorate_core::base::time::Instant;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWriteExt as _};
@@ -31,6 +32,13 @@ const REQUEST: Duration = Duration::from_millis(10);
 const QUIET: Duration = Duration::from_secs(10);
 /// The pause after an accept that has failed for lack of a resource. Others must release it first.
 const PAUSE: Duration = Duration::from_millis(100);
+
+/// Why a connection is refused.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Shortage {
+    Connections,
+    Memory,
+}
 
 /// Handles the connections of one port that are beyond its limit.
 #[derive(Debug)]
@@ -57,24 +65,41 @@ impl Crowd {
         self.limit.fetch_min(limit, Ordering::Relaxed);
     }
 
-    /// Tells a client that all connections are taken, and closes its own.
+    /// Counts a refused connection, and logs that from time to time.
+    pub(super) fn log(&self, platform: &impl Platform, shortage: Shortage) {
+        let Some(count) = self.refused.count(platform.mono()) else { return };
+        let (port, limit) = (self.port, self.limit.load(Ordering::Relaxed));
+        match shortage {
+            Shortage::Connections => {
+                warn!(port, "all {limit} connections are in use: refused {count} more");
+            }
+            Shortage::Memory => warn!(
+                port,
+                "the memory for clients is in use: refused {count} connections; \
+                 -max-client-memory-bytes sets the limit"
+            ),
+        }
+    }
+
+    /// Tells a client why it is refused, and closes its connection.
     pub(super) async fn turn_away<P: Platform>(
         &self,
         platform: &P,
         life: &Life,
         pending: P::Pending,
+        shortage: Shortage,
     ) {
-        let limit = self.limit.load(Ordering::Relaxed);
-        if let Some(count) = self.refused.count(platform.mono()) {
-            let port = self.port;
-            warn!(port, "all {limit} connections are in use: refused {count} more");
-        }
+        self.log(platform, shortage);
         let exit = tokio::select! {
             biased;
             () = life.draining() => return,
             exit = Arc::clone(&self.exits).acquire_owned() => exit,
         };
-        let (waits, answer) = (platform.clone(), bytes_of(&(self.answer)(limit)));
+        let answer = match shortage {
+            Shortage::Connections => (self.answer)(self.limit.load(Ordering::Relaxed)),
+            Shortage::Memory => no_memory_for_connections(),
+        };
+        let (waits, answer) = (platform.clone(), bytes_of(&answer));
         life.spawn(platform, async move {
             tokio::select! {
                 biased;
@@ -171,7 +196,7 @@ impl Tally {
 
 #[cfg(test)]
 mod tests {
-    use quorate_core::config::Limits;
+    use quorate_core::config::{Limits, Resources};
 
     use super::*;
     use crate::{client, peer};
@@ -189,7 +214,9 @@ mod tests {
     #[test]
     fn the_answer_is_whole_and_names_the_limit_of_the_port() {
         let limits = Limits::default();
-        for (door, has_flag) in [(client::door(&limits), true), (peer::door(&limits), false)] {
+        for (door, has_flag) in
+            [(client::door(&limits, Resources::default()), true), (peer::door(&limits), false)]
+        {
             let crowd = Crowd::new(&door);
             let answer = String::from_utf8(bytes_of(&(crowd.answer)(7))).unwrap();
             let (head, body) = answer.split_once("\r\n\r\n").unwrap();

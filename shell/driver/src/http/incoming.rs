@@ -7,6 +7,7 @@ use std::task::{Context, Poll};
 use bytes::Bytes;
 use hyper::body::{Body, Frame, SizeHint};
 use hyper::http::request::Parts;
+use quorate_core::api::budget::{Exhausted, Reservation};
 use quorate_core::base::http::Head;
 
 use super::body::Broken;
@@ -21,7 +22,11 @@ pub(crate) struct Request<'a> {
 }
 
 /// The body of a request. It is read from the connection as it is asked for.
-pub(crate) struct Incoming<'a>(&'a mut dyn Source);
+pub(crate) struct Incoming<'a> {
+    source: &'a mut dyn Source,
+    /// The memory of the request, until its response is known.
+    pub(crate) reservation: Reservation,
+}
 
 /// The connection that brings a request.
 pub(super) trait Source: Send {
@@ -36,8 +41,18 @@ pub(super) trait Source: Send {
         None
     }
 
+    /// As [`Incoming::can_upgrade`].
+    fn can_upgrade(&self) -> bool {
+        false
+    }
+
     /// Forgets the request if nothing else has arrived.
     fn release(&mut self) {}
+
+    /// As [`Incoming::make_anonymous`], for what the connection buffers.
+    fn make_anonymous(&mut self) -> Result<(), Exhausted> {
+        Ok(())
+    }
 
     /// Returns the next part of the body, or `None` at its end.
     fn poll_part(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Bytes, Broken>>>;
@@ -47,29 +62,43 @@ pub(super) trait Source: Send {
 }
 
 impl<'a> Incoming<'a> {
-    pub(super) const fn new(source: &'a mut dyn Source) -> Self {
-        Self(source)
+    pub(super) const fn new(source: &'a mut dyn Source, reservation: Reservation) -> Self {
+        Self { source, reservation }
+    }
+
+    /// Moves the request into the share of clients without a login.
+    ///
+    /// # Errors
+    /// It does not fit there.
+    pub(crate) fn make_anonymous(&mut self) -> Result<(), Exhausted> {
+        self.source.make_anonymous()?;
+        self.reservation.make_anonymous()
     }
 
     /// The head of the request for another server. `None` if path and query are too long for one.
     pub(crate) fn forwarded(&self) -> Option<Parts> {
-        parts(self.0.head())
+        parts(self.source.head())
+    }
+
+    /// Whether another protocol can follow on the connection: it is HTTP/1, and no body is to come.
+    pub(crate) fn can_upgrade(&self) -> bool {
+        self.source.can_upgrade()
     }
 
     /// The whole body, if it has arrived already and need not be put together.
     pub(crate) fn whole(&self) -> Option<&[u8]> {
-        self.0.whole()
+        self.source.whole()
     }
 
     /// Says that neither the head nor the body is needed any more, if the body has arrived already.
     pub(crate) fn release(&mut self) {
-        self.0.release();
+        self.source.release();
     }
 
     /// Ends when the client has closed its sending side. A client that is gone gives no other sign,
     /// so nothing that may never happen is waited for after that.
     pub(crate) async fn closed(&mut self) {
-        poll_fn(|cx| self.0.poll_closed(cx)).await;
+        poll_fn(|cx| self.source.poll_closed(cx)).await;
     }
 }
 
@@ -81,14 +110,14 @@ impl Body for Incoming<'_> {
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Broken>>> {
-        self.0.poll_part(cx).map(|part| part.map(|part| part.map(Frame::data)))
+        self.source.poll_part(cx).map(|part| part.map(|part| part.map(Frame::data)))
     }
 
     fn is_end_stream(&self) -> bool {
-        self.0.left() == Some(0)
+        self.source.left() == Some(0)
     }
 
     fn size_hint(&self) -> SizeHint {
-        self.0.left().map_or_else(SizeHint::default, SizeHint::with_exact)
+        self.source.left().map_or_else(SizeHint::default, SizeHint::with_exact)
     }
 }

@@ -15,8 +15,6 @@ const READ_BYTES: usize = 8 * 1024;
 /// hyper flushes whenever it is polled, and a simulated network would carry each flush.
 pub struct Io<S> {
     stream: S,
-    /// What was read from the stream before, and comes first.
-    early: Vec<u8>,
     incoming: Box<[u8]>,
     dirty: bool,
 }
@@ -24,12 +22,7 @@ pub struct Io<S> {
 impl<S> Io<S> {
     /// Wraps `stream` for hyper.
     pub fn new(stream: S) -> Self {
-        Self::resumed(stream, Vec::new())
-    }
-
-    /// Wraps a stream from which `early` was read already.
-    pub(crate) fn resumed(stream: S, early: Vec<u8>) -> Self {
-        Self { stream, early, incoming: vec![0; READ_BYTES].into_boxed_slice(), dirty: false }
+        Self { stream, incoming: vec![0; READ_BYTES].into_boxed_slice(), dirty: false }
     }
 
     /// Returns the stream.
@@ -44,13 +37,7 @@ impl<S: AsyncRead + Unpin> rt::Read for Io<S> {
         cx: &mut Context<'_>,
         mut cursor: rt::ReadBufCursor<'_>,
     ) -> Poll<io::Result<()>> {
-        let Self { stream, early, incoming, .. } = &mut *self;
-        if !early.is_empty() {
-            let fitting = cursor.remaining().min(early.len());
-            cursor.put_slice(&early[..fitting]);
-            early.drain(..fitting);
-            return Poll::Ready(Ok(()));
-        }
+        let Self { stream, incoming, .. } = &mut *self;
         let room = cursor.remaining().min(incoming.len());
         let mut buffer = ReadBuf::new(&mut incoming[..room]);
         ready!(Pin::new(stream).poll_read(cx, &mut buffer))?;

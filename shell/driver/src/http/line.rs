@@ -20,6 +20,9 @@ use super::incoming::Source;
 /// connection that waits for its next request holds no buffer.
 const READ_BYTES: usize = 8 * 1024;
 
+/// The most bytes of chunk extensions and trailers, as in Go (RFC 9112, 7.1.1).
+const FRAMING_MAX: usize = 16 * 1024;
+
 /// What a client sends to let it begin with the body.
 const GO_ON: &[u8] = b"HTTP/1.1 100 Continue\r\n\r\n";
 
@@ -39,6 +42,8 @@ pub(super) struct Line<S> {
     body: Extent,
     /// What is left of [`GO_ON`].
     go_on: &'static [u8],
+    /// Bytes of chunk extensions and trailers that the content of the body does not make up for.
+    framing: usize,
     /// Whether the client has closed its sending side.
     closed: bool,
 }
@@ -61,6 +66,7 @@ impl<S> Line<S> {
             searched: 0,
             body: Extent::NONE,
             go_on: &[],
+            framing: 0,
             closed: false,
         }
     }
@@ -68,6 +74,11 @@ impl<S> Line<S> {
     /// Whether a part of the next head has arrived.
     pub(super) const fn has_begun(&self) -> bool {
         !self.arrived.is_empty()
+    }
+
+    /// Bytes of the buffer beyond one read. Only a long head makes it grow.
+    pub(super) const fn grown_bytes(&self) -> usize {
+        self.arrived.capacity().saturating_sub(2 * READ_BYTES)
     }
 
     /// Whether the client speaks HTTP/2. The next head is then none.
@@ -103,7 +114,7 @@ impl<S> Line<S> {
         }
         Some(match Received::parse(text) {
             Ok(received) => {
-                self.body = received.body;
+                (self.body, self.framing) = (received.body, 0);
                 self.go_on = if received.waits_to_send { GO_ON } else { &[] };
                 let terms = Terms { early: received.early, persistent: received.persistent };
                 Ok((received.head(), terms))
@@ -153,6 +164,17 @@ impl<S: AsyncRead + Unpin> Line<S> {
         }
         self.arrived.extend_from_slice(buffer.filled());
         Poll::Ready(!self.closed)
+    }
+
+    /// Returns what the client sends after an upgrade to another protocol, or `None` at the end.
+    pub(super) fn poll_upgraded(&mut self, cx: &mut Context<'_>) -> Poll<Option<Bytes>> {
+        self.arrived.drain(..mem::take(&mut self.head));
+        if self.arrived.is_empty() && !ready!(self.poll_read(cx)) {
+            return Poll::Ready(None);
+        }
+        let arrived = Bytes::copy_from_slice(&self.arrived);
+        self.forget_buffer();
+        Poll::Ready(Some(arrived))
     }
 
     /// Reads and forgets what the client still sends, until it has closed the connection. If the
@@ -208,6 +230,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Source for Line<S> {
         &self.arrived[..self.head]
     }
 
+    fn can_upgrade(&self) -> bool {
+        self.body.is_over()
+    }
+
     fn left(&self) -> Option<u64> {
         match self.body {
             Extent::Length(left) => Some(left),
@@ -238,6 +264,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Source for Line<S> {
                 let Ok(read) = self.body.read(sent, |part| content.extend_from_slice(part)) else {
                     return Poll::Ready(Some(Err(Broken::cut_off())));
                 };
+                // A chunk of one byte has five around it.
+                self.framing = (self.framing + read).saturating_sub(6 * content.len());
+                if self.framing > FRAMING_MAX {
+                    return Poll::Ready(Some(Err(Broken::cut_off())));
+                }
                 if read == sent.len() {
                     self.arrived.truncate(self.head);
                 } else {

@@ -5,18 +5,26 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hyper::{Response, StatusCode};
+use quorate_core::api::budget::{Budget, Reservation};
 use quorate_core::base::http::Reply;
 use quorate_core::base::time::Instant;
 use quorate_core::base::tls::Failure;
+use quorate_core::config::Resources;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tracing::{debug, warn};
 
 use super::complaints::Complaints;
 use super::converse::converse;
-use super::crowd::Crowd;
+use super::crowd::{Crowd, Shortage};
 use super::{Answer, Call, Outgoing, Request, http2};
 use crate::life::Life;
 use crate::platform::{Caller, Listener, Pending, Platform};
+
+/// Bytes of a connection and its task, with a request that arrives in one read.
+const CONNECTION_BYTES: usize = 8 << 10;
+
+/// Bytes of the buffers of TLS.
+const TLS_BYTES: usize = 32 << 10;
 
 /// Answers the requests to one port.
 pub(crate) trait Service: Clone + Send + Sync + 'static {
@@ -53,6 +61,14 @@ pub(crate) struct Door {
     pub(crate) head_bytes: usize,
     /// Whether clients may speak HTTP/2.
     pub(crate) http2: bool,
+    /// What clients may cost. `None` for no limit.
+    pub(crate) resources: Option<Resources>,
+}
+
+impl Door {
+    pub(super) fn send_timeout(&self) -> Option<Duration> {
+        self.resources.and_then(|resources| resources.send_timeout)
+    }
 }
 
 /// A port whose addresses share one limit.
@@ -60,15 +76,22 @@ pub(crate) struct Door {
 pub(crate) struct Doors {
     pub(super) door: Door,
     room: Arc<Semaphore>,
+    budget: Budget,
     crowd: Arc<Crowd>,
     complaints: Arc<Complaints>,
 }
 
 impl Doors {
+    /// A port with a budget of its own.
     pub(crate) fn new(door: Door) -> Self {
+        let limit = door.resources.map_or(usize::MAX, |resources| resources.memory_bytes);
+        Self::with_budget(door, Budget::new(limit))
+    }
+
+    pub(crate) fn with_budget(door: Door, budget: Budget) -> Self {
         let room = Arc::new(Semaphore::new(door.connections));
         let crowd = Arc::new(Crowd::new(&door));
-        Self { door, room, crowd, complaints: Arc::default() }
+        Self { door, room, budget, crowd, complaints: Arc::default() }
     }
 
     /// Lowers the limit to `connections`.
@@ -121,10 +144,14 @@ pub(crate) async fn listen<P: Platform, S: Service>(
             }
         };
         let Ok(permit) = Arc::clone(&doors.room).try_acquire_owned() else {
-            doors.crowd.turn_away(platform, life, pending).await;
+            doors.crowd.turn_away(platform, life, pending, Shortage::Connections).await;
             continue;
         };
-        life.spawn(platform, serve(Arc::clone(&place), pending, permit));
+        let Ok(overhead) = doors.budget.connect(CONNECTION_BYTES) else {
+            doors.crowd.turn_away(platform, life, pending, Shortage::Memory).await;
+            continue;
+        };
+        life.spawn(platform, serve(Arc::clone(&place), pending, permit, overhead));
     }
 }
 
@@ -161,12 +188,18 @@ async fn serve<P: Platform, S: Service>(
     place: Arc<Place<P, S>>,
     pending: P::Pending,
     _permit: OwnedSemaphorePermit,
+    mut overhead: Reservation,
 ) {
     // The handshake needs more memory than the connection, so it has its own.
-    let established = Box::pin(establish(&place, pending)).await;
-    if let Some((stream, caller)) = established
-        && let Some((stream, arrived)) = converse(&place, stream, &caller).await
+    let Some((stream, caller)) = Box::pin(establish(&place, pending)).await else { return };
+    let mut reserve = |bytes| {
+        let reserved = overhead.grow(bytes).map(|()| overhead.account().requests());
+        reserved.inspect_err(|_| place.doors.crowd.log(&place.platform, Shortage::Memory)).ok()
+    };
+    if let Some(account) = reserve(if caller.secure { TLS_BYTES } else { 0 })
+        && let Some((stream, arrived)) = converse(&place, stream, &caller, &account).await
+        && reserve(http2::CONNECTION_BYTES).is_some()
     {
-        Box::pin(http2::converse(place, stream, arrived, caller)).await;
+        Box::pin(http2::converse(place, stream, arrived, caller, account)).await;
     }
 }

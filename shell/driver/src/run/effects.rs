@@ -3,6 +3,7 @@
 use std::future::Future;
 use std::sync::Arc;
 
+use quorate_core::api::budget::Budget;
 use quorate_core::base::disk::Op;
 use quorate_core::base::dns::Query;
 use quorate_core::base::http::Call;
@@ -268,8 +269,14 @@ impl<P: Platform, S: Service> Ports<P, S> {
                 }
             });
         }
-        for (listeners, port) in [(observers, &self.observers), (clients, client_port)] {
-            let doors = Doors::new(client::door(&limits));
+        let door = client::door(&limits, self.shared.resources);
+        // Metrics are needed most when the clients have used up their memory.
+        let observer_budget = Budget::new(self.shared.budget.limit() / 8);
+        for (listeners, port, budget) in [
+            (observers, &self.observers, observer_budget),
+            (clients, client_port, self.shared.budget.clone()),
+        ] {
+            let doors = Doors::with_budget(door, budget);
             for listener in listeners {
                 let serve = self.listen(listener, &doors, port);
                 self.life.spawn(&self.platform, serve);

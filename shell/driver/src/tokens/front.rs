@@ -6,6 +6,7 @@ use quorate_core::api::tokens::{Backend, Rules};
 use quorate_core::base::note::Readiness;
 use quorate_core::base::tls::Role;
 use quorate_core::base::url::Url;
+use quorate_core::config::Resources;
 use quorate_core::interface::{Exit, Input};
 use tokio::sync::mpsc;
 
@@ -25,6 +26,7 @@ pub struct Front<P: Platform> {
     platform: P,
     listen: Vec<Url>,
     options: Options,
+    resources: Resources,
     rules: Arc<Rules>,
     backend: Backend,
     stop: mpsc::UnboundedSender<Input>,
@@ -43,7 +45,14 @@ impl<P: Platform> Front<P> {
     ) -> Self {
         let (stop, stopped) = mpsc::unbounded_channel();
         let (rules, listener) = (Arc::new(rules), None);
-        Self { platform, listen, options, rules, backend, stop, stopped, listener }
+        let resources = Resources::default();
+        Self { platform, listen, options, resources, rules, backend, stop, stopped, listener }
+    }
+
+    /// Limits what clients may cost. Without this call, the defaults of the flags hold.
+    #[must_use]
+    pub fn with_resources(self, resources: Resources) -> Self {
+        Self { resources, ..self }
     }
 
     /// Reports to `listener` when this service is ready.
@@ -66,7 +75,7 @@ impl<P: Platform> Front<P> {
         let desk = Desk::new(self.rules);
         let keeper = Cluster::new(self.platform.clone(), life.clone(), Arc::new(self.backend));
         life.spawn(&self.platform, desk.clone().sweep(self.platform.clone(), keeper.clone()));
-        let doors = Doors::new(door(&self.options.limits));
+        let doors = Doors::new(door(&self.options.limits, self.resources));
         doors.narrow(self.options.limits.forwarded);
         let port = Port::new(self.platform.clone(), self.options, desk, keeper);
         for listener in listeners {

@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use super::access::{check_read, leases_for};
 use super::{Scene, Step, auth, cluster, done, elected, header};
-use crate::api::v3::listing::Listing;
+use crate::api::v3::listing::{Listing, in_order};
 use crate::api::v3::{Answer, Status};
 use crate::keyspace::Keyspace;
 use crate::messages::kv::{
@@ -16,6 +16,10 @@ use crate::messages::kv::{
 use crate::messages::lease::LeaseLeasesResponse;
 use crate::messages::lock::LeaderResponse;
 use crate::messages::log::Proposal;
+
+/// A range that takes more memory is read as the client takes it, in bytes. That reads it twice, so a page
+/// of a Kubernetes list stays below.
+const WHOLE_RANGE_BYTES: usize = 8 << 20;
 
 /// A question to the view.
 #[derive(Debug)]
@@ -38,24 +42,32 @@ pub(super) enum Read {
 }
 
 impl Read {
-    /// The answer as a step. One with very many keys is read as the client takes it.
+    /// The response as a step. It is built at once only if the client's budget has room for it.
     pub(super) fn step(self, scene: Scene<'_>) -> Result<Step, Status> {
-        if let Self::Range(request) = &self
-            && Listing::suits(request)
-        {
-            check_read(&self, scene)?;
-            let keys = &scene.view.keys;
-            let header = header(scene.view, keys.revision());
-            if let Some(listing) = Listing::begin(request, header, keys)? {
-                return Ok(Step::List(Box::new(listing)));
+        check_read(&self, scene)?;
+        let keys = &scene.view.keys;
+        let _reservation = match &self {
+            Self::Range(request) if in_order(request) => {
+                let header = header(scene.view, keys.revision());
+                if let Some(listing) = Listing::begin(request, header, keys)? {
+                    return Ok(Step::List(Box::new(listing)));
+                }
+                let cost = keys.range_cost(request, WHOLE_RANGE_BYTES);
+                if cost > WHOLE_RANGE_BYTES || cost > 0 && !scene.caller.has_room_for(cost) {
+                    return Ok(Step::List(Box::new(Listing::new(request, header, keys)?)));
+                }
+                None
             }
-        }
-        self.answer(scene).map(done)
+            Self::Range(request) if !request.range_end.is_empty() => {
+                scene.caller.reserve(|limit| keys.range_cost(request, limit))?
+            }
+            Self::Txn(request) => scene.caller.reserve(|limit| keys.txn_cost(request, limit))?,
+            _ => None,
+        };
+        self.build(scene).map(done)
     }
 
-    /// The answer, if the client may have it.
-    pub(super) fn answer(self, scene: Scene<'_>) -> Result<Answer, Status> {
-        check_read(&self, scene)?;
+    fn build(self, scene: Scene<'_>) -> Result<Answer, Status> {
         let view = scene.view;
         let keys = &view.keys;
         let header = Some(header(view, keys.revision()));

@@ -6,7 +6,7 @@ use prost::Message as _;
 
 use super::access::authorize;
 use super::{After, Scene, Step, ask, unexpected};
-use crate::api::v3::{Answer, Status, check};
+use crate::api::v3::{Answer, Code, Status, check};
 use crate::interface::v3::{Ask, Outcome, Write};
 use crate::messages::ResponseHeader;
 use crate::messages::kv::{CompactionResponse, DeleteRangeResponse, PutResponse, TxnResponse};
@@ -80,6 +80,11 @@ impl Written {
                 LeaseGrantResponse { header, ..response }.into()
             }
             (Self::Outcome, Outcome::Alarm(alarms)) => AlarmResponse { header, alarms }.into(),
+            (Self::Outcome, Outcome::Done) => {
+                let text = "etcdserver: the write was applied, but its response is too large for \
+                            -max-client-memory-bytes";
+                return Err(Status::new(Code::ResourceExhausted, text));
+            }
             _ => return Err(unexpected()),
         })
     }

@@ -66,6 +66,11 @@ impl Splitter {
         Ok(end.map(|_| core::mem::take(&mut self.text).into()))
     }
 
+    /// Bytes of the text that is not complete.
+    pub const fn buffered(&self) -> usize {
+        self.text.len()
+    }
+
     /// Checks that the body does not end within a text.
     ///
     /// # Errors

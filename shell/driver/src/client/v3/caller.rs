@@ -4,6 +4,7 @@ use std::net::IpAddr;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use quorate_core::api::budget::Account;
 use quorate_core::api::v3::caller::{Credentials, Guard, Identified};
 use quorate_core::api::v3::renewals::Renewals;
 use quorate_core::api::v3::{Caller, Error, Method, Status};
@@ -31,13 +32,14 @@ impl Sessions {
 }
 
 impl<P: Platform> Port<P> {
-    /// What is to be known of a client before its requests are carried out.
+    /// What is to be known of a client before its requests are carried out. It wants no leader and has no
+    /// deadline yet.
     pub(super) async fn terms(
         &self,
         method: Method,
-        needs_leader: bool,
         address: Option<IpAddr>,
         credentials: Credentials<'_>,
+        account: Account,
     ) -> Result<Terms, Status> {
         let caller = if credentials.is_empty() {
             Caller::default()
@@ -46,7 +48,11 @@ impl<P: Platform> Port<P> {
             let credentials = Credentials { signed: claims.as_deref(), ..credentials };
             Box::pin(self.identify(method, address, credentials)).await?
         };
-        Ok(Terms { needs_leader, address, caller })
+        let is_anonymous =
+            self.shared.published.look(|view| caller.is_anonymous(view)) == Some(true);
+        let account = if is_anonymous { account.anonymous() } else { account };
+        let caller = caller.with_account(account.responses());
+        Ok(Terms { needs_leader: false, deadline: None, address, caller, account, is_anonymous })
     }
 
     async fn identify(

@@ -11,15 +11,16 @@ use quorate_core::api::v3::frame::CONTENT_TYPE as GRPC;
 use quorate_core::api::v3::method::Streams;
 use quorate_core::api::v3::pieces::{Framed as Written, framed};
 use quorate_core::api::v3::status::trailers;
-use quorate_core::api::v3::{Code, Method, Status};
+use quorate_core::api::v3::{Code, Method, Status, timeout};
 use quorate_core::auth::Shown;
+use quorate_core::messages::health::WATCH_PATH as HEALTH_WATCH;
 
 use super::long::{Long, let_others};
 use super::requests::Framed;
-use super::{Answered, Answers, Requests, Terms};
-use crate::client::port::{Audience, Port, in_time};
+use super::{Answered, Outbox, Requests, Terms};
+use crate::client::port::{Audience, Port};
 use crate::counted::OpenCall;
-use crate::http::{Broken, Call, Outgoing, Parts};
+use crate::http::{Broken, Call, Outgoing, Parts, RequestBody};
 use crate::platform::{Caller, Platform};
 
 /// Answers that are known together are sent together, up to about this many bytes.
@@ -40,14 +41,24 @@ impl<P: Platform> Port<P> {
         audience: Audience,
     ) -> Response<Outgoing> {
         let (head, body) = call.into_parts();
-        let asked = self.asked(&head, caller, audience).await;
+        let asked = self.asked(&head, &body, caller, audience).await;
+        let watches_health = head.uri.path() == HEALTH_WATCH;
         // It would be kept until the answer is known.
         drop(head);
         let answered = match asked {
             Ok((method, terms)) => {
                 let now = self.platform.mono();
                 let mut open = Some(OpenCall::begin(self.shared.counted.clone(), method, now));
-                let answered = self.grpc_body(method, terms, body, &mut open).await;
+                let limit = self.shared.options.v3.limits.message_bytes();
+                let requests = Framed::new(method, body, limit, self.shared.counted.clone());
+                let answering = async {
+                    if method.streams() == Streams::None && !watches_health {
+                        self.grpc_unary(requests, &terms, &mut open).await
+                    } else {
+                        Box::pin(self.grpc_stream(method, requests, &terms, &mut open)).await
+                    }
+                };
+                let answered = self.until(terms.deadline, answering).await;
                 if let Some(mut open) = open {
                     let outcome = answered.as_ref().map(drop).map_err(Status::clone);
                     open.end(self.platform.mono(), &outcome);
@@ -60,7 +71,12 @@ impl<P: Platform> Port<P> {
         match answered {
             Ok(body) => *response.body_mut() = body,
             // Without a body, the trailers are sent as headers.
-            Err(status) => *response.headers_mut() = outcome(&Err(status)),
+            Err(status) => {
+                *response.headers_mut() = outcome(&Err(status));
+                // gRPC wants this with the refusal of a compressed message.
+                let identity = HeaderValue::from_static("identity");
+                response.headers_mut().insert("grpc-accept-encoding", identity);
+            }
         }
         response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(GRPC));
         response
@@ -70,6 +86,7 @@ impl<P: Platform> Port<P> {
     async fn asked(
         &self,
         head: &Head,
+        body: &RequestBody,
         caller: &Caller,
         audience: Audience,
     ) -> Result<(Method, Terms), Status> {
@@ -79,7 +96,11 @@ impl<P: Platform> Port<P> {
         if self.shared.published.routes().is_some() {
             return Err(not_here("a proxy does not forward gRPC: connect to a member"));
         }
-        let method = Method::of_grpc(head.uri.path())?;
+        let method = match head.uri.path() {
+            HEALTH_WATCH => Method::HealthCheck,
+            path => Method::of_grpc(path)?,
+        };
+        let deadline = self.deadline(head.headers.get(timeout::HEADER).map(text))?;
         let needs_leader = head.headers.get(NEEDS_LEADER).is_some_and(|value| value == "true");
         let certificate = caller.certificate.as_ref();
         let common_name = certificate.and_then(|shown| shown.common_name.as_deref());
@@ -90,52 +111,56 @@ impl<P: Platform> Port<P> {
             common_name,
             v2: Shown { authorization, common_name },
         };
-        let terms = self.terms(method, needs_leader, caller.address, credentials).await?;
-        Ok((method, terms))
+        let terms = self.terms(method, caller.address, credentials, body.account()).await?;
+        if terms.is_anonymous {
+            body.make_anonymous()?;
+        }
+        Ok((method, Terms { needs_leader, deadline, ..terms }))
     }
 
-    async fn grpc_body(
+    async fn grpc_stream(
         &self,
         method: Method,
-        terms: Terms,
-        body: hyper::body::Incoming,
+        requests: Framed,
+        terms: &Terms,
         open: &mut Option<OpenCall>,
     ) -> Result<Outgoing, Status> {
-        let options = &self.shared.options;
-        let counted = self.shared.counted.clone();
-        let requests = Framed::new(method, body, options.v3.limits.message_bytes(), counted);
-        if method.streams() != Streams::None {
-            let streaming = self.stream(method, Requests::Framed(requests), terms);
-            let answers = Box::pin(streaming).await?;
-            // From now on, the body knows how the call goes on.
-            let (open, platform) = (open.take(), self.platform.clone());
-            let stream = Stream { answers, outcome: None, open, platform };
-            return Ok(Outgoing::Parts(Box::new(stream)));
-        }
-        let request = in_time(&self.platform, options, requests.only()).await;
-        let request = request.map_err(|_| {
-            Status::new(Code::DeadlineExceeded, "the request did not arrive in time")
-        })??;
-        let answer = match self.unary(request, &terms).await? {
+        let answers = self.stream(method, Requests::Framed(requests), terms).await?;
+        // From now on, the body knows how the call goes on.
+        let (open, platform) = (open.take(), self.platform.clone());
+        Ok(Outgoing::Parts(Box::new(Stream { answers, outcome: None, open, platform })))
+    }
+
+    async fn grpc_unary(
+        &self,
+        requests: Framed,
+        terms: &Terms,
+        open: &mut Option<OpenCall>,
+    ) -> Result<Outgoing, Status> {
+        let (request, _request_memory) = self.receive(requests.only()).await?;
+        let mut sent = |len| open.iter_mut().for_each(|open| open.sent(1, len));
+        let answer = match self.unary(request, terms).await? {
             Answered::Known(answer) => answer,
             Answered::Listing(mut listing) => {
                 while listing.measure() {
                     let_others().await;
                 }
-                let (len, parts) = listing.framed()?;
-                if let Some(open) = open {
-                    open.sent(1, len);
-                }
-                return Ok(Outgoing::Parts(Box::new(Long::new(parts))));
+                let history = listing.pinned();
+                let (len, chunks) = listing.framed()?;
+                sent(len);
+                let long = Long::stored(chunks, self, history, terms.account.responses());
+                return Ok(Outgoing::Parts(Box::new(long.with_trailers(success()))));
             }
         };
+        let reservation = self.room_for(&answer, terms).await?;
         let framed = framed(answer)?;
-        if let Some(open) = open {
-            open.sent(1, framed.len());
-        }
+        sent(framed.len());
         Ok(match framed {
             Written::Whole(message) => Outgoing::Whole(message, Some(success())),
-            Written::Pieces(pieces) => Outgoing::Parts(Box::new(Long::new(pieces))),
+            Written::Pieces(pieces) => {
+                let long = Long::<P, _>::built(pieces, reservation);
+                Outgoing::Parts(Box::new(long.with_trailers(success())))
+            }
         })
     }
 }
@@ -166,19 +191,9 @@ fn outcome(outcome: &Result<(), Status>) -> HeaderMap {
     headers
 }
 
-impl<I: Iterator<Item = Bytes> + Send> Parts for Long<I> {
-    fn poll_part(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Bytes, Broken>>> {
-        self.poll(cx)
-    }
-
-    fn trailers(&mut self) -> Option<HeaderMap> {
-        Some(success())
-    }
-}
-
 /// Answers as the body of a response.
-struct Stream<P> {
-    answers: Box<dyn Answers>,
+struct Stream<P: Platform> {
+    answers: Outbox<P>,
     /// How the call has ended.
     outcome: Option<Result<(), Status>>,
     open: Option<OpenCall>,
@@ -188,8 +203,9 @@ struct Stream<P> {
 impl<P: Platform> Parts for Stream<P> {
     fn poll_part(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Bytes, Broken>>> {
         let (mut out, mut messages) = (BytesMut::new(), 0);
+        let mut batch = self.answers.batch();
         while self.outcome.is_none() && out.len() < TOGETHER {
-            self.outcome = match self.answers.poll_answer(cx) {
+            self.outcome = match self.answers.poll_next(cx, &mut batch) {
                 Poll::Ready(Some(Ok(answer))) => {
                     messages += 1;
                     answer.write_frame(&mut out).err().map(Err)
@@ -207,6 +223,10 @@ impl<P: Platform> Parts for Stream<P> {
             }
         }
         Poll::Ready((!out.is_empty()).then(|| Ok(out.freeze())))
+    }
+
+    fn review(&mut self) -> Result<(), Broken> {
+        self.answers.review()
     }
 
     fn trailers(&mut self) -> Option<HeaderMap> {

@@ -1,54 +1,98 @@
-//! Keeps leases alive: an answer for each request.
+//! Renews leases: a response for each request, in their order.
 
+use std::collections::VecDeque;
 use std::pin::Pin;
-use std::task::{Context, Poll, ready};
+use std::task::{Context, Poll};
 
-use quorate_core::api::v3::{Answer, Status};
+use quorate_core::api::budget::Reservation;
+use quorate_core::api::v3::{Answer, Request, Status};
 
 use super::{Answers, Ending, Requests, Terms};
 use crate::client::port::Port;
 use crate::platform::Platform;
 
-type Asking = Pin<Box<dyn Future<Output = Result<Answer, Status>> + Send>>;
+/// Renewals of one stream that the leader works on at a time. They share one round of heartbeats.
+const IN_FLIGHT_AT_LEADER: usize = 32;
 
-/// The answers to a client that keeps leases alive.
+/// The same at a follower, where each takes a connection to the leader.
+const IN_FLIGHT_AT_FOLLOWER: usize = 4;
+
+/// Bytes of a renewal in flight. The first is part of the stream.
+const RENEWAL_BYTES: usize = 2048;
+
+type Outcome = Result<Answer, Status>;
+
+enum Renewal {
+    Running(Pin<Box<dyn Future<Output = Outcome> + Send>>),
+    Done(Box<Outcome>),
+}
+
+/// The responses to a client that renews leases.
 pub(super) struct KeepAlive<P: Platform> {
     port: Port<P>,
     terms: Terms,
-    requests: Requests,
-    asking: Option<Asking>,
+    /// `None` once the client sends no more.
+    requests: Option<Requests>,
+    renewals: VecDeque<Renewal>,
+    reservation: Reservation,
     ending: Ending,
 }
 
 impl<P: Platform> KeepAlive<P> {
-    pub(super) const fn new(
-        port: Port<P>,
-        requests: Requests,
-        ending: Ending,
-        terms: Terms,
-    ) -> Self {
-        Self { port, terms, requests, asking: None, ending }
+    pub(super) fn new(port: Port<P>, requests: Requests, ending: Ending, terms: Terms) -> Self {
+        let (renewals, reservation) = (VecDeque::new(), terms.account.charge(0));
+        Self { port, terms, requests: Some(requests), renewals, reservation, ending }
+    }
+
+    /// Starts the renewals that have arrived, as far as there is room.
+    fn take_requests(&mut self, cx: &mut Context<'_>) {
+        let leads = self.port.look(|view| view.leader == view.member) == Ok(true);
+        let limit = if leads { IN_FLIGHT_AT_LEADER } else { IN_FLIGHT_AT_FOLLOWER };
+        while self.renewals.len() < limit
+            && (self.renewals.is_empty() || self.terms.account.fits(RENEWAL_BYTES))
+            && let Some(Poll::Ready(next)) = self.requests.as_mut().map(|from| from.poll_next(cx))
+        {
+            match next {
+                Some(Ok(request)) => self.start(request),
+                Some(Err(status)) => {
+                    self.renewals.push_back(Renewal::Done(Box::new(Err(status))));
+                    self.requests = None;
+                }
+                None => self.requests = None,
+            }
+        }
+    }
+
+    fn start(&mut self, request: Request) {
+        if !self.renewals.is_empty() {
+            self.reservation.charge(RENEWAL_BYTES);
+        }
+        let (port, terms) = (self.port.clone(), self.terms.clone());
+        let renewal = async move { port.unary(request, &terms).await?.known() };
+        self.renewals.push_back(Renewal::Running(Box::pin(renewal)));
     }
 }
 
 impl<P: Platform> Answers for KeepAlive<P> {
-    fn poll_answer(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Answer, Status>>> {
-        loop {
-            if let Some(asking) = &mut self.asking {
-                let answered = ready!(asking.as_mut().poll(cx));
-                self.asking = None;
-                return Poll::Ready(Some(answered));
-            }
-            match self.requests.poll_next(cx) {
-                Poll::Ready(Some(Ok(request))) => {
-                    let (port, terms) = (self.port.clone(), self.terms.clone());
-                    self.asking =
-                        Some(Box::pin(async move { port.unary(request, &terms).await?.known() }));
+    fn poll_answer(&mut self, cx: &mut Context<'_>) -> Poll<Option<Outcome>> {
+        if !matches!(self.renewals.front(), Some(Renewal::Done(_))) {
+            self.take_requests(cx);
+            for renewal in &mut self.renewals {
+                if let Renewal::Running(running) = renewal
+                    && let Poll::Ready(outcome) = running.as_mut().poll(cx)
+                {
+                    *renewal = Renewal::Done(Box::new(outcome));
                 }
-                Poll::Ready(Some(Err(status))) => return Poll::Ready(Some(Err(status))),
-                Poll::Ready(None) => return Poll::Ready(None),
-                Poll::Pending => return self.ending.poll(cx).map(|status| Some(Err(status))),
             }
+        }
+        match self.renewals.pop_front_if(|renewal| matches!(renewal, Renewal::Done(_))) {
+            Some(Renewal::Done(outcome)) => {
+                self.reservation.release(RENEWAL_BYTES);
+                Poll::Ready(Some(*outcome))
+            }
+            _ if !self.renewals.is_empty() => Poll::Pending,
+            _ if self.requests.is_none() => Poll::Ready(None),
+            _ => self.ending.poll(cx).map(|status| Some(Err(status))),
         }
     }
 }

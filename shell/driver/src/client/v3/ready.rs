@@ -2,6 +2,7 @@
 
 use std::task::{Context, Poll};
 
+use quorate_core::api::v3::cost::PinnedHistory;
 use quorate_core::api::v3::{Answer, Status};
 
 use super::{Answers, Ending};
@@ -9,14 +10,15 @@ use super::{Answers, Ending};
 /// Answers that need not be waited for. They are made when the client takes them.
 pub(super) struct Ready<I> {
     answers: I,
+    history: PinnedHistory,
     ending: Ending,
     /// Whether the last poll had an answer.
     has_answered: bool,
 }
 
 impl<I> Ready<I> {
-    pub(super) const fn new(answers: I, ending: Ending) -> Self {
-        Self { answers, ending, has_answered: false }
+    pub(super) const fn new(answers: I, history: PinnedHistory, ending: Ending) -> Self {
+        Self { answers, history, ending, has_answered: false }
     }
 }
 
@@ -33,5 +35,9 @@ impl<I: Iterator<Item = Answer> + Send> Answers for Ready<I> {
             return Poll::Ready(Some(Err(status)));
         }
         Poll::Ready(self.answers.next().map(Ok))
+    }
+
+    fn pinned(&self) -> Option<PinnedHistory> {
+        Some(self.history)
     }
 }

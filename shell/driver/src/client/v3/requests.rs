@@ -1,33 +1,40 @@
 //! The requests of a call.
 
 use std::future::poll_fn;
-use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::vec;
 
 use bytes::Bytes;
-use hyper::body::{Body as _, Incoming};
+use quorate_core::api::budget::Reservation;
 use quorate_core::api::v3::frame::Reader;
-use quorate_core::api::v3::{Code, Method, Request, Status};
+use quorate_core::api::v3::method::Streams;
+use quorate_core::api::v3::{Code, Method, Request, Status, cost};
+use tokio::sync::mpsc;
 
+use super::websocket::Queued;
 use crate::counted::Counted;
+use crate::http::RequestBody;
 
 /// The requests of a call that may have several.
 pub(super) enum Requests {
     /// All are known.
-    Known(vec::IntoIter<Request>),
+    Known { requests: vec::IntoIter<Request>, _reservation: Reservation },
     /// They come over gRPC.
     Framed(Framed),
+    /// They come over a WebSocket. The reservation is that of the last one.
+    Queued { queue: mpsc::Receiver<Queued>, _reservation: Option<Reservation> },
 }
 
 /// Messages that come over gRPC.
 pub(super) struct Framed {
     method: Method,
-    body: Incoming,
+    body: RequestBody,
     reader: Reader,
     /// What has arrived and was not looked at.
     data: Bytes,
+    /// The memory of `data` and of the current message.
+    reservation: Reservation,
     counted: Arc<Counted>,
 }
 
@@ -43,15 +50,13 @@ impl Requests {
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Request, Status>>> {
         match self {
-            Self::Known(requests) => Poll::Ready(requests.next().map(Ok)),
-            Self::Framed(framed) => {
-                let message = ready!(framed.poll_message(cx));
-                // The keys of watches and leases are kept for long. The copy lets the rest of what
-                // has arrived go.
-                let read = |message: Bytes| {
-                    Request::decode(framed.method, Bytes::copy_from_slice(&message))
-                };
-                Poll::Ready(message.map(|message| message.and_then(read)))
+            Self::Known { requests, .. } => Poll::Ready(requests.next().map(Ok)),
+            Self::Framed(framed) => framed.poll_request(cx),
+            Self::Queued { queue, _reservation: last } => {
+                *last = None;
+                let (request, reservation) = ready!(queue.poll_recv(cx)).unzip();
+                *last = reservation;
+                Poll::Ready(request.map(Ok))
             }
         }
     }
@@ -59,32 +64,52 @@ impl Requests {
 
 impl Framed {
     /// The messages of a body, each with up to `limit` bytes.
-    pub(super) fn new(method: Method, body: Incoming, limit: usize, counted: Arc<Counted>) -> Self {
-        Self { method, body, reader: Reader::new(limit), data: Bytes::new(), counted }
+    pub(super) fn new(
+        method: Method,
+        body: RequestBody,
+        limit: usize,
+        counted: Arc<Counted>,
+    ) -> Self {
+        let reservation = body.account().charge(0);
+        Self { method, body, reader: Reader::new(limit), data: Bytes::new(), reservation, counted }
     }
 
-    /// Reads the request of a call that has only one.
-    pub(super) async fn only(mut self) -> Result<Request, Status> {
-        let message = poll_fn(|cx| self.poll_message(cx)).await.ok_or_else(missing)??;
-        Request::decode(self.method, message)
+    /// Reads the request of a call that has only one. The reservation must last as long as the call.
+    pub(super) async fn only(mut self) -> Result<(Request, Reservation), Status> {
+        let request = poll_fn(|cx| self.poll_request(cx)).await.ok_or_else(missing)??;
+        Ok((request, self.reservation))
+    }
+
+    fn poll_request(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Request, Status>>> {
+        let Some(mut message) = ready!(self.poll_message(cx)).transpose()? else {
+            return Poll::Ready(None);
+        };
+        self.counted.metrics.calls.received(self.method, message.len());
+        self.reservation.grow(cost::decoding(self.method, &message)).map_err(Status::from)?;
+        if self.method.waits() || self.method.streams() != Streams::None {
+            // The keys of such a call are kept for long. The copy lets the connection's buffer go.
+            message = Bytes::copy_from_slice(&message);
+        }
+        Poll::Ready(Some(Request::decode(self.method, message)))
     }
 
     fn poll_message(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Bytes, Status>>> {
         loop {
+            let message = self.reader.announced(&self.data).map_or(0, cost::message);
+            self.reservation.resize(message + self.data.len()).map_err(Status::from)?;
             if let Some(read) = self.reader.read(&mut self.data).transpose() {
-                if let Ok(message) = &read {
-                    self.counted.metrics.calls.received(self.method, message.len());
-                }
                 return Poll::Ready(Some(read));
             }
-            match ready!(Pin::new(&mut self.body).poll_frame(cx)) {
+            // An empty slice would still keep its buffer.
+            self.data = Bytes::new();
+            self.reservation.release(self.reservation.bytes() - message);
+            match ready!(self.body.poll_data(cx)) {
                 None => return Poll::Ready(self.reader.finish().err().map(Err)),
                 Some(Err(error)) => {
                     let status = Status::new(Code::Canceled, error.to_string());
                     return Poll::Ready(Some(Err(status)));
                 }
-                // Clients send no trailers.
-                Some(Ok(frame)) => self.data = frame.into_data().unwrap_or_default(),
+                Some(Ok(data)) => self.data = data,
             }
         }
     }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
+use quorate_core::api::v3::cost::PinnedHistory;
 use quorate_core::api::v3::{Answer, Code, Request, Status, snapshot};
 use quorate_core::interface::{Computed, Task, View};
 use tokio::sync::OwnedSemaphorePermit;
@@ -19,6 +20,7 @@ pub(in crate::client) const AT_A_TIME: usize = 4;
 /// The answers to a client that takes a snapshot.
 pub(super) struct Snapshot<P> {
     answers: ReadAhead<P, snapshot::Snapshot>,
+    history: PinnedHistory,
     ending: Ending,
     _room: OwnedSemaphorePermit,
 }
@@ -38,14 +40,14 @@ impl<P: Platform> Port<P> {
             Status::new(Code::ResourceExhausted, text)
         })?;
         let database = self.look(View::database)?;
-        let revision = database.keys.revision();
+        let (revision, history) = (database.keys.revision(), PinnedHistory::of(&database.keys));
         let Computed::LaidOut(file) = self.platform.compute(Task::LayOut(database)).await else {
             return Err(Status::new(Code::Internal, "the snapshot could not be laid out"));
         };
         let to = terms.address.map(|address| address.to_string()).unwrap_or_default();
         info!(to, "sending a snapshot for etcd: revision {revision}, {} bytes", file.size());
         let answers = ReadAhead::new(self.platform.clone(), snapshot::Snapshot::new(file));
-        Ok(Snapshot { answers, ending, _room: room })
+        Ok(Snapshot { answers, history, ending, _room: room })
     }
 }
 
@@ -55,5 +57,9 @@ impl<P: Platform> Answers for Snapshot<P> {
             return Poll::Ready(Some(Err(status)));
         }
         self.answers.poll_next(cx).map(|answer| answer.map(Ok))
+    }
+
+    fn pinned(&self) -> Option<PinnedHistory> {
+        Some(self.history)
     }
 }

@@ -4,17 +4,22 @@ use std::future::poll_fn;
 use std::task::Poll;
 
 use bytes::Bytes;
+use quorate_core::api::budget::Reservation;
 use quorate_core::api::v3::admission::{is_ready, is_undecided};
 use quorate_core::api::v3::call::{Next, Scene, Step, begin};
 use quorate_core::api::v3::listing::Listing;
-use quorate_core::api::v3::{Answer, Code, Error, Method, Request, Status};
+use quorate_core::api::v3::{Answer, Code, Error, Method, Request, Status, cost};
 use quorate_core::interface::{Request as Asked, View};
 use quorate_core::messages::watch::WatchCreateRequest;
 
 use super::Terms;
+use super::throttle::Throttle;
 use crate::client::port::Port;
 use crate::platform::Platform;
 use crate::published::Listener;
+
+/// Bytes of a response that the memory of its stream or connection covers.
+const SMALL_RESPONSE: usize = 2048;
 
 /// What a request with one answer is answered with.
 pub(super) enum Answered {
@@ -47,6 +52,28 @@ impl<P: Platform> Port<P> {
         outcome.map_err(|status| status.sent_by(method))
     }
 
+    /// Reserves the memory for encoding a response. One with many keys was admitted before it was built.
+    pub(super) async fn room_for(
+        &self,
+        answer: &Answer,
+        terms: &Terms,
+    ) -> Result<Reservation, Status> {
+        let (account, bytes) = (terms.account.responses(), cost::encoding(answer));
+        match answer {
+            _ if bytes <= SMALL_RESPONSE => Ok(account.charge(0)),
+            // The value is shared with the store, so waiting costs nothing.
+            Answer::Range(range) if range.kvs.len() == 1 && bytes <= account.share() => {
+                let mut throttle = Box::new(Throttle::new(self));
+                let attempt = || account.fits(bytes).then(|| account.charge(bytes));
+                poll_fn(|cx| throttle.poll(cx, attempt)).await
+            }
+            Answer::Range(_) | Answer::Put(_) | Answer::DeleteRange(_) | Answer::Txn(_) => {
+                Ok(account.charge(bytes))
+            }
+            _ => Ok(account.reserve(bytes)?),
+        }
+    }
+
     async fn carry_out_call(&self, request: Request, terms: &Terms) -> Result<Answered, Status> {
         self.await_ready(request.method()).await?;
         let mut step = self.scene(terms, |scene| begin(request, scene))?;
@@ -55,6 +82,9 @@ impl<P: Platform> Port<P> {
                 Step::Done(outcome) => return outcome.map(Answered::Known),
                 Step::List(listing) => return Ok(Answered::Listing(listing)),
                 Step::Ask(ask, next) => {
+                    let account = terms.account.responses();
+                    let cost = self.look(|view| cost::response(&ask, view, account.share()))?;
+                    let _reservation = account.reserve(cost)?;
                     let answered = self.ask(Asked::V3(ask)).await;
                     self.scene(terms, |scene| next.answered(answered, scene))?
                 }

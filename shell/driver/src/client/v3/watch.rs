@@ -3,26 +3,28 @@
 //! The stream keeps no events. It reads them from the published view when the client is ready for
 //! more, so a slow client costs only its position.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
+use quorate_core::api::budget::Reservation;
 use quorate_core::api::limits::too_many_watches;
 use quorate_core::api::v3::call::header;
 use quorate_core::api::v3::caller::Guard;
-use quorate_core::api::v3::{Answer, Request, Status};
+use quorate_core::api::v3::{Answer, Request, Status, cost};
 use quorate_core::interface::View;
 use quorate_core::keyspace::watch::Stream;
 use quorate_core::messages::watch::{WatchAsked, WatchCreateRequest, WatchRequest};
 use tokio::sync::OwnedSemaphorePermit;
 
-use super::{Answers, Ending, Requests};
+use super::{Answers, Ending, Requests, Terms};
 use crate::alarm::Alarm;
 use crate::client::port::Port;
 use crate::platform::Platform;
 use crate::published::Listener;
 
 /// While so many answers to requests wait for the client, no more requests are read.
-const ANSWERS: usize = 1000;
+const ANSWERS: usize = 8;
 
 /// The answers to a client that watches keys.
 pub(super) struct Watch<P: Platform> {
@@ -35,6 +37,9 @@ pub(super) struct Watch<P: Platform> {
     listener: Listener,
     /// A permit for each watch.
     room: Option<OwnedSemaphorePermit>,
+    /// The memory of all watches, and the part of each.
+    reservation: Reservation,
+    costs: BTreeMap<i64, usize>,
     /// When clients are told how far their silent watches are.
     progress: Alarm<P>,
     ending: Ending,
@@ -42,13 +47,23 @@ pub(super) struct Watch<P: Platform> {
 }
 
 impl<P: Platform> Watch<P> {
-    pub(super) fn new(port: Port<P>, requests: Requests, ending: Ending, guard: Guard) -> Self {
+    pub(super) fn new(port: Port<P>, requests: Requests, ending: Ending, terms: &Terms) -> Self {
         port.shared.counted.metrics.watch_requests.inc();
         port.shared.counted.metrics.keys.watch_streams.inc();
         let listener = port.shared.published.listeners.add();
-        let (stream, progress) = (Stream::new(), Alarm::new());
-        let requests = Some(requests);
-        Self { port, requests, stream, counted: 0, listener, room: None, progress, ending, guard }
+        Self {
+            port,
+            requests: Some(requests),
+            stream: Stream::new(),
+            counted: 0,
+            listener,
+            room: None,
+            reservation: terms.account.charge(0),
+            costs: BTreeMap::new(),
+            progress: Alarm::new(),
+            ending,
+            guard: Guard::new(terms.caller.clone()),
+        }
     }
 
     /// Takes the requests that have arrived.
@@ -83,11 +98,18 @@ impl<P: Platform> Watch<P> {
         if let Err(status) = self.port.admit_watch(&self.guard, request, view) {
             return self.stream.refuse(&view.keys, status.in_go());
         }
-        let Ok(permit) = Arc::clone(&self.port.watchers).try_acquire_owned() else {
+        let Ok(permit) = Arc::clone(&self.port.v3_watches).try_acquire_owned() else {
             let limit = self.port.shared.options.limits.watchers;
             return self.stream.refuse(&view.keys, too_many_watches(limit));
         };
-        let Some(id) = self.stream.create(&view.keys, request) else { return };
+        let cost = cost::watch(request);
+        if let Err(exhausted) = self.reservation.grow(cost) {
+            return self.stream.refuse(&view.keys, Status::from(exhausted).message.into_owned());
+        }
+        let Some(id) = self.stream.create(&view.keys, request) else {
+            return self.reservation.release(cost);
+        };
+        self.costs.insert(id, cost);
         match &mut self.room {
             Some(room) => room.merge(permit),
             None => self.room = Some(permit),
@@ -114,6 +136,7 @@ impl<P: Platform> Watch<P> {
     /// Releases what a watch has held.
     fn ended(&mut self, id: i64) {
         self.listener.ignore(id);
+        self.reservation.release(self.costs.remove(&id).unwrap_or(0));
         self.count();
         if self.room.as_ref().is_some_and(|room| room.num_permits() > self.stream.len()) {
             drop(self.room.as_mut().and_then(|room| room.split(1)));
@@ -148,7 +171,8 @@ impl<P: Platform> Answers for Watch<P> {
         if let Some(message) = self.port.shared.published.look(next).flatten() {
             let counts = &self.port.shared.counted.metrics.keys;
             counts.events.inc_by(message.events.len() as u64);
-            if message.canceled {
+            // A refusal has no watch, even if a client has chosen its ID for one.
+            if message.canceled && !message.created {
                 self.ended(message.watch_id);
             }
             return Poll::Ready(Some(Ok(message.into())));

@@ -1,16 +1,12 @@
-//! Bodies of answers.
+//! Bodies of responses.
 
-use std::mem;
-use std::pin::Pin;
-use std::task::{Context, Poll, ready};
-
-use bytes::Bytes;
+use bytes::{Buf, Bytes};
 use hyper::HeaderMap;
-use hyper::body::{Body, Frame, SizeHint};
+use quorate_core::api::budget::Reservation;
 
-use crate::http::{Broken, Parts};
+use crate::http::Parts;
 
-/// The body of an answer.
+/// The body of a response.
 pub(crate) enum Outgoing {
     /// All of it is known, and the headers that follow it, if any.
     Whole(Bytes, Option<HeaderMap>),
@@ -23,39 +19,23 @@ impl Outgoing {
     pub(crate) const EMPTY: Self = Self::Whole(Bytes::new(), None);
 }
 
-impl Body for Outgoing {
-    type Data = Bytes;
-    type Error = Broken;
+/// Data that h2 has taken. The last chunk of a buffer carries its reservation, which thus lasts until all of
+/// the buffer is written.
+pub(super) struct Chunk {
+    pub(super) data: Bytes,
+    pub(super) _reservation: Option<Reservation>,
+}
 
-    fn poll_frame(
-        self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, Broken>>> {
-        let this = self.get_mut();
-        if let Self::Parts(parts) = this {
-            if let Some(part) = ready!(parts.poll_part(cx)) {
-                return Poll::Ready(Some(part.map(Frame::data)));
-            }
-            let trailers = parts.trailers();
-            *this = Self::Whole(Bytes::new(), trailers);
-        }
-        Poll::Ready(match this {
-            Self::Whole(data, _) if !data.is_empty() => Some(Ok(Frame::data(mem::take(data)))),
-            Self::Whole(_, trailers) => {
-                trailers.take().map(|trailers| Ok(Frame::trailers(trailers)))
-            }
-            Self::Parts(_) => None,
-        })
+impl Buf for Chunk {
+    fn remaining(&self) -> usize {
+        self.data.len()
     }
 
-    fn is_end_stream(&self) -> bool {
-        matches!(self, Self::Whole(data, None) if data.is_empty())
+    fn chunk(&self) -> &[u8] {
+        &self.data
     }
 
-    fn size_hint(&self) -> SizeHint {
-        match self {
-            Self::Whole(data, None) => SizeHint::with_exact(data.len() as u64),
-            _ => SizeHint::default(),
-        }
+    fn advance(&mut self, count: usize) {
+        self.data.advance(count);
     }
 }

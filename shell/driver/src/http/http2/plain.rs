@@ -3,30 +3,35 @@
 //! The head is written in the words of HTTP/1 and parsed as if it had come so. Thus both protocols
 //! have the same rules.
 
-use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
-use hyper::body::Body as _;
-use hyper::header::{CONNECTION, CONTENT_LENGTH, DATE, HOST, HeaderName, HeaderValue};
+use hyper::header::{CONTENT_LENGTH, DATE, HOST, HeaderName, HeaderValue};
 use hyper::http::request::Parts;
 use hyper::{Method, Response, StatusCode};
+use quorate_core::api::budget::Exhausted;
 use quorate_core::api::limits;
 use quorate_core::base::http::received::Received;
 use quorate_core::base::time::Wall;
 
-use super::{Call, Outgoing};
+use super::{Call, Outgoing, RequestBody};
 use crate::http::Broken;
 use crate::http::answer::{Answer, date};
 use crate::http::incoming::{Incoming, Request, Source};
 use crate::http::serve::{Place, Service};
 use crate::platform::{Caller, Platform};
 
+/// Headers that HTTP/2 forbids (RFC 9113, 8.2.2).
+const HOP_BY_HOP: [&str; 6] =
+    ["connection", "keep-alive", "proxy-connection", "te", "transfer-encoding", "upgrade"];
+
 /// A request that has come over HTTP/2.
 struct Arrived {
     /// Its head, in the words of HTTP/1.
     head: Vec<u8>,
-    body: hyper::body::Incoming,
+    body: RequestBody,
+    /// What is left of the length that the client has announced. h2 enforces it.
+    left: Option<u64>,
 }
 
 impl Source for Arrived {
@@ -35,20 +40,19 @@ impl Source for Arrived {
     }
 
     fn left(&self) -> Option<u64> {
-        if self.body.is_end_stream() { Some(0) } else { self.body.size_hint().exact() }
+        if self.body.is_over() { Some(0) } else { self.left }
+    }
+
+    fn make_anonymous(&mut self) -> Result<(), Exhausted> {
+        self.body.make_anonymous()
     }
 
     fn poll_part(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Bytes, Broken>>> {
-        loop {
-            match ready!(Pin::new(&mut self.body).poll_frame(cx)) {
-                None => return Poll::Ready(None),
-                Some(Err(error)) => return Poll::Ready(Some(Err(error.into()))),
-                Some(Ok(frame)) => match frame.into_data() {
-                    Ok(data) if !data.is_empty() => return Poll::Ready(Some(Ok(data))),
-                    _ => {}
-                },
-            }
+        let part = ready!(self.body.poll_data(cx));
+        if let (Some(Ok(data)), Some(left)) = (&part, &mut self.left) {
+            *left = left.saturating_sub(data.len() as u64);
         }
+        Poll::Ready(part)
     }
 
     /// The call is dropped when the client gives it up.
@@ -65,11 +69,14 @@ pub(super) async fn answer<P: Platform, S: Service>(
 ) -> Response<Outgoing> {
     let without_body = request.method() == Method::HEAD;
     let (parts, body) = request.into_parts();
-    let text = in_http1(&parts, !body.is_end_stream());
+    let text = in_http1(&parts, !body.is_over());
+    let left = parts.headers.get(CONTENT_LENGTH).and_then(|len| len.to_str().ok()?.parse().ok());
+    drop(parts);
     let answer = match Received::parse(&text).map(|received| received.head()) {
         Ok(head) => {
-            let mut arrived = Arrived { head: text, body };
-            let request = Request { head, body: Incoming::new(&mut arrived) };
+            let reservation = body.account().charge(0);
+            let mut arrived = Arrived { head: text, body, left };
+            let request = Request { head, body: Incoming::new(&mut arrived, reservation) };
             place.service.answer(request, caller).await
         }
         Err(cause) => Some(limits::malformed(&cause).into()),
@@ -128,7 +135,7 @@ fn response(answer: Answer, without_body: bool, now: Wall) -> Response<Outgoing>
         // What HTTP cannot carry is left out, as over HTTP/1.
         let name = HeaderName::from_bytes(name.as_bytes());
         let (Ok(name), Ok(value)) = (name, HeaderValue::from_bytes(value)) else { continue };
-        if name != CONNECTION {
+        if !HOP_BY_HOP.contains(&name.as_str()) {
             headers.append(name, value);
         }
     }

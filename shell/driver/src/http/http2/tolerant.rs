@@ -20,14 +20,14 @@ use super::huffman;
 const READ_BYTES: usize = 8 * 1024;
 
 /// What comes before the first frame, in bytes.
-const PREFACE: usize = 24;
+pub(super) const PREFACE: usize = 24;
 /// The head of a frame, in bytes.
-const HEAD: usize = 9;
+pub(super) const HEAD: usize = 9;
 /// The longest frame that is accepted, in bytes without its head.
 const FRAME: usize = 16 * 1024;
 
 /// The type of frames that begin a request, and their flags.
-const HEADERS: u8 = 1;
+pub(super) const HEADERS: u8 = 1;
 const PADDED: u8 = 8;
 const PRIORITY: u8 = 32;
 

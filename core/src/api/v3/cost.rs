@@ -1,0 +1,184 @@
+//! How many bytes of the [budget](crate::api::budget) the parts of a call take.
+
+use prost::encoding::{WireType, decode_key, decode_varint};
+
+use super::{Answer, Code, Method, Status};
+use crate::api::budget::Exhausted;
+use crate::interface::View;
+use crate::interface::v3::Ask;
+use crate::keyspace::{Image, KEY_OVERHEAD};
+use crate::messages::watch::WatchCreateRequest;
+
+/// Bytes for an element of a list, which may take two bytes on the wire. An operation of a transaction
+/// is the largest: it is decoded into a growing vector, checked, and gets a response.
+const ELEMENT_BYTES: usize = 640;
+
+/// Bytes for a watch besides its keys: its entries in the stream and in two indexes. It was measured.
+const WATCH_BYTES: usize = 600;
+
+/// The decoder refuses messages that are nested deeper.
+const DEPTH_MAX: u32 = 100;
+
+/// Bytes for a message of `len` bytes while it is received and proposed. The log entry is a copy.
+pub const fn message(len: usize) -> usize {
+    len.saturating_mul(2)
+}
+
+/// Bytes that decoding a protobuf message takes in addition.
+pub fn decoding(method: Method, message: &[u8]) -> usize {
+    match method {
+        Method::Txn => txn_elements(message, DEPTH_MAX) * ELEMENT_BYTES,
+        // An empty URL has 2 bytes, and 24 in a vector that doubles.
+        Method::MemberAdd | Method::MemberUpdate => message.len() * 24,
+        // A filter has 1 byte, and 4 in a vector that doubles.
+        Method::Watch => message.len() * 8,
+        _ => 0,
+    }
+}
+
+/// Bytes that decoding JSON takes in addition. Each element of a list follows a bracket or a comma.
+pub fn decoding_json(text: &[u8]) -> usize {
+    let starts = text.iter().filter(|byte| matches!(byte, b'[' | b'{' | b','));
+    starts.count() * (ELEMENT_BYTES / 2)
+}
+
+/// Bytes for a watch, as long as it lasts. The stream and the member each index a copy of its keys.
+pub fn watch(request: &WatchCreateRequest) -> usize {
+    WATCH_BYTES + 2 * (request.key.len() + request.range_end.len())
+}
+
+/// Bytes for the response to a request to the node. Counting stops above `limit`.
+pub fn response(ask: &Ask, view: &View, limit: usize) -> usize {
+    match ask {
+        Ask::Write(write) => view.keys.write_cost(&write.proposal, limit),
+        _ => 0,
+    }
+}
+
+/// Bytes for encoding a message. JSON is longer than protobuf, and buffers grow in steps.
+pub fn encoding(answer: &Answer) -> usize {
+    answer.encoded_len().saturating_mul(2)
+}
+
+/// Bytes for a message that waits to be encoded. Long values are shared with the store.
+pub fn unencoded(answer: &Answer) -> usize {
+    let keys = match answer {
+        Answer::Watch(watch) => 2 * watch.events.len(),
+        Answer::RangeStream(part) => part.range_response.as_ref().map_or(0, |part| part.kvs.len()),
+        _ => 1,
+    };
+    keys * KEY_OVERHEAD
+}
+
+/// The conditions and operations of an encoded transaction, nested ones included.
+fn txn_elements(txn: &[u8], depth: u32) -> usize {
+    const COMPARE: u32 = 1;
+    const NESTED_TXN: u32 = 4;
+    let Some(depth) = depth.checked_sub(1) else { return 0 };
+    let nested = |operation| {
+        let txns = fields(operation).filter(|(tag, _)| *tag == NESTED_TXN);
+        txns.map(|(_, txn)| txn_elements(txn, depth)).sum()
+    };
+    fields(txn).map(|(tag, field)| 1 + if tag == COMPARE { 0 } else { nested(field) }).sum()
+}
+
+/// The length-delimited fields of a message, up to the first malformed one.
+fn fields(mut message: &[u8]) -> impl Iterator<Item = (u32, &[u8])> {
+    core::iter::from_fn(move || {
+        loop {
+            let (tag, kind) = decode_key(&mut message).ok()?;
+            let len = match kind {
+                WireType::LengthDelimited => decode_varint(&mut message).ok()?,
+                WireType::Varint => decode_varint(&mut message).map(|_| 0).ok()?,
+                WireType::SixtyFourBit => 8,
+                WireType::ThirtyTwoBit => 4,
+                WireType::StartGroup | WireType::EndGroup => 0,
+            };
+            // The decoder builds what a truncated field has before it fails.
+            let len = usize::try_from(len).unwrap_or(usize::MAX).min(message.len());
+            let field = message.split_off(..len)?;
+            if kind == WireType::LengthDelimited {
+                return Some((tag, field));
+            }
+        }
+    })
+}
+
+/// The heap that a reader of an old version of the keyspace keeps from being freed.
+#[derive(Clone, Copy, Debug)]
+pub struct PinnedHistory {
+    freed_before: u64,
+    size: u64,
+}
+
+impl PinnedHistory {
+    /// For a reader of `keys`.
+    pub fn of(keys: &Image) -> Self {
+        Self { freed_before: keys.freed_bytes(), size: keys.bytes() }
+    }
+
+    /// The pinned bytes, at most, now that the keyspace is `current`.
+    pub fn bytes(&self, current: &Image) -> usize {
+        // The count starts over when a snapshot replaces the keyspace.
+        let freed = current.freed_bytes().checked_sub(self.freed_before).unwrap_or(self.size);
+        usize::try_from(freed.min(self.size)).unwrap_or(usize::MAX)
+    }
+}
+
+impl From<Exhausted> for Status {
+    fn from(exhausted: Exhausted) -> Self {
+        let text = alloc::format!("etcdserver: too many requests: {exhausted}");
+        Self::new(Code::ResourceExhausted, text)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use alloc::vec;
+    use alloc::vec::Vec;
+
+    use prost::Message as _;
+
+    use super::*;
+    use crate::keyspace::Keyspace;
+    use crate::messages::kv::{
+        CompactionRequest, Compare, Operation, PutRequest, RequestOp, ResponseOp, TxnRequest,
+    };
+
+    #[test]
+    fn nested_operations_are_counted_without_decoding() {
+        let inner = TxnRequest {
+            compare: vec![Compare::default(); 2],
+            failure: vec![RequestOp::default(); 3],
+            ..TxnRequest::default()
+        };
+        let success = vec![RequestOp { request: Some(Operation::Txn(inner)) }; 4];
+        let txn = TxnRequest { success, ..TxnRequest::default() }.encode_to_vec();
+        assert_eq!(decoding(Method::Txn, &txn), 24 * ELEMENT_BYTES);
+        // Unknown fields of any kind hide nothing that follows.
+        let unknown = [0x28, 1, 0x2b, 0x2c, 0x2d, 0, 0, 0, 0, 0x29, 0, 0, 0, 0, 0, 0, 0, 0];
+        assert_eq!(decoding(Method::Txn, &[&unknown[..], &txn].concat()), 24 * ELEMENT_BYTES);
+        assert!(ELEMENT_BYTES >= 2 * size_of::<RequestOp>() + size_of::<ResponseOp>());
+    }
+
+    #[test]
+    fn deep_nesting_does_not_overflow_the_stack() {
+        let message: Vec<u8> = [0x12, 0xff, 0xff, 0x7f, 0x22, 0xff, 0xff, 0x7f].repeat(200_000);
+        assert_eq!(decoding(Method::Txn, &message), DEPTH_MAX as usize * ELEMENT_BYTES);
+    }
+
+    #[test]
+    fn reader_pins_what_compactions_free_after_it_began() {
+        let mut keys = Keyspace::new();
+        let put =
+            PutRequest { key: "a".into(), value: vec![0; 10_000].into(), ..Default::default() };
+        keys.put(&put).unwrap();
+        let pinned = PinnedHistory::of(keys.as_image());
+        (0..10).for_each(|_| drop(keys.put(&put).unwrap()));
+        assert_eq!(pinned.bytes(keys.as_image()), 0);
+        keys.compact(&CompactionRequest { revision: 12, physical: false }).unwrap();
+        while keys.sweep(100) {}
+        assert!((10_000..11_000).contains(&pinned.bytes(keys.as_image())));
+        assert_eq!(PinnedHistory::of(keys.as_image()).bytes(keys.as_image()), 0);
+    }
+}

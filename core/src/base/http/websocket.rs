@@ -1,0 +1,235 @@
+//! The server's side of WebSockets (RFC 6455).
+//!
+//! Payloads are passed on as they arrive. The libraries for this allocate a whole frame when its length is
+//! announced, which no budget could follow.
+
+use alloc::vec::Vec;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
+use sha1::{Digest as _, Sha1};
+
+use super::{Head, Method, Reply};
+use crate::base::reply;
+
+const KEY: &str = "sec-websocket-key";
+
+/// What the server appends to the client's key.
+const GUID: &[u8] = b"258EAFA5-E914-47DA-95CA-C5AB0DC85B11";
+
+const FINAL: u8 = 0x80;
+const MASKED: u8 = 0x80;
+const TEXT: u8 = 1;
+const BINARY: u8 = 2;
+const CLOSE: u8 = 8;
+const PING: u8 = 9;
+const PONG: u8 = 10;
+
+/// The longest payload of a control frame, and the longest that the second byte of a frame can announce.
+const SHORT_MAX: u8 = 125;
+
+/// Whether a request opens a WebSocket.
+pub fn is_upgrade(head: &Head) -> bool {
+    head.method == Method::Get && head.header(KEY).is_some()
+}
+
+/// The token of a browser, which can set no header but the list of protocols: `Bearer, TOKEN`.
+pub fn bearer_token(head: &Head) -> Option<&str> {
+    let (scheme, token) = head.header("sec-websocket-protocol")?.split_once(',')?;
+    (scheme.trim() == "Bearer").then(|| token.trim())
+}
+
+/// The reply that accepts an [upgrade](is_upgrade).
+///
+/// # Errors
+/// The reply to a client that speaks another version.
+pub fn accept(head: &Head) -> Result<Reply, Reply> {
+    if head.header("sec-websocket-version") != Some("13") {
+        let mut refusal = reply::text(426, "only version 13 of WebSockets is supported\n");
+        refusal.headers.push(("Sec-WebSocket-Version", "13".into()));
+        return Err(refusal);
+    }
+    let key = head.header(KEY).unwrap_or_default();
+    let proof = STANDARD.encode(Sha1::new().chain_update(key).chain_update(GUID).finalize());
+    let mut headers = Vec::from([
+        ("Upgrade", "websocket".into()),
+        ("Connection", "Upgrade".into()),
+        ("Sec-WebSocket-Accept", proof),
+    ]);
+    headers.extend(bearer_token(head).map(|_| ("Sec-WebSocket-Protocol", "Bearer".into())));
+    Ok(Reply { status: 101, headers, body: Bytes::new() })
+}
+
+/// A frame with a whole message in UTF-8.
+pub fn text(message: &[u8]) -> Bytes {
+    frame(TEXT, message)
+}
+
+/// The last frame of a connection that ends without a protocol error.
+pub fn close() -> Bytes {
+    frame(CLOSE, &1000_u16.to_be_bytes())
+}
+
+fn frame(opcode: u8, payload: &[u8]) -> Bytes {
+    let mut frame = BytesMut::with_capacity(10 + payload.len());
+    frame.put_u8(FINAL | opcode);
+    match u16::try_from(payload.len()) {
+        Ok(len) if len <= SHORT_MAX.into() => frame.put_u8(len as u8),
+        Ok(len) => {
+            frame.put_u8(126);
+            frame.put_u16(len);
+        }
+        Err(_) => {
+            frame.put_u8(127);
+            frame.put_u64(payload.len() as u64);
+        }
+    }
+    frame.put_slice(payload);
+    frame.freeze()
+}
+
+/// What a client has sent.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Received {
+    /// A piece of a message.
+    Data(Bytes),
+    /// A ping. Send this frame.
+    Reply(Bytes),
+    /// The end, or a protocol error. Send this frame, and close the connection.
+    Close(Bytes),
+}
+
+/// Reads the frames of a client.
+#[derive(Debug, Default)]
+pub struct Decoder {
+    /// What has arrived of a header, with the payload if it is that of a control frame.
+    partial: Vec<u8>,
+    /// Bytes that are left of a data frame, and the mask for the next of them.
+    left: u64,
+    mask: [u8; 4],
+}
+
+impl Decoder {
+    /// Takes the next event from `input`. `None` means that `input` is used up.
+    pub fn read(&mut self, input: &mut Bytes) -> Option<Received> {
+        while !input.is_empty() {
+            if self.left > 0 {
+                let len = usize::try_from(self.left).unwrap_or(usize::MAX).min(input.len());
+                self.left -= len as u64;
+                return Some(Received::Data(self.unmask(&input.split_to(len)).into()));
+            }
+            self.partial.push(input.get_u8());
+            if let Some(received) = self.read_header() {
+                return Some(received);
+            }
+        }
+        None
+    }
+
+    fn read_header(&mut self) -> Option<Received> {
+        let [first, second, ref rest @ ..] = self.partial[..] else { return None };
+        let (opcode, short) = (first & !FINAL, second & !MASKED);
+        let is_control = matches!(opcode, CLOSE | PING | PONG);
+        let is_valid =
+            if is_control { first & FINAL != 0 && short <= SHORT_MAX } else { opcode <= BINARY };
+        if !is_valid || second & MASKED == 0 {
+            return Some(Received::Close(frame(CLOSE, &1002_u16.to_be_bytes())));
+        }
+        let (mut long, rest) = rest.split_at_checked(match short {
+            126 => 2,
+            127 => 8,
+            _ => 0,
+        })?;
+        let (mask, payload) = rest.split_first_chunk()?;
+        self.mask = *mask;
+        if !is_control {
+            self.left = if long.is_empty() { short.into() } else { long.get_uint(long.len()) };
+            self.partial.clear();
+            return None;
+        }
+        if payload.len() < short.into() {
+            return None;
+        }
+        let payload = payload.to_vec();
+        self.partial.clear();
+        match opcode {
+            PING => Some(Received::Reply(frame(PONG, &self.unmask(&payload)))),
+            CLOSE => Some(Received::Close(close())),
+            _ => None,
+        }
+    }
+
+    fn unmask(&mut self, masked: &[u8]) -> Vec<u8> {
+        let plain =
+            masked.iter().zip(self.mask.iter().cycle()).map(|(byte, mask)| byte ^ mask).collect();
+        self.mask.rotate_left(masked.len() % 4);
+        plain
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use alloc::vec;
+
+    use proptest::prelude::*;
+
+    use super::*;
+
+    /// The data and the other events in `bytes`, which arrive in pieces of `size`.
+    fn decode(bytes: &[u8], size: usize) -> (Vec<u8>, Vec<Received>) {
+        let (mut decoder, mut data, mut events) = (Decoder::default(), Vec::new(), Vec::new());
+        for mut piece in bytes.chunks(size).map(Bytes::copy_from_slice) {
+            while let Some(received) = decoder.read(&mut piece) {
+                match received {
+                    Received::Data(piece) => data.extend(piece),
+                    Received::Reply(_) => events.push(received),
+                    Received::Close(_) => return (data, [events, vec![received]].concat()),
+                }
+            }
+        }
+        (data, events)
+    }
+
+    /// The examples are those of RFC 6455, 1.3 and 5.7.
+    #[test]
+    fn handshake_and_frames_match_the_rfc() {
+        let headers = [(KEY, "dGhlIHNhbXBsZSBub25jZQ=="), ("sec-websocket-version", "13")];
+        let headers = headers.map(|(name, value)| (name.into(), value.into())).into();
+        let head = Head { method: Method::Get, path: "/".into(), query: "".into(), headers };
+        assert_eq!(accept(&head).unwrap().headers[2].1, "s3pPLMBiTxaQ9kYGzzhZRbK+xOo=");
+        assert_eq!(text(b"Hello"), &b"\x81\x05Hello"[..]);
+        assert!(text(&[0; 256]).starts_with(b"\x81\x7e\x01\x00"));
+        assert!(text(&[0; 65_536]).starts_with(b"\x81\x7f\0\0\0\0\0\x01\0\0"));
+
+        let hello = b"\x37\xfa\x21\x3d\x7f\x9f\x4d\x51\x58";
+        let heads = [&b"\x01\x85"[..], b"\x89\x85", b"\x80\xfe\0\x05"];
+        let mut bytes: Vec<u8> =
+            heads.iter().flat_map(|head| [head, &hello[..]].concat()).collect();
+        bytes.extend(b"\x88\x80\0\0\0\0");
+        let pong = Received::Reply(Bytes::from_static(b"\x8a\x05Hello"));
+        for size in 1..bytes.len() {
+            let expected = (b"HelloHello".to_vec(), vec![pong.clone(), Received::Close(close())]);
+            assert_eq!(decode(&bytes, size), expected);
+        }
+    }
+
+    #[test]
+    fn protocol_errors_close_the_connection() {
+        for bytes in [b"\x81\x05", b"\xc1\x85", b"\x83\x85", b"\x09\x85", b"\x89\xfe"] {
+            let closed = Received::Close(Bytes::from_static(b"\x88\x02\x03\xea"));
+            assert_eq!(decode(bytes, 1).1, [closed]);
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn result_does_not_depend_on_the_pieces(
+            bytes in prop::collection::vec(prop::sample::select(&[0, 1, 3, 0x81, 0x89, 0xfe, 0xff]), 0..80),
+            size in 1..9_usize,
+        ) {
+            prop_assert_eq!(decode(&bytes, size), decode(&bytes, 100));
+        }
+    }
+}

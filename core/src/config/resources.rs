@@ -1,0 +1,138 @@
+//! What clients may cost a member: memory, streams and time.
+
+use super::{Config, Settings, grammar};
+use crate::base::time::Duration;
+
+/// The flags that [`Resources`] are read from. A [`Config`] keeps them as they were given.
+pub(super) const FLAGS: [&str; 8] = [
+    "max-client-memory-bytes",
+    "max-concurrent-streams",
+    "max-watchers",
+    "send-timeout",
+    "grpc-keepalive-interval",
+    "grpc-keepalive-timeout",
+    "max-request-bytes",
+    "max-body-bytes",
+];
+
+/// By default, clients may use the memory divided by this. The store takes up to 40 %.
+const MEMORY_DIVISOR: u64 = 4;
+
+/// The memory of a machine that does not report it, in bytes.
+const UNKNOWN_MEMORY: u64 = 4 << 30;
+
+/// The smallest budget, in bytes. A lower one would refuse ordinary requests.
+const MEMORY_MIN: usize = 16 << 20;
+
+/// The default budget is at least this many of the largest requests.
+const LARGEST_REQUESTS: usize = 8;
+
+/// gRPC raises shorter intervals between pings to this.
+const PING_INTERVAL_MIN: Duration = Duration::from_secs(1);
+
+/// The resources that the clients of a member may use.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Resources {
+    /// `-max-client-memory-bytes`: the [budget](crate::api::budget) of all clients together.
+    pub memory_bytes: usize,
+    /// `-max-concurrent-streams`: open streams of one HTTP/2 connection.
+    pub streams: u32,
+    /// `-max-watchers`, if it was given. Otherwise only the budget limits v3 watches.
+    pub v3_watches: Option<usize>,
+    /// `-send-timeout`: how long a client may leave a response unread.
+    pub send_timeout: Option<Duration>,
+    /// When idle HTTP/2 clients are pinged. `None` for never.
+    pub keepalive: Option<Keepalive>,
+}
+
+/// The settings for HTTP/2 pings.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Keepalive {
+    /// `-grpc-keepalive-interval`: the silence after which a client is pinged.
+    pub interval: Duration,
+    /// `-grpc-keepalive-timeout`: how long it may then stay silent.
+    pub timeout: Duration,
+}
+
+impl Resources {
+    /// The resources that go with a configuration.
+    pub fn of(config: &Config) -> Self {
+        Self::read(&config.first_start)
+    }
+
+    /// Reads the flags. Each value must have been checked before.
+    fn read(settings: &Settings) -> Self {
+        let number = |flag| grammar::number(&settings.value(flag)).unwrap_or_default();
+        let count = |flag| usize::try_from(number(flag)).unwrap_or(usize::MAX);
+        let enabled = |time: Duration| Some(time).filter(|time| !time.is_zero());
+        let duration = |flag| grammar::duration(&settings.value(flag)).ok().and_then(enabled);
+        let memory_bytes = match count("max-client-memory-bytes") {
+            0 => {
+                let share = settings.memory().unwrap_or(UNKNOWN_MEMORY) / MEMORY_DIVISOR;
+                let largest = count("max-request-bytes").max(count("max-body-bytes"));
+                let share = usize::try_from(share).unwrap_or(usize::MAX);
+                share.max(largest.saturating_mul(LARGEST_REQUESTS))
+            }
+            given => given,
+        };
+        let pings = duration("grpc-keepalive-interval").zip(duration("grpc-keepalive-timeout"));
+        Self {
+            memory_bytes: memory_bytes.max(MEMORY_MIN),
+            streams: match number("max-concurrent-streams") {
+                0 => u32::MAX,
+                streams => u32::try_from(streams).unwrap_or(u32::MAX),
+            },
+            v3_watches: settings.given("max-watchers").map(|_| count("max-watchers")),
+            send_timeout: enabled(Duration::from_millis(number("send-timeout"))),
+            keepalive: pings.map(|(interval, timeout)| Keepalive {
+                interval: interval.max(PING_INTERVAL_MIN),
+                timeout,
+            }),
+        }
+    }
+
+    /// The most bytes that one connection may hold, for its requests or for its responses.
+    pub const fn connection_bytes(&self) -> usize {
+        self.memory_bytes / 2
+    }
+}
+
+impl Default for Resources {
+    fn default() -> Self {
+        Self::read(&Settings::new())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn budget_follows_the_memory_unless_the_flag_is_given() {
+        let budget = |memory, flag| {
+            let mut settings = Settings::new().flag("max-client-memory-bytes", flag);
+            settings.memory_found(memory);
+            Resources::read(&settings).memory_bytes >> 20
+        };
+        assert_eq!(budget(1 << 30, "0"), 256);
+        assert_eq!(budget(128 << 20, "0"), 80, "the largest request must fit");
+        assert_eq!(budget(1 << 30, "33554432"), 32);
+        assert_eq!(budget(1 << 30, "1"), 16);
+    }
+
+    #[test]
+    fn v3_watches_are_counted_only_on_request() {
+        assert_eq!(Resources::default().v3_watches, None);
+        assert_eq!(Resources::read(&Settings::new().flag("max-watchers", "7")).v3_watches, Some(7));
+    }
+
+    #[test]
+    fn zero_disables_pings() {
+        assert!(Resources::default().keepalive.is_some());
+        for flag in ["grpc-keepalive-interval", "grpc-keepalive-timeout"] {
+            assert_eq!(Resources::read(&Settings::new().flag(flag, "0s")).keepalive, None);
+        }
+    }
+}

@@ -1,0 +1,201 @@
+//! Observes the traffic of a connection that h2 owns, and limits how much it reads in one turn.
+
+use std::io::{self, IoSlice};
+use std::pin::Pin;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::{Context, Poll, ready};
+
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+
+use super::tolerant::{HEAD, HEADERS, PREFACE};
+
+/// Bytes that are read before the streams get their turn. h2 buffers what it reads outside the budget, until
+/// a stream takes it.
+const TURN_BYTES: usize = 128 << 10;
+
+/// The type of the frames that continue a request head, and the flag of the last one.
+const CONTINUATION: u8 = 9;
+const END_HEADERS: u8 = 4;
+
+/// What has happened in one turn, and the state at its end.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Traffic {
+    pub(super) read: usize,
+    pub(super) written: usize,
+    pub(super) has_completed_head: bool,
+    /// Whether a request head has begun and not ended.
+    pub(super) is_in_head: bool,
+    /// Bytes of that head so far.
+    pub(super) head_bytes: usize,
+    /// Whether the last write had to wait.
+    pub(super) is_blocked: bool,
+}
+
+/// Reports the traffic of a [`Metered`] connection.
+#[derive(Clone, Default)]
+pub(super) struct Meter(Arc<Mutex<Traffic>>);
+
+impl Meter {
+    /// Ends a turn.
+    pub(super) fn take(&self) -> Traffic {
+        let mut traffic = self.lock();
+        let next = Traffic { read: 0, written: 0, has_completed_head: false, ..*traffic };
+        std::mem::replace(&mut traffic, next)
+    }
+
+    /// No code panics while it holds the lock, so the data is always valid.
+    fn lock(&self) -> MutexGuard<'_, Traffic> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// A connection with a [`Meter`].
+pub(super) struct Metered<S> {
+    stream: S,
+    meter: Meter,
+    frame: FramePosition,
+    /// Whether something was written since the last flush. h2 flushes whenever it is polled.
+    is_dirty: bool,
+}
+
+/// The position in the sequence of frames.
+struct FramePosition {
+    /// Bytes until the next frame.
+    left: usize,
+    /// The header of the current frame, and how much of the next one has arrived.
+    header: [u8; HEAD],
+    filled: usize,
+}
+
+impl FramePosition {
+    fn advance(&mut self, mut bytes: &[u8], traffic: &mut Traffic) {
+        while !bytes.is_empty() {
+            if self.left == 0 {
+                let taken = bytes.len().min(HEAD - self.filled);
+                self.header[self.filled..][..taken].copy_from_slice(&bytes[..taken]);
+                (self.filled, bytes) = ((self.filled + taken) % HEAD, &bytes[taken..]);
+                if self.filled > 0 {
+                    return;
+                }
+                let [a, b, c, kind, ..] = self.header;
+                self.left = usize::from(a) << 16 | usize::from(b) << 8 | usize::from(c);
+                traffic.is_in_head |= kind == HEADERS;
+            }
+            let taken = bytes.len().min(self.left);
+            (self.left, bytes) = (self.left - taken, &bytes[taken..]);
+            if traffic.is_in_head {
+                traffic.head_bytes += taken;
+                let [_, _, _, kind, flags, ..] = self.header;
+                let is_last = matches!(kind, HEADERS | CONTINUATION) && flags & END_HEADERS != 0;
+                if is_last && self.left == 0 {
+                    (traffic.is_in_head, traffic.head_bytes) = (false, 0);
+                    traffic.has_completed_head = true;
+                }
+            }
+        }
+    }
+}
+
+impl<S> Metered<S> {
+    /// `arrived` was read from the connection already.
+    pub(super) fn new(stream: S, arrived: &[u8]) -> (Self, Meter) {
+        let meter = Meter::default();
+        let mut frame = FramePosition { left: PREFACE, header: [0; HEAD], filled: 0 };
+        frame.advance(arrived, &mut meter.lock());
+        (Self { stream, meter: meter.clone(), frame, is_dirty: false }, meter)
+    }
+
+    fn record(&mut self, written: Poll<io::Result<usize>>) -> Poll<io::Result<usize>> {
+        let mut traffic = self.meter.lock();
+        traffic.is_blocked = written.is_pending();
+        if let Poll::Ready(Ok(bytes)) = written {
+            traffic.written += bytes;
+            self.is_dirty = true;
+        }
+        written
+    }
+}
+
+impl<S: AsyncRead + Unpin> AsyncRead for Metered<S> {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        let Self { stream, meter, frame, .. } = &mut *self;
+        let mut traffic = meter.lock();
+        if traffic.read >= TURN_BYTES {
+            cx.waker().wake_by_ref();
+            return Poll::Pending;
+        }
+        let before = buffer.filled().len();
+        ready!(Pin::new(stream).poll_read(cx, buffer))?;
+        let read = &buffer.filled()[before..];
+        traffic.read += read.len();
+        frame.advance(read, &mut traffic);
+        Poll::Ready(Ok(()))
+    }
+}
+
+impl<S: AsyncWrite + Unpin> AsyncWrite for Metered<S> {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        let written = Pin::new(&mut self.stream).poll_write(cx, bytes);
+        self.record(written)
+    }
+
+    fn poll_write_vectored(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        slices: &[IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        let written = Pin::new(&mut self.stream).poll_write_vectored(cx, slices);
+        self.record(written)
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        self.stream.is_write_vectored()
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        if !self.is_dirty {
+            return Poll::Ready(Ok(()));
+        }
+        let flushed = Pin::new(&mut self.stream).poll_flush(cx);
+        self.is_dirty = flushed.is_pending();
+        self.meter.lock().is_blocked = flushed.is_pending();
+        flushed
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_shutdown(cx)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn head_lasts_from_its_first_frame_header_to_its_last_byte() {
+        let settings = b"\0\0\0\x04\0\0\0\0\0";
+        let head = b"\0\0\x02\x01\0\0\0\0\x01ab\0\0\x01\x09\x04\0\0\0\x01c";
+        let data = b"\0\0\x03\0\x05\0\0\0\x01abc";
+        let bytes = [&[b'x'; PREFACE][..], settings, head, data].concat();
+        let start = PREFACE + settings.len();
+        for len in 0..=bytes.len() {
+            for step in [1, 4, 100] {
+                let (mut metered, meter) = Metered::new((), &[]);
+                for part in bytes[..len].chunks(step) {
+                    metered.frame.advance(part, &mut meter.lock());
+                }
+                let traffic = meter.take();
+                assert_eq!(traffic.is_in_head, (start + HEAD..start + head.len()).contains(&len));
+                assert_eq!(traffic.has_completed_head, len >= start + head.len());
+            }
+        }
+    }
+}
