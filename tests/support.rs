@@ -19,6 +19,7 @@ pub(crate) mod dataset;
 pub(crate) mod dns;
 pub(crate) mod etcd;
 pub(crate) mod generated;
+pub(crate) mod grpc;
 pub(crate) mod identity;
 pub(crate) mod lag;
 pub(crate) mod left_out;

@@ -239,12 +239,12 @@ impl Image {
         })
     }
 
-    /// Bytes of memory for the children in the response to a read. Counting stops above `limit`.
+    /// Bytes of memory for the response to a read. Counting stops above `limit`.
     pub(crate) fn listing_cost(&self, path: &str, recursive: bool, limit: usize) -> usize {
         let path = path::clean(path);
-        let top = self.0.tree.lookup(&path).ok().and_then(Node::directory);
-        let mut open = Vec::from_iter(top.map(|id| (id, path.len())));
-        let mut cost = 0;
+        let Ok(top) = self.0.tree.lookup(&path) else { return 0 };
+        let mut open = Vec::from_iter(top.directory().map(|id| (id, path.len())));
+        let mut cost = 2 * top.value().map_or(0, <[u8]>::len);
         while let Some((id, parent_len)) = open.pop() {
             for node in self.0.tree.children(id).iter() {
                 if cost > limit {

@@ -10,7 +10,9 @@ pub mod cluster;
 pub mod database;
 pub mod discovery;
 pub mod flags;
+pub mod hpack;
 pub mod http;
+pub mod http2;
 pub mod image;
 pub mod log;
 mod memory;
@@ -26,11 +28,13 @@ use quorate_core::base::error::Refusal;
 pub type Target = (&'static str, fn(&[u8]));
 
 /// All targets. Each has a corpus of the same name.
-pub const TARGETS: [Target; 12] = [
+pub const TARGETS: [Target; 14] = [
     ("flags", flags::run),
     ("urls", urls::run),
     ("discovery", discovery::run),
     ("http", http::run),
+    ("hpack", hpack::run),
+    ("http2", http2::run),
     ("peer", peer::run),
     ("log", log::run),
     ("image", image::run),

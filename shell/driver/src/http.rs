@@ -24,6 +24,8 @@ pub(crate) use answer::{Answer, Parts, Streamed};
 pub(crate) use body::{Body, Broken, Feed, Whole, read_body};
 pub(crate) use client::{Connection, Failure, authority};
 pub(crate) use forwarded::URI_BYTES;
+#[cfg(feature = "fuzzing")]
+pub(crate) use http2::rewrite_authorities;
 pub(crate) use http2::{Call, Outgoing, RequestBody};
 pub(crate) use incoming::{Incoming, Request};
 pub use io::Io;

@@ -28,7 +28,7 @@ mod readiness;
 pub mod run;
 mod shared;
 mod signer;
-#[cfg(test)]
+#[cfg(any(test, feature = "fuzzing"))]
 mod testing;
 pub mod together;
 mod tokens;
@@ -43,4 +43,7 @@ pub use readiness::ReadinessListener;
 pub use run::{Driver, Machine};
 pub use shared::{Options, Queues};
 pub use signer::Signer;
+#[cfg(feature = "fuzzing")]
+#[doc(hidden)]
+pub use testing::fuzzing;
 pub use tokens::Front;

@@ -1,6 +1,11 @@
 //! A machine that exists only in memory, for the tests of this crate: paused time, connections
 //! that are pipes, and a disk that forgets.
 
+#![cfg_attr(not(test), allow(dead_code, clippy::unwrap_used, reason = "test code, for the fuzzer"))]
+
+#[cfg(feature = "fuzzing")]
+pub mod fuzzing;
+
 use std::collections::BTreeMap;
 use std::future::Future;
 use std::io;

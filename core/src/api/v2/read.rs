@@ -23,7 +23,7 @@ pub struct Read {
 }
 
 impl Read {
-    /// Bytes of the [budget](crate::api::budget) for listing a directory. Counting stops above `limit`.
+    /// Bytes of the [budget](crate::api::budget) for the response. Counting stops above `limit`.
     pub fn cost(&self, view: &View, limit: usize) -> usize {
         view.store.listing_cost(&self.path, self.recursive, limit)
     }

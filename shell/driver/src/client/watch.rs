@@ -61,6 +61,10 @@ impl<P: Platform> Parts for WatchBody<P> {
             }
         }
     }
+
+    fn is_shared(&self) -> bool {
+        true
+    }
 }
 
 impl<P: Platform> WatchBody<P> {

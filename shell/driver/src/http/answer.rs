@@ -50,6 +50,11 @@ pub(crate) trait Parts: Send {
         Ok(())
     }
 
+    /// Whether other clients get the same buffers. Then those do not count towards this client's budget.
+    fn is_shared(&self) -> bool {
+        false
+    }
+
     /// After status 101: the place for more of what the client sends, if the last was used up.
     fn input(&mut self) -> Option<&mut Bytes> {
         None
@@ -210,11 +215,16 @@ fn write_header(name: &str, value: &[u8], out: &mut Vec<u8>) {
     out.extend_from_slice(b"\r\n");
 }
 
+/// Writes what comes before a chunk of `len` bytes.
+pub(super) fn write_chunk_size(len: usize, out: &mut Vec<u8>) {
+    write!(out, "{len:x}\r\n").expect("writing to a vector cannot fail");
+}
+
 /// Writes a part of a body that is sent in chunks.
 pub(super) fn write_chunk(part: &[u8], out: &mut Vec<u8>) {
     // An empty chunk would end the body.
     if !part.is_empty() {
-        write!(out, "{:x}\r\n", part.len()).expect("writing to a vector cannot fail");
+        write_chunk_size(part.len(), out);
         out.extend_from_slice(part);
         out.extend_from_slice(b"\r\n");
     }

@@ -6,12 +6,13 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
+use bytes::Bytes;
 use quorate_core::api::budget::{Account, Reservation};
 use quorate_core::api::limits;
 use quorate_core::base::http::{Head, Method, Reply};
 use tracing::debug;
 
-use super::answer::{Answer, LastDate, Parts, Streamed, write_chunk};
+use super::answer::{Answer, LastDate, Parts, Streamed, write_chunk, write_chunk_size};
 use super::buffers;
 use super::incoming::{Incoming, Request, Source as _};
 use super::line::{Line, Terms};
@@ -23,6 +24,9 @@ use crate::platform::{Caller, Platform};
 
 /// Parts of a body that are known together are sent together, up to about this many bytes.
 const TOGETHER: usize = 64 * 1024;
+
+/// Bytes of a body that the memory of its connection covers.
+const SHORT_BODY: usize = 2048;
 
 /// How long the last answer on a connection may take to arrive.
 const LINGER: Duration = Duration::from_millis(500);
@@ -37,7 +41,17 @@ enum Next {
     Nothing,
 }
 
+/// What follows the gathered parts of a body.
+enum Gathered {
+    /// More parts.
+    Short,
+    /// A part that is not worth copying.
+    Long(Bytes),
+    End(After),
+}
+
 /// What happens after an answer.
+#[derive(Clone, Copy)]
 enum After {
     NextRequest,
     End {
@@ -182,6 +196,8 @@ impl<P: Platform, S: Service> Talk<'_, P, S> {
             }
             None => {
                 let body = if without_body { &[] } else { answer.body() };
+                let _held = (body.len() > SHORT_BODY)
+                    .then(|| self.buffer.account().responses().charge(body.len()));
                 if body.len() <= TOGETHER {
                     out.extend_from_slice(body);
                     self.write(&out, &mut stall, None).await?;
@@ -211,35 +227,50 @@ impl<P: Platform, S: Service> Talk<'_, P, S> {
         stall: &mut Stall<P>,
     ) -> io::Result<After> {
         loop {
-            let ended = poll_fn(|cx| self.gather(cx, &mut streamed, chunked, &mut out)).await;
-            self.write(&out, stall, Some(&mut *streamed.parts)).await?;
-            if let Some(after) = ended {
-                return Ok(after);
-            }
+            let gathered = poll_fn(|cx| self.gather(cx, &mut streamed, chunked, &mut out)).await;
+            let parts = &mut *streamed.parts;
+            let long = if let Gathered::Long(part) = &gathered { &part[..] } else { &[] };
+            let _held =
+                (!parts.is_shared()).then(|| self.buffer.account().responses().charge(long.len()));
+            let _gathered = self.buffer.account().responses().charge(out.len());
+            self.write(&out, stall, Some(parts)).await?;
             // Most streams are silent for long, and there may be many.
             buffers::give_back(std::mem::take(&mut out));
+            match &gathered {
+                Gathered::Short => {}
+                Gathered::Long(part) => {
+                    self.write(part, stall, Some(parts)).await?;
+                    out.extend(if chunked { &b"\r\n"[..] } else { &[] });
+                }
+                Gathered::End(after) => return Ok(*after),
+            }
         }
     }
 
-    /// Appends all parts to `out` that are known. Waits for one if `out` is empty. Returns what
-    /// follows at the end of the body.
+    /// Appends the short parts to `out` that are known. Waits for one if `out` is empty.
     fn gather(
         &mut self,
         cx: &mut Context<'_>,
         streamed: &mut Streamed,
         chunked: bool,
         out: &mut Vec<u8>,
-    ) -> Poll<Option<After>> {
+    ) -> Poll<Gathered> {
         while out.len() < TOGETHER {
             let mut awaits_input = false;
             if let Some(input) = streamed.parts.input() {
                 match self.line.poll_upgraded(cx) {
                     Poll::Ready(Some(arrived)) => *input = arrived,
-                    Poll::Ready(None) => return Poll::Ready(Some(After::BreakOff)),
+                    Poll::Ready(None) => return Poll::Ready(Gathered::End(After::BreakOff)),
                     Poll::Pending => awaits_input = true,
                 }
             }
             match streamed.parts.poll_part(cx) {
+                Poll::Ready(Some(Ok(part))) if part.len() > TOGETHER => {
+                    if chunked {
+                        write_chunk_size(part.len(), out);
+                    }
+                    return Poll::Ready(Gathered::Long(part));
+                }
                 Poll::Ready(Some(Ok(part))) => {
                     if out.capacity() == 0 && !part.is_empty() {
                         *out = buffers::take();
@@ -248,33 +279,32 @@ impl<P: Platform, S: Service> Talk<'_, P, S> {
                 }
                 Poll::Ready(Some(Err(cause))) => {
                     debug!(port = self.place.doors.door.name, %cause, "an answer breaks off");
-                    return Poll::Ready(Some(After::BreakOff));
+                    return Poll::Ready(Gathered::End(After::BreakOff));
                 }
                 Poll::Ready(None) => {
                     if chunked {
                         out.extend_from_slice(b"0\r\n\r\n");
                     }
-                    return Poll::Ready(Some(After::NextRequest));
+                    return Poll::Ready(Gathered::End(After::NextRequest));
                 }
                 Poll::Pending if !out.is_empty() => break,
                 Poll::Pending if !awaits_input && streamed.parts.input().is_some() => {}
                 Poll::Pending if streamed.waits => {
-                    return self.line.poll_closed(cx).map(|()| Some(After::BreakOff));
+                    return self.line.poll_closed(cx).map(|()| Gathered::End(After::BreakOff));
                 }
                 Poll::Pending => return Poll::Pending,
             }
         }
-        Poll::Ready(None)
+        Poll::Ready(Gathered::Short)
     }
 
-    /// Writes and flushes `bytes`. While that is blocked, they count towards the client's budget.
+    /// Writes and flushes `bytes`.
     async fn write(
         &mut self,
         mut bytes: &[u8],
         stall: &mut Stall<P>,
         mut parts: Option<&mut (dyn Parts + 'static)>,
     ) -> io::Result<()> {
-        let (len, mut held) = (bytes.len(), None);
         poll_fn(|cx| {
             let before = bytes.len();
             let written = self.line.poll_write(cx, &mut bytes)?;
@@ -284,7 +314,6 @@ impl<P: Platform, S: Service> Talk<'_, P, S> {
             if written.is_ready() && self.line.poll_flush(cx)?.is_ready() {
                 return Poll::Ready(Ok(()));
             }
-            held.get_or_insert_with(|| self.buffer.account().responses().charge(len));
             let cause = ready!(stall.poll(&self.place.platform, cx, parts.as_deref_mut()));
             Poll::Ready(Err(io::Error::new(io::ErrorKind::TimedOut, cause)))
         })

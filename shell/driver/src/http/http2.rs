@@ -36,6 +36,8 @@ pub(crate) use outgoing::Outgoing;
 pub(crate) use request_body::RequestBody;
 use together::Together;
 use tolerant::Tolerant;
+#[cfg(feature = "fuzzing")]
+pub(crate) use tolerant::rewrite_authorities;
 
 /// A call as it comes over HTTP/2.
 pub(crate) type Call = hyper::Request<RequestBody>;

@@ -3,6 +3,7 @@
 mod busy;
 mod clients;
 mod counted;
+mod http2;
 mod peers;
 mod script;
 mod users;

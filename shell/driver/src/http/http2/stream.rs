@@ -181,7 +181,9 @@ impl<P: Platform> Sender<'_, P> {
         mut data: Bytes,
         mut parts: Option<&mut (dyn Parts + 'static)>,
     ) -> Result<(), Broken> {
-        let mut reservation = Some(self.account.charge(QUEUED_BYTES + data.len()));
+        let is_shared = parts.as_ref().is_some_and(|parts| parts.is_shared());
+        let own_bytes = if is_shared { 0 } else { data.len() };
+        let mut reservation = Some(self.account.charge(QUEUED_BYTES + own_bytes));
         while !data.is_empty() {
             self.stream.reserve_capacity(data.len());
             let capacity = poll_fn(|cx| self.poll_capacity(cx, parts.as_deref_mut())).await?;

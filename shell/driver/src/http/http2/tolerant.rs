@@ -151,6 +151,14 @@ impl Frames {
     }
 }
 
+/// What is passed on of `bytes`, which arrive in pieces of `size`.
+#[cfg(feature = "fuzzing")]
+pub(crate) fn rewrite_authorities(bytes: &[u8], size: usize) -> Vec<u8> {
+    let (mut frames, mut out) = (Frames::new(), Vec::new());
+    bytes.chunks(size).for_each(|piece| frames.pass(piece, &mut out));
+    out
+}
+
 /// The headers in the payload of a frame.
 fn block(payload: &mut [u8], flags: u8) -> Option<&mut [u8]> {
     let (mut from, mut to) = (0, payload.len());

@@ -13,6 +13,7 @@ use quorate_core::base::timer::Timer;
 use quorate_core::base::url::Url;
 use quorate_core::cluster::Cluster;
 use quorate_core::cluster::identity::{Introduction, Nonce};
+use quorate_core::config::Resources;
 use quorate_core::interface::v3::{Ask, Outcome, Remaining, Told, Write};
 use quorate_core::interface::{Exit, Input, Output, Peer, Request, Response, Stamp, View};
 use quorate_core::keyspace::Keyspace;
@@ -73,6 +74,8 @@ pub(super) struct Script {
     pub(super) events: usize,
     /// The users of the v2 API.
     pub(super) auth: Arc<Auth>,
+    /// What clients may cost.
+    pub(super) resources: Resources,
 }
 
 pub(super) struct Scripted {
@@ -96,7 +99,7 @@ pub(super) struct Running {
 
 /// Starts a machine.
 pub(super) fn start(network: &Network, script: Script) -> Running {
-    let heard = Heard::default();
+    let (heard, resources) = (Heard::default(), script.resources);
     let memory = Memory::new(network.clone());
     let machine = Scripted {
         script,
@@ -109,7 +112,7 @@ pub(super) fn start(network: &Network, script: Script) -> Running {
         begun: false,
     };
     let options = Options { request_timeout: REQUEST_TIMEOUT, ..Options::default() };
-    let driver = Driver::new(memory.clone(), machine, options);
+    let driver = Driver::new(memory.clone(), machine, options).with_resources(resources);
     let stopper = driver.stopper();
     Running { heard, memory, stopper, task: tokio::spawn(driver.run()) }
 }

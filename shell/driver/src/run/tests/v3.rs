@@ -95,7 +95,7 @@ impl Answers {
     }
 
     /// The status and the message, once there are no more answers.
-    async fn status(mut self) -> (String, String) {
+    pub(super) async fn status(mut self) -> (String, String) {
         assert_eq!(self.next().await, None);
         let text = |name| self.trailers.get(name).map(|text| text.to_str().unwrap().to_owned());
         (text("grpc-status").unwrap(), text("grpc-message").unwrap_or_default())

@@ -1,0 +1,43 @@
+//! What the fuzz targets need of this crate.
+
+use quorate_core::config::{Resources, Settings};
+use quorate_core::{Config, Node};
+use tokio::io::DuplexStream;
+
+use super::{Memory, Network};
+use crate::platform::Platform as _;
+use crate::run::{Driver, Options};
+
+/// Passes the bytes of an HTTP/2 connection through the rewriter of authorities, in pieces of `size`.
+pub fn rewrite_authorities(bytes: &[u8], size: usize) -> Vec<u8> {
+    crate::http::rewrite_authorities(bytes, size)
+}
+
+/// A cluster of one member, whose connections are pipes and whose disk forgets.
+pub struct Member(Memory);
+
+impl Member {
+    /// Starts a member on the current runtime.
+    ///
+    /// # Panics
+    /// If the settings are invalid.
+    pub fn start(settings: Settings) -> Self {
+        let memory = Memory::new(Network::default());
+        let settings = settings
+            .flag("listen-client-urls", "http://node:2379")
+            .flag("advertise-client-urls", "http://node:2379");
+        let config = Config::validate(settings, memory.entropy()).expect("the settings are valid");
+        let (options, resources) = (Options::of(&config), Resources::of(&config));
+        let node = Node::new(config, memory.entropy(), memory.now());
+        tokio::spawn(Driver::new(memory.clone(), node, options).with_resources(resources).run());
+        Self(memory)
+    }
+
+    /// Connects to the client port.
+    ///
+    /// # Panics
+    /// If the member does not listen.
+    pub async fn connect(&self) -> DuplexStream {
+        self.0.dial(2379).await
+    }
+}

@@ -1,0 +1,378 @@
+//! No client can take a member down, and large but honest clients are served.
+
+use std::io::Write as _;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use bytes::Bytes;
+use quorate_core::api::v3::{Answer, Method, Request};
+use quorate_core::messages::auth::AuthenticateRequest;
+use quorate_core::messages::kv::{
+    CompactionRequest, DeleteRangeRequest, Operation, PutRequest, RangeRequest, RequestOp,
+    TxnRequest,
+};
+use quorate_core::messages::lease::{LeaseGrantRequest, LeaseKeepAliveRequest};
+use quorate_core::messages::watch::{WatchAsked, WatchCreateRequest, WatchRequest};
+use tokio::task::JoinSet;
+
+use crate::support::cluster::{Cluster, with_ulimits};
+use crate::support::grpc::{Call, Grpc, frame};
+use crate::support::raw;
+use crate::support::wait::wait_until;
+use crate::v3_users::{guard, log_in};
+
+const MB: usize = 1_000_000;
+const NO_SPACE: &str = "8 etcdserver: mvcc: database space exceeded";
+
+fn run<T>(test: impl Future<Output = T>) -> T {
+    let mut runtime = tokio::runtime::Builder::new_current_thread();
+    runtime.enable_all().build().expect("a runtime").block_on(test)
+}
+
+/// Starts the only member of a cluster with 1 GiB of heap.
+fn start_small(cluster: &mut Cluster) {
+    let mut command = cluster.command(0);
+    command.args(["-initial-cluster", &cluster.list()]);
+    cluster.start_as(0, with_ulimits(&command, &[format!("-d {}", 1 << 20)]));
+    cluster.await_ready();
+}
+
+fn small_member(flags: &[&str]) -> Cluster {
+    let mut cluster = Cluster::new(1).with_flags(flags);
+    start_small(&mut cluster);
+    cluster
+}
+
+fn metric(cluster: &Cluster, name: &str) -> usize {
+    let text = raw::ask(&cluster.url(0, ""), b"GET /metrics HTTP/1.0\r\n\r\n");
+    let value = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
+    value.and_then(|value| value.parse().ok()).unwrap_or_else(|| panic!("no {name}: {text}"))
+}
+
+fn put(key: impl Into<Bytes>, len: usize) -> PutRequest {
+    PutRequest { key: key.into(), value: vec![b'x'; len].into(), ..PutRequest::default() }
+}
+
+/// All keys that begin with this letter.
+fn prefix(letter: u8) -> RangeRequest {
+    let (key, range_end) = (vec![letter].into(), vec![letter + 1].into());
+    RangeRequest { key, range_end, ..RangeRequest::default() }
+}
+
+fn txn(operations: impl IntoIterator<Item = Operation>) -> Request {
+    let success = operations.into_iter().map(|op| RequestOp { request: Some(op) }).collect();
+    Request::Txn(TxnRequest { success, ..TxnRequest::default() })
+}
+
+fn watch(create: WatchCreateRequest) -> Request {
+    Request::Watch(WatchRequest { request_union: Some(WatchAsked::CreateRequest(create)) })
+}
+
+fn grant(id: i64, ttl: i64) -> Request {
+    Request::LeaseGrant(LeaseGrantRequest { ttl, id })
+}
+
+/// Makes all calls, 256 at a time. Returns the errors.
+async fn call_all(client: &Grpc, requests: impl Iterator<Item = Request>) -> Vec<String> {
+    let (mut calls, mut errors) = (JoinSet::new(), Vec::new());
+    for request in requests {
+        let client = client.clone();
+        calls.spawn(async move { client.call(&request).await.err() });
+        if calls.len() >= 256 {
+            errors.extend(calls.join_next().await.and_then(|ended| ended.expect("no panic")));
+        }
+    }
+    errors.extend(calls.join_all().await.into_iter().flatten());
+    errors
+}
+
+/// Writes 100,000 small keys below `s`, and 40 values of 1 MB below `b`.
+async fn fill(client: &Grpc) {
+    let batch = |batch| txn((0..100).map(|key| Operation::Put(put(format!("s/{batch}/{key}"), 1))));
+    assert_eq!(call_all(client, (0..1000).map(batch)).await, [""; 0]);
+    overwrite_large_values(client).await;
+}
+
+/// Returns the last revision.
+async fn overwrite_large_values(client: &Grpc) -> i64 {
+    let mut revision = 0;
+    for key in 0..40 {
+        // The careless clients may have left no room for a large request.
+        if let Ok(Answer::Put(put)) = client.call(&Request::Put(put(format!("b/{key}"), MB))).await
+        {
+            revision = put.header.unwrap_or_default().revision;
+        }
+    }
+    revision
+}
+
+/// One kind of careless client. It returns the calls that it leaves open.
+async fn misbehave(kind: usize, client: Grpc) -> Result<Vec<Call>, String> {
+    let mut open = Vec::new();
+    let read = |letter| Operation::Range(prefix(letter));
+    match kind {
+        // Huge transactions, and readers that stall.
+        0 => {
+            let sorted = RangeRequest { sort_order: 2, ..prefix(b's') };
+            for request in [
+                txn([Operation::Put(put("x", 1))].into_iter().chain(vec![read(b's'); 127])),
+                txn(vec![read(b's'); 128]),
+                txn([Operation::Put(put("x", 1)), read(b'b')]),
+                txn([read(b'b')]),
+                Request::Range(sorted),
+                Request::Range(prefix(b'b')),
+                Request::RangeStream(prefix(b'b')),
+            ] {
+                for _ in 0..3 {
+                    let mut call = client.start(&request).await?;
+                    drop(tokio::time::timeout(Duration::from_secs(1), call.head()).await);
+                    open.push(call);
+                }
+            }
+        }
+        // Unfinished requests.
+        1 => {
+            let unfinished = frame(&vec![0; 2 * MB]).slice(..2 * MB - 1000);
+            for _ in 0..200 {
+                open.push(client.open(Method::Put).await?);
+                open.last_mut().expect("it was added").send_bytes(unfinished.clone(), false);
+            }
+        }
+        // A million empty operations.
+        2 => {
+            let empty = frame(&[0x12, 0].repeat(MB));
+            for _ in 0..5 {
+                let mut call = client.open(Method::Txn).await?;
+                call.send_bytes(empty.clone(), true);
+                call.next().await.expect_err("it has too many operations");
+            }
+        }
+        // Streams.
+        3 => {
+            for _ in 0..8000 {
+                open.push(client.open(Method::Watch).await?);
+            }
+        }
+        // Watches with long keys, and watches whose events are not read.
+        4 => {
+            let mut long = client.open(Method::Watch).await?;
+            let create = WatchCreateRequest { key: vec![b'k'; MB].into(), ..Default::default() };
+            let create = frame(&watch(create).encode());
+            (0..200).for_each(|_| long.send_bytes(create.clone(), false));
+            open.push(long);
+            let RangeRequest { key, range_end, .. } = prefix(b'b');
+            let events =
+                watch(WatchCreateRequest { key, range_end, prev_kv: true, ..Default::default() });
+            for _ in 0..200 {
+                open.push(client.start(&events).await?);
+            }
+        }
+        5 => drop(call_all(&client, (0..5000).map(|_| grant(0, 9_000_000_000))).await),
+        _ => {
+            let (name, password) = ("u1".into(), "u1".into());
+            let login = Request::Authenticate(AuthenticateRequest { name, password });
+            call_all(&client, std::iter::repeat_n(login, 2000)).await;
+        }
+    }
+    Ok(open)
+}
+
+/// Writes and reads until `done`. Returns how often.
+async fn behave(client: Grpc, done: Arc<AtomicBool>) -> usize {
+    let mut rounds = 0;
+    while !done.load(Ordering::Relaxed) {
+        rounds += 1;
+        client.call(&Request::Put(put("k", rounds % 1000))).await.expect("the write is served");
+        let read = Request::Range(RangeRequest { key: "k".into(), ..RangeRequest::default() });
+        let read = client.call(&read).await.expect("the read is served");
+        assert!(matches!(read, Answer::Range(read) if read.kvs[0].value.len() == rounds % 1000));
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+    rounds
+}
+
+#[test]
+#[ignore = "slow"]
+fn member_with_1_gib_serves_a_polite_client_among_careless_ones() {
+    // The client shares its processors with the member, and must not run into a timeout.
+    let mut cluster = small_member(&["-bcrypt-cost", "4", "-election-timeout", "20000"]);
+    let url = cluster.url(0, "");
+    run(async { fill(&Grpc::connect(&url, "").await.unwrap()).await });
+    guard(&cluster);
+    let (root, user) = (log_in(&cluster, 0, "root"), log_in(&cluster, 0, "u0"));
+
+    let stalled_json: Vec<_> = (0..10)
+        .map(|_| {
+            let mut connection = raw::connect(&url);
+            let body = r#"{"key":"Yg==","range_end":"Yw=="}"#;
+            let head = format!("POST /v3/kv/range HTTP/1.0\r\nAuthorization: {root}\r\n");
+            write!(connection, "{head}Content-Length: {}\r\n\r\n{body}", body.len()).unwrap();
+            connection
+        })
+        .collect();
+    let (done, polite_url) = (Arc::new(AtomicBool::new(false)), url.clone());
+    let is_done = Arc::clone(&done);
+    let polite = std::thread::spawn(move || {
+        run(async { behave(Grpc::connect(&polite_url, &user).await.unwrap(), is_done).await })
+    });
+    run(async {
+        let mut careless = JoinSet::new();
+        for (kind, token) in
+            (0..7).flat_map(|kind| [&root, &root, &root, ""].map(|token| (kind, token)))
+        {
+            let (url, token) = (url.clone(), token.to_owned());
+            careless
+                .spawn(async move { misbehave(kind, Grpc::connect(&url, &token).await?).await });
+        }
+        let writer = Grpc::connect(&url, &root).await.unwrap();
+        let churn = async {
+            for _ in 0..3 {
+                let revision = overwrite_large_values(&writer).await;
+                drop(
+                    writer
+                        .call(&Request::Compact(CompactionRequest { revision, physical: false }))
+                        .await,
+                );
+            }
+        };
+        churn.await;
+        let left_open = careless.join_all().await;
+        assert!(left_open.iter().flatten().map(Vec::len).sum::<usize>() > 20_000);
+        overwrite_large_values(&writer).await;
+    });
+    done.store(true, Ordering::Relaxed);
+    assert!(polite.join().expect("no request has failed") > 10);
+    assert!(metric(&cluster, "quorate_client_memory_refusals_total") > 100);
+
+    drop(stalled_json);
+    wait_until("the memory is returned", || metric(&cluster, "quorate_client_memory_bytes") < MB);
+    cluster.kill(0);
+    start_small(&mut cluster);
+}
+
+#[test]
+#[ignore = "slow"]
+fn member_with_1_gib_holds_200_000_watches_and_renews_100_000_leases() {
+    let cluster = small_member(&[]);
+    run(async {
+        let url = cluster.url(0, "");
+        let mut streams = Vec::new();
+        for stream in 0..4 {
+            let mut call =
+                Grpc::connect(&url, "").await.unwrap().open(Method::Watch).await.unwrap();
+            for key in (0..50_000).map(|key| format!("/service/{stream}/{key}")) {
+                call.send(&watch(WatchCreateRequest { key: key.into(), ..Default::default() }));
+            }
+            for _ in 0..50_000 {
+                let created = call.next().await.unwrap();
+                assert!(matches!(&created, Answer::Watch(watch) if !watch.canceled), "{created:?}");
+            }
+            streams.push(call);
+        }
+        let client = Grpc::connect(&url, "").await.unwrap();
+        assert_eq!(call_all(&client, (1..=100_000).map(|id| grant(id, 600))).await, [""; 0]);
+
+        // Go's client sends all renewals that are due at once.
+        let mut renewals = client.open(Method::LeaseKeepAlive).await.unwrap();
+        (1..=100_000)
+            .for_each(|id| renewals.send(&Request::LeaseKeepAlive(LeaseKeepAliveRequest { id })));
+        for id in 1..=100_000 {
+            let Answer::LeaseKeepAlive(renewed) = renewals.next().await.unwrap() else { panic!() };
+            assert_eq!((renewed.id, renewed.ttl), (id, 600));
+        }
+
+        client.call(&Request::Put(put("/service/3/49999", 1))).await.unwrap();
+        let event = streams[3].next().await.unwrap();
+        assert!(matches!(event, Answer::Watch(watch) if watch.watch_id == 49_999));
+    });
+}
+
+#[test]
+fn write_whose_response_cannot_fit_is_refused_before_it_is_applied() {
+    let cluster = small_member(&["-max-client-memory-bytes", "20000000"]);
+    run(async {
+        let client = Grpc::connect(&cluster.url(0, ""), "").await.unwrap();
+        overwrite_large_values(&client).await;
+        let RangeRequest { key, range_end, .. } = prefix(b'b');
+        for request in [
+            txn([Operation::Put(put("b/new", 1)), Operation::Range(prefix(b'b'))]),
+            Request::DeleteRange(DeleteRangeRequest { key, range_end, prev_kv: true }),
+            Request::Range(RangeRequest { sort_order: 2, ..prefix(b'b') }),
+        ] {
+            let refused = client.call(&request).await.unwrap_err();
+            assert!(
+                refused.starts_with("8 ") && refused.contains("-max-client-memory-bytes"),
+                "{refused}"
+            );
+        }
+        // A range in key order needs no more than a chunk.
+        let all = client.call(&Request::Range(prefix(b'b'))).await.unwrap();
+        assert!(matches!(all, Answer::Range(all) if all.kvs.len() == 40));
+    });
+}
+
+#[test]
+fn stalled_reader_is_dropped_when_its_version_is_compacted() {
+    let cluster = small_member(&["-max-client-memory-bytes", "20000000", "-send-timeout", "0"]);
+    run(async {
+        let client = Grpc::connect(&cluster.url(0, ""), "").await.unwrap();
+        // Keys stay on the heap.
+        let long_key = |key| Request::Put(put(format!("b/{key}{}", "x".repeat(MB)), 0));
+        for key in 0..20 {
+            client.call(&long_key(key)).await.unwrap();
+        }
+        let mut stalled = client.start(&Request::Range(prefix(b'b'))).await.unwrap();
+        stalled.head().await.unwrap();
+        let RangeRequest { key, range_end, .. } = prefix(b'b');
+        let delete = DeleteRangeRequest { key, range_end, prev_kv: false };
+        client.call(&Request::DeleteRange(delete)).await.unwrap();
+        let Ok(Answer::Put(last)) = client.call(&Request::Put(put("a", 1))).await else { panic!() };
+        let revision = last.header.unwrap().revision;
+        client
+            .call(&Request::Compact(CompactionRequest { revision, physical: false }))
+            .await
+            .unwrap();
+        wait_until("the reader is dropped", || {
+            // Readers learn of the sweep with the next change.
+            cluster.put(0, "/tick", "");
+            metric(&cluster, "quorate_client_memory_bytes") < MB / 2
+        });
+        stalled.next().await.expect_err("the response is cut off");
+    });
+}
+
+#[test]
+fn leases_count_towards_the_quota() {
+    let cluster = small_member(&["-quota-backend-bytes", "300000"]);
+    let errors = run(async {
+        let client = Grpc::connect(&cluster.url(0, ""), "").await.unwrap();
+        call_all(&client, (1..=3000).map(|id| grant(id, 600))).await
+    });
+    assert!((1000..2500).contains(&errors.len()) && errors[0] == NO_SPACE, "{:?}", errors.first());
+}
+
+#[test]
+fn kept_values_count_towards_the_quota_while_their_writes_are_in_flight() {
+    let cluster = small_member(&["-quota-backend-bytes", "10000000"]);
+    let errors = run(async {
+        let client = Grpc::connect(&cluster.url(0, ""), "").await.unwrap();
+        client.call(&Request::Put(put("a", MB))).await.unwrap();
+        let again = Request::Put(PutRequest { ignore_value: true, ..put("a", 0) });
+        call_all(&client, std::iter::repeat_n(again, 200)).await
+    });
+    assert!(errors.len() >= 190 && errors[0] == NO_SPACE, "{} {:?}", errors.len(), errors.first());
+}
+
+#[test]
+fn v2_listing_that_cannot_fit_is_refused() {
+    let cluster = small_member(&["-max-client-memory-bytes", "20000000"]);
+    for key in 0..6 {
+        cluster.put(0, &format!("/dir/{key}"), &"x".repeat(MB)).ok();
+    }
+    for query in ["", "?quorum=true"] {
+        let refused = cluster.client.get(&cluster.url(0, &format!("/v2/keys/dir{query}"))).unwrap();
+        assert_eq!(refused.status, 429, "{query}");
+    }
+    cluster.get_local(0, "/dir/0").ok();
+}

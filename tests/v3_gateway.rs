@@ -1,0 +1,115 @@
+//! What the JSON gateway takes besides plain requests: WebSockets, gRPC metadata, and odd chunks.
+
+use std::io::{BufRead as _, BufReader, Read as _, Write as _};
+use std::net::TcpStream;
+
+use serde_json::{Value, json};
+
+use crate::support::cluster::Cluster;
+use crate::support::raw;
+use crate::v3_users::{ask, guard, log_in};
+
+struct WebSocket(BufReader<TcpStream>);
+
+impl WebSocket {
+    /// Returns the head of the response too.
+    fn open(cluster: &Cluster, path: &str, headers: &str) -> (Self, String) {
+        let mut stream = BufReader::new(raw::connect(&cluster.url(0, "")));
+        let request = format!(
+            "GET {path} HTTP/1.1\r\nHost: a\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n\
+             Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\nSec-WebSocket-Version: 13\r\n{headers}\r\n"
+        );
+        stream.get_mut().write_all(request.as_bytes()).expect("the member reads");
+        let mut head = String::new();
+        while stream.read_line(&mut head).expect("a response") > 2 {}
+        (Self(stream), head)
+    }
+
+    fn send(&mut self, opcode: u8, payload: &str) {
+        let len = u16::try_from(payload.len()).expect("it is short").to_be_bytes();
+        let len =
+            if payload.len() < 126 { vec![0x80 | len[1]] } else { vec![0xfe, len[0], len[1]] };
+        let masked: Vec<u8> = payload.bytes().map(|byte| byte ^ 7).collect();
+        let frame = [&[0x80 | opcode][..], &len, &[7; 4], &masked].concat();
+        self.0.get_mut().write_all(&frame).expect("the member reads");
+    }
+
+    fn read(&mut self, len: usize) -> Vec<u8> {
+        let mut bytes = vec![0; len];
+        self.0.read_exact(&mut bytes).expect("the member sends it");
+        bytes
+    }
+
+    /// The opcode and payload of the next frame.
+    fn frame(&mut self) -> (u8, Vec<u8>) {
+        let header = self.read(2);
+        let len = match header[1] {
+            126 => self.read(2).iter().fold(0, |len, byte| len << 8 | usize::from(*byte)),
+            short => short.into(),
+        };
+        (header[0] & 0x0f, self.read(len))
+    }
+
+    fn message(&mut self) -> Value {
+        serde_json::from_slice(&self.frame().1).expect("a frame has one message")
+    }
+}
+
+#[test]
+fn websocket_carries_many_watches_with_the_login_of_a_browser() {
+    let cluster = Cluster::started(1);
+    guard(&cluster);
+    let token = log_in(&cluster, 0, "u0");
+    let protocol = format!("Sec-WebSocket-Protocol: Bearer, {token}\r\n");
+    let (mut socket, head) = WebSocket::open(&cluster, "/v3/watch", &protocol);
+    assert!(head.starts_with("HTTP/1.1 101") && head.contains(": Bearer\r\n"), "{head}");
+
+    (0..500).for_each(|_| socket.send(1, r#"{"create_request":{"key":"aw=="}}"#));
+    (0..500).for_each(|_| assert_eq!(socket.message()["result"]["canceled"], Value::Null));
+    socket.send(9, "ping");
+    assert_eq!(socket.frame(), (10, b"ping".to_vec()));
+    ask(&cluster, 0, &token, "kv/put", &json!({"key": "aw==", "value": "eA=="})).ok();
+    (0..500)
+        .for_each(|_| assert_eq!(socket.message()["result"]["events"][0]["kv"]["value"], "eA=="));
+
+    socket.send(1, "nonsense");
+    assert_eq!(socket.message()["error"]["grpc_code"], 2);
+    assert_eq!(socket.frame().0, 8);
+}
+
+#[test]
+fn websocket_is_refused_for_foreign_pages_and_unary_methods() {
+    let cluster = Cluster::started(1);
+    for (path, headers, status) in
+        [("/v3/watch", "Origin: http://elsewhere\r\n", 403), ("/v3/kv/put", "", 405)]
+    {
+        assert_eq!(raw::status(&WebSocket::open(&cluster, path, headers).1), Some(status));
+    }
+}
+
+#[test]
+fn token_is_taken_from_grpc_metadata() {
+    let cluster = Cluster::started(1);
+    guard(&cluster);
+    let request = format!(
+        "POST /v3/kv/range HTTP/1.0\r\nGrpc-Metadata-Token: {}\r\nContent-Length: 14\r\n\r\n{}",
+        log_in(&cluster, 0, "u0"),
+        json!({"key": "aw=="})
+    );
+    assert_eq!(raw::status(&raw::ask(&cluster.url(0, ""), request.as_bytes())), Some(200));
+}
+
+#[test]
+fn long_chunk_extensions_are_refused_and_ambiguous_lengths_close_the_connection() {
+    let cluster = Cluster::started(1);
+    let request = |headers: &str, extension: usize| {
+        let head =
+            "POST /v3/maintenance/status HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n";
+        let request =
+            format!("{head}{headers}\r\n2;{}\r\n{{}}\r\n0\r\n\r\n", "x".repeat(extension));
+        raw::ask_and_finish(&cluster.url(0, ""), request.as_bytes())
+    };
+    assert!(request("", 100).starts_with("HTTP/1.1 200") && !request("", 100).contains("close"));
+    assert_eq!(raw::status(&request("", 20_000)), Some(400));
+    assert!(request("Content-Length: 2\r\n", 0).contains("Connection: close"));
+}
