@@ -122,6 +122,7 @@ fn goes_on_as_etcd(members: usize, killed: bool) {
     for (member, to) in all.iter().zip(&made) {
         let said = imported(&cluster.data_dir(*member), to);
         assert!(said.contains("for the v3 API, it has"), "{said}");
+        assert!(to.join("quorate/from-etcd3").exists(), "a trusted CA must demand certificates");
     }
 
     cluster.start_all();
@@ -182,6 +183,7 @@ fn a_snapshot_of_etcd_is_restored_with_higher_revisions() {
     for member in 0..3 {
         let said = restored(&ours, member, &file);
         assert!(said.contains("of etcd: v3 keys"), "{said}");
+        assert!(ours.data_dir(member).join("quorate/from-etcd3").exists());
     }
     ours.start_all();
     ours.await_ready();

@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use crate::support::cluster::Cluster;
 use crate::support::generated::root;
-use crate::support::wait::wait_until;
+use crate::support::wait::{wait_for, wait_until};
 use crate::support::{Missing, left_out, sandbox};
 
 /// Labels that Prometheus itself adds to each metric.
@@ -223,4 +223,18 @@ fn full_store_shows_in_the_metrics() {
         crate::v3_users::ask(&cluster, 0, "", "kv/put", &put);
         metrics().contains("\nquorate_alarm_nospace 1\n")
     });
+}
+
+/// Queries add up the buckets of a cluster that has members of both.
+#[test]
+fn round_trip_histogram_has_the_last_bucket_of_etcd() {
+    let cluster = Cluster::started(2);
+    let url = cluster.url(cluster.leader(), "/metrics");
+    let last = wait_for("a heartbeat was timed", || {
+        let metrics = cluster.client.get(&url).expect("answered").body;
+        let name = "etcd_network_peer_round_trip_time_seconds_bucket";
+        let mut buckets = metrics.lines().filter(|line| line.starts_with(name));
+        buckets.nth_back(1).map(str::to_owned)
+    });
+    assert!(last.contains(r#"le="3.2768""#), "{last}");
 }

@@ -1,8 +1,9 @@
 //! Signed tokens of the v3 API: `-auth-token jwt,…`.
 
 use std::fs;
+use std::io::Write as _;
 use std::path::Path;
-use std::process::Command;
+use std::process::{Command, Stdio};
 
 use serde_json::{Value, json};
 
@@ -66,6 +67,49 @@ fn a_signed_token_ends_only_with_its_password() {
     }
     ask(&cluster, 2, &root, "auth/user/changepw", &json!({"name": "u1", "password": "new"})).ok();
     assert_eq!(ask(&cluster, 2, &user, "kv/range", &read).status, 401);
+}
+
+#[test]
+fn expired_token_opens_no_watch_on_its_stream() {
+    let Some(etcdctl) = etcd::client_for("watches with an expired token") else { return };
+    let keys = tempfile::tempdir().expect("a directory for the keys");
+    let flag = flag(keys.path(), "HS256", "rand -hex -out KEY 64") + ",ttl=8s";
+    let mut cluster = Cluster::new(1).with_flags(&[&flag]);
+    cluster.start_all();
+    cluster.await_ready();
+    guard(&cluster);
+    let output = cluster.dir().join("watched");
+    let file = fs::File::create(&output).expect("a file is created");
+    let mut command = Command::new(etcdctl);
+    isolate(&mut command);
+    command.env("ETCDCTL_API", "3").args(["--endpoints", &cluster.url(0, "")]);
+    command.args(["--user", "u1:u1", "watch", "-i"]).stdin(Stdio::piped());
+    command.stdout(file.try_clone().expect("a descriptor is duplicated")).stderr(file);
+    // It exits at the end of its input.
+    let mut client = command.spawn().expect("it runs");
+    let mut input = client.stdin.take().expect("it is piped");
+    let said = || fs::read_to_string(&output).expect("it is text");
+    writeln!(input, "watch --rev 1 k").expect("it is sent");
+    wait_until("the first watch gets the key", || said().contains("PUT"));
+
+    let later = log_in(&cluster, 0, "u1");
+    wait_until("even a later token has expired", || {
+        ask(&cluster, 0, &later, "kv/range", &json!({"key": "aw=="})).status == 401
+    });
+    let logins = || {
+        let metrics = cluster.client.get(&cluster.url(0, "/metrics")).expect("answered").body;
+        let counts = metrics.lines().filter(|line| line.starts_with("grpc_server_started_total"));
+        counts.filter(|line| line.contains("Authenticate")).collect::<String>()
+    };
+    let before = logins();
+    writeln!(input, "watch --rev 1 k").expect("it is sent");
+    wait_until("the second watch is answered", || {
+        said().contains("invalid auth token") || said().matches("PUT").count() > 1
+    });
+    // Some releases of etcdctl log in again when a watch is refused, and repeat it.
+    assert!(said().matches("PUT").count() == 1 || logins() != before, "{}", said());
+    drop(input);
+    client.wait().expect("it exits");
 }
 
 #[test]

@@ -255,7 +255,7 @@ impl Image {
 
 /// Whether the claim `aud` names this service. One key may sign tokens for several (RFC 7519, 4.1.3).
 fn is_for_us(audience: &Value) -> bool {
-    let names = audience.as_array().map_or(core::slice::from_ref(audience), Vec::as_slice);
+    let names = audience.as_array().map_or_else(|| core::slice::from_ref(audience), Vec::as_slice);
     names.iter().any(|name| matches!(name.as_str(), Some("etcd" | "quorate")))
 }
 
