@@ -48,6 +48,8 @@ pub struct Stream {
     looked_at: i64,
     /// The client has asked how far the stream is. It wants to hear at least of this revision.
     asked_for: Option<i64>,
+    /// The highest revision in any message so far. Progress is never reported below it.
+    sent: i64,
     /// The watches whose client is to be told how far they are.
     due: BTreeSet<i64>,
 }
@@ -64,7 +66,9 @@ struct Watch {
     reads: bool,
     without_puts: bool,
     without_deletions: bool,
-    prev_kv: bool,
+    /// Events after this revision have `prev_kv`. That of an older event was compacted when the watch
+    /// began. Later compactions do not matter: Kubernetes lists all keys again if one is missing.
+    prev_kv_after: i64,
     fragment: bool,
     progress_notify: bool,
     /// Whether nothing was sent since progress was last due.
@@ -92,6 +96,7 @@ impl Stream {
             reading: VecDeque::new(),
             looked_at: 0,
             asked_for: None,
+            sent: 0,
             due: BTreeSet::new(),
         }
     }
@@ -160,7 +165,11 @@ impl Stream {
             reads,
             without_puts: request.filters.contains(&0),
             without_deletions: request.filters.contains(&1),
-            prev_kv: request.prev_kv,
+            prev_kv_after: match request.prev_kv {
+                true if planted!(CompactedPrevKv) => 0,
+                true => image.compacted(),
+                false => i64::MAX,
+            },
             fragment: request.fragment,
             progress_notify: request.progress_notify,
             silent: true,
@@ -216,6 +225,7 @@ impl Stream {
         let answer = rest.or_else(|| self.answers.pop_front());
         let mut message = answer.or_else(|| self.next_events(image.state()))?;
         let revision = message.header.map_or(0, |own| own.revision);
+        self.sent = self.sent.max(revision);
         message.header = Some(ResponseHeader { revision, ..header });
         Some(message)
     }
@@ -225,13 +235,18 @@ impl Stream {
             return None;
         }
         loop {
+            let asked = self.asked_for.is_some_and(|revision| revision <= self.looked_at);
+            let reports = asked && (self.sent <= self.looked_at || planted!(ProgressGoesBack));
+            // All watches stop at the revision to report, or steady writes would keep one ahead of it.
+            let stops = reports && !planted!(ProgressGoesBack);
+            let until = if stops { self.looked_at } else { state.revision };
             while let Some(id) = self.reading.pop_front() {
-                let message = self.read(state, id);
+                let message = self.read(state, id, until);
                 if message.is_some() {
                     return message;
                 }
             }
-            if self.asked_for.take_if(|revision| *revision <= self.looked_at).is_some()
+            if self.asked_for.take_if(|_| reports).is_some()
                 && !self.watches.is_empty()
                 && self.watches.values().all(|watch| watch.start_revision <= self.looked_at)
             {
@@ -244,16 +259,16 @@ impl Stream {
         }
     }
 
-    /// Reads the next events of a watch.
-    fn read(&mut self, state: &State, id: i64) -> Option<WatchResponse> {
+    /// Reads the next events of a watch, up to the revision `until`.
+    fn read(&mut self, state: &State, id: i64, until: i64) -> Option<WatchResponse> {
         let watch = self.watches.get_mut(&id)?;
         if watch.next <= state.swept {
             self.end(id);
             return Some(compacted(id, state));
         }
-        let (events, revision) = read::next_events(state, watch);
+        let (events, revision) = read::next_events(state, watch, until);
         watch.next = revision.saturating_add(i64::from(!planted!(WatchLastAgain)));
-        watch.reads = revision < state.revision;
+        watch.reads = revision < until;
         if watch.reads {
             self.reading.push_back(id);
         }

@@ -216,6 +216,22 @@ bugs! {
     /// A leader answers for leases before a majority has shown that it still leads, and before it has
     /// applied what is committed.
     AnswerForLeasesAlone,
+    /// The log learns what is left of a lease only at half of its TTL, and nothing of the time since.
+    CheckpointAtHalfTtl,
+    /// A renewal is refused as soon as its member knows no leader.
+    RefuseRenewalInElection,
+    /// A forwarded renewal keeps waiting for a leader that was replaced (as in etcd).
+    RenewAtFormerLeader,
+    /// `TimeToLive` lists the keys that its member has applied so far.
+    StaleLeaseKeys,
+    /// A stream reports progress below the revision of an event that it has sent.
+    ProgressGoesBack,
+    /// The first event of a watch has a `prev_kv` that is compacted.
+    CompactedPrevKv,
+    /// The response to a lock or campaign has the revision at which the client began to wait.
+    LockRevisionOfEntry,
+    /// An abandoned call for a lock deletes the key that a later call relies on (as in etcd).
+    AbandonSharedLock,
     /// A leader answers linearizable reads of the v3 API by itself.
     ReadAtOldLeader,
     /// A swept deletion is not listed as dropped, so it stays in its segment.

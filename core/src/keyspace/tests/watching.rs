@@ -69,6 +69,8 @@ struct Client {
     /// The IDs in the next answers that begin watches. They are not known of watches that end at
     /// once.
     created: VecDeque<Option<i64>>,
+    /// The highest revision in any message.
+    highest: i64,
 }
 
 impl Client {
@@ -82,7 +84,9 @@ impl Client {
         };
         assert_eq!(id.is_none(), empty || from < image.compacted());
         let missing = image.changes(from).filter(|change| wants(&request, change));
-        let missing = missing.map(|change| change.event(request.prev_kv)).collect();
+        let missing = missing
+            .map(|change| change.event(request.prev_kv && change.revision() > image.compacted()))
+            .collect();
         self.watches.insert(id?, Seen { request, from, next: from, missing });
         id
     }
@@ -105,6 +109,10 @@ impl Client {
         let later = |event: Option<&Event>| {
             event.and_then(|event| event.kv.as_ref()).is_none_or(|kv| kv.mod_revision > revision)
         };
+        self.highest = self.highest.max(revision);
+        if !message.created && !message.canceled && message.events.is_empty() {
+            prop_assert_eq!(revision, self.highest, "progress goes back");
+        }
         if message.created {
             let expected = self.created.pop_front().unwrap();
             prop_assert!(expected.is_none_or(|expected| expected == id));
@@ -147,7 +155,7 @@ proptest! {
         let mut keys = Keyspace::new();
         let mut interest = Interest::new(keys.as_image());
         let (watches, created) = Default::default();
-        let mut client = Client { stream: Stream::new(), watches, created };
+        let mut client = Client { stream: Stream::new(), watches, created, highest: 0 };
         let mut awake = false;
         for act in acts {
             let image = keys.image();

@@ -23,14 +23,14 @@ const MOST_BYTES: usize = 1024 * 1024;
 const FEW_CHANGES: usize = 1000;
 
 /// The next events of a watch, and the revision up to which it is complete with them. All events of
-/// a revision come together. There are none only if the watch is complete.
-pub(super) fn next_events(state: &State, watch: &Watch) -> (Vec<Event>, i64) {
+/// a revision come together. There are none only if the watch is complete up to `until`.
+pub(super) fn next_events(state: &State, watch: &Watch, until: i64) -> (Vec<Event>, i64) {
     let mut events = Vec::new();
-    let Some(first) = first_change(state, watch) else { return (events, state.revision) };
+    let Some(first) = first_change(state, watch) else { return (events, until) };
     let span = Span::new(&watch.key, &watch.range_end);
     let (mut revision, mut last) = (first, 0);
     let (mut changes, mut revisions, mut bytes) = (0, 0, 0);
-    for change in state.history.since(first) {
+    for change in state.history.since(first).take_while(|change| change.revision() <= until) {
         if change.revision() != revision {
             let full = changes >= FEW_CHANGES || revisions >= MOST_REVISIONS || bytes >= MOST_BYTES;
             if full && !events.is_empty() {
@@ -44,13 +44,13 @@ pub(super) fn next_events(state: &State, watch: &Watch) -> (Vec<Event>, i64) {
         if unwanted || !span.contains(change.raw_key()) {
             continue;
         }
-        let event = change.event(watch.prev_kv);
+        let event = change.event(revision > watch.prev_kv_after);
         bytes += event.encoded_len();
         revisions += usize::from(last != revision);
         last = revision;
         events.push(event);
     }
-    (events, state.revision)
+    (events, until)
 }
 
 /// Whether there is another change that a watch covers.

@@ -164,3 +164,49 @@ fn only_a_client_that_is_too_slow_misses_events() {
     assert_eq!(short(&answers), [(4, 1, 0), (0, 1, 0)]);
     assert!(answers[0].created && answers[1].canceled && answers[1].compact_revision == 4);
 }
+
+#[test]
+fn progress_does_not_go_back_and_comes_under_steady_writes() {
+    let mut keys = Keyspace::new();
+    let mut stream = Stream::new();
+    for key in ["quiet", "a", "a"] {
+        stream.create(keys.as_image(), &watch(key, ""));
+    }
+    messages(&mut stream, keys.as_image());
+    stream.request_progress(keys.as_image());
+    let past = WatchCreateRequest { start_revision: 1, ..watch("a", "") };
+    stream.create(keys.as_image(), &past);
+    keys.put(&put("a", 0)).unwrap();
+    stream.request_progress(keys.as_image());
+    let received = (0..12).filter_map(|_| {
+        keys.put(&put("a", 0)).unwrap();
+        stream.next(keys.as_image(), ResponseHeader::default())
+    });
+    let received = short(&received.collect::<Vec<_>>());
+    let at = received.iter().position(|(_, id, _)| *id == NO_WATCH).expect("progress is reported");
+    let progress = received[at].0;
+    assert!(received[..at].iter().all(|(revision, ..)| *revision <= progress), "{received:?}");
+    for id in 1..=3 {
+        let events = received[..at].iter().filter(|message| message.1 == id);
+        assert_eq!(events.map(|message| message.2 as i64).sum::<i64>(), progress - 1);
+    }
+}
+
+#[test]
+fn prev_kv_is_absent_if_it_was_compacted_before_the_watch_began() {
+    let mut keys = Keyspace::new();
+    let request = WatchCreateRequest { start_revision: 3, prev_kv: true, ..watch("k", "") };
+    let (mut early, mut late) = (Stream::new(), Stream::new());
+    early.create(keys.as_image(), &request);
+    for _ in 0..3 {
+        keys.put(&put("k", 1)).unwrap();
+    }
+    keys.compact(&CompactionRequest { revision: 3, physical: false }).unwrap();
+    late.create(keys.as_image(), &request);
+    let previous = |stream: &mut Stream| -> Vec<Option<i64>> {
+        let events = messages(stream, keys.as_image()).into_iter().flat_map(|it| it.events);
+        events.map(|event| event.prev_kv.map(|kv| kv.mod_revision)).collect()
+    };
+    assert_eq!(previous(&mut late), [None, Some(3)]);
+    assert_eq!(previous(&mut early), [Some(2), Some(3)]);
+}
