@@ -67,6 +67,7 @@ mod v3_compaction;
 mod v3_differential;
 mod v3_etcdctl;
 mod v3_gateway;
+mod v3_leases;
 mod v3_listing;
 mod v3_logins;
 mod v3_snapshot;

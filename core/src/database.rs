@@ -89,7 +89,8 @@ impl Contents {
             }
             "key" => Rows::Keys(keys.rows()),
             "lease" => {
-                let mut leases: Vec<Grant> = keys.leases().map(Grant::of).collect();
+                let mut leases: Vec<Grant> =
+                    keys.leases().map(|lease| Grant::of(lease, keys)).collect();
                 leases.sort_unstable_by_key(|lease| lease.key);
                 Rows::Leases(leases.into_iter())
             }
@@ -211,8 +212,8 @@ pub(crate) struct LeaseRecord {
 }
 
 impl Grant {
-    fn of(lease: &Lease) -> Self {
-        let (id, ttl, remaining_ttl) = (lease.id(), lease.granted_ttl(), lease.remaining_ttl());
+    fn of(lease: &Lease, keys: &keyspace::Image) -> Self {
+        let (id, ttl, remaining_ttl) = (lease.id(), lease.granted_ttl(), keys.remaining_ttl(lease));
         Self { key: id.to_be_bytes(), record: LeaseRecord { id, ttl, remaining_ttl } }
     }
 }

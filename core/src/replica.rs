@@ -299,7 +299,7 @@ impl Replica {
             self.known_peers.deadline().map(|at| (at, Timer::Remember)),
             self.stop.deadline().map(|at| (at, Timer::Stop)),
             self.duties_deadline(),
-            self.leases.deadline().map(|at| (at, Timer::Expire)),
+            self.leases_deadline().map(|at| (at, Timer::Expire)),
             self.past.deadline().map(|at| (at, Timer::Expire)),
             self.api.deadline().map(|at| (at, Timer::Request)),
             self.space.deadline().map(|at| (at, Timer::Request)),

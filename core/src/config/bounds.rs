@@ -28,8 +28,8 @@ pub struct Bounds {
     /// Messages that may wait until their senders are known. Any more are lost, as any message may
     /// be.
     pub held_messages: usize,
-    /// The leader writes what is left of a lease at the half of its time, then at the half of that,
-    /// and so on, as long as at least this time is left.
+    /// The leader logs the remaining TTL of a lease that was not renewed for this long. A leader change
+    /// can delay the expiry by as much. Renewals that come more often need no log entry.
     pub lease_checkpoint: Duration,
     /// The limits of Raft.
     pub raft: raft::Limits,
@@ -45,7 +45,7 @@ impl Default for Bounds {
             requests: 16_384,
             request_bytes: 64 << 20,
             held_messages: 256,
-            lease_checkpoint: Duration::from_secs(15),
+            lease_checkpoint: Duration::from_secs(5),
             raft: raft::Limits::default(),
         }
     }

@@ -170,7 +170,7 @@ impl Encoder {
         }
         number(out, state.leases.live() as u64);
         for lease in image.leases() {
-            for part in [lease.id(), lease.granted_ttl(), lease.remaining_ttl()] {
+            for part in [lease.id(), lease.granted_ttl(), image.remaining_ttl(lease)] {
                 signed(out, part);
             }
         }

@@ -30,6 +30,9 @@ pub(super) struct State {
     pub(super) keys: Tree<Record>,
     pub(super) history: History,
     pub(super) leases: Tree<Lease>,
+    /// The seconds that have passed for leases, by the log. Only differences matter: snapshots hold
+    /// remaining TTLs, and the clock starts at 0 when one is loaded.
+    pub(super) lease_clock: i64,
     /// The revision of the last change.
     pub(super) revision: i64,
     /// The first revision that can be read.
@@ -69,6 +72,7 @@ impl Image {
             keys: Tree::new(),
             history: History::new(),
             leases: Tree::new(),
+            lease_clock: 0,
             revision: 1,
             compacted: -1,
             swept: -1,

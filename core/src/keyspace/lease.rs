@@ -27,13 +27,15 @@ pub struct Lease {
     place: [u8; 8],
     granted_ttl: i64,
     remaining_ttl: i64,
+    /// The lease clock at the last checkpoint.
+    checkpointed_at: i64,
     /// The last records of its keys.
     keys: Tree<Record>,
 }
 
 impl Lease {
     pub(super) fn new(id: i64, granted_ttl: i64, remaining_ttl: i64, keys: Tree<Record>) -> Self {
-        Self { place: place(id), granted_ttl, remaining_ttl, keys }
+        Self { place: place(id), granted_ttl, remaining_ttl, checkpointed_at: 0, keys }
     }
 
     /// The ID.
@@ -47,7 +49,7 @@ impl Lease {
     }
 
     /// What was left at the last checkpoint, in seconds; 0 if there was none since the lease was
-    /// last renewed.
+    /// last renewed. [`Image::remaining_ttl`] also counts the time since.
     pub fn remaining_ttl(&self) -> i64 {
         self.remaining_ttl
     }
@@ -78,6 +80,16 @@ impl Image {
     /// A lease.
     pub fn lease(&self, id: i64) -> Option<&Lease> {
         self.state().lease(id)
+    }
+
+    /// The most seconds that the log leaves one of this image's leases, but at least 1. It is 0 if the
+    /// lease has no checkpoint, so that the leader may have renewed it at any time.
+    pub fn remaining_ttl(&self, lease: &Lease) -> i64 {
+        let elapsed = self.state().lease_clock - lease.checkpointed_at;
+        match lease.remaining_ttl {
+            remaining @ 1.. => (remaining - elapsed).max(1),
+            none => none,
+        }
     }
 
     /// All leases, by ID.
@@ -127,12 +139,15 @@ impl Keyspace {
         Ok(Written { response: LeaseRevokeResponse::default(), changes: writer.changes() })
     }
 
-    /// Notes what is left of leases. Those that do not exist are passed over.
+    /// Notes what is left of leases. Those that do not exist are skipped. For the ID 0, the number is
+    /// the seconds that have passed for all leases.
     pub fn checkpoint(&mut self, request: &LeaseCheckpointRequest) {
         for checkpoint in &request.checkpoints {
-            if let Some(lease) = self.image.lease(checkpoint.id) {
-                let remaining_ttl = checkpoint.remaining_ttl;
-                let lease = Lease { remaining_ttl, ..lease.clone() };
+            let (remaining_ttl, clock) = (checkpoint.remaining_ttl, self.image.state().lease_clock);
+            if checkpoint.id == 0 {
+                self.image.state_mut().lease_clock = clock.saturating_add(remaining_ttl.max(0));
+            } else if let Some(lease) = self.image.lease(checkpoint.id) {
+                let lease = Lease { remaining_ttl, checkpointed_at: clock, ..lease.clone() };
                 self.image.state_mut().leases.insert(lease);
             }
         }

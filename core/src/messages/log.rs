@@ -189,6 +189,14 @@ pub struct LeaseCheckpoint {
     pub remaining_ttl: i64,
 }
 
+impl LeaseCheckpoint {
+    /// Says that `seconds` have passed for all leases with a checkpoint. No lease has the ID 0, so
+    /// earlier releases skip this, and only overestimate what is left.
+    pub(crate) const fn elapsed(seconds: i64) -> Self {
+        Self { id: 0, remaining_ttl: seconds }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use alloc::vec;

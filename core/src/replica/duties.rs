@@ -216,7 +216,7 @@ impl Replica {
         fx: &mut Effects<'_>,
     ) {
         self.handle_transfer_answer(now, call, &result, fx);
-        if !self.take_lease_answer(call, &result) {
+        if !self.take_lease_answer(now, call, &result) {
             self.take_version(now, call, result);
         }
     }

@@ -1,123 +1,154 @@
-//! The time of leases.
+//! Lease expiry.
 //!
-//! Only the leader counts it, and ends a lease through the log. Renewals stay in its memory. So a new
-//! leader cannot know of the last ones, and gives each lease its whole time again: no lease ends early.
-//! But long leases would then never end while leaders change. So the leader writes the remaining time
-//! of idle leases to the log now and then. A renewal after that goes through the log, too.
+//! Only the leader counts the time of leases, and revokes expired ones through the log. It keeps
+//! renewals in memory, so a new leader must assume that a lease was just renewed. Checkpoints bound
+//! what that costs:
 //!
-//! The leader answers for leases as for linearizable reads: once a majority has shown that it still
-//! leads, and it has applied everything that was committed before. Otherwise it might not know of a
-//! new lease, or renew one that a later leader ends. It must also have applied an entry of its own
-//! term: before, the end of a lease may be in the log that an earlier leader has written.
+//! - The leader logs the remaining TTL of a lease that was not renewed for a few seconds. The next
+//!   renewal clears this checkpoint through the log, before the client gets its response.
+//! - While any lease has a checkpoint, the leader logs each second that passes. One such entry counts
+//!   for all leases.
+//!
+//! A new leader continues from the log. So no lease expires early, and time without a leader does not
+//! count against clients that could not renew.
+
+mod requests;
 
 use alloc::collections::{BTreeMap, BTreeSet};
-use alloc::format;
 use alloc::vec::Vec;
 
-use prost::Message as _;
 use serde::{Deserialize, Serialize};
 
 use super::Replica;
-use super::reads::What;
-use crate::base::http::{Answer, Call, Method};
-use crate::base::id::{CallId, ClientId};
 use crate::base::time::{Duration, Instant};
-use crate::base::tls::Role;
 use crate::config::Bounds;
-use crate::interface::v3::{Ask, Refused, Remaining, Told};
-use crate::interface::{Effects, Output, Response};
-use crate::keyspace::Lease;
-use crate::messages::lease::{
-    LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseRevokeRequest, LeaseTimeToLiveRequest,
-};
+use crate::interface::Effects;
+use crate::interface::v3::Remaining;
+use crate::keyspace::{Image, Lease};
+use crate::messages::lease::LeaseRevokeRequest;
 use crate::messages::log::{LeaseCheckpoint, LeaseCheckpointRequest, Proposal};
-use crate::wire::leases::{self, InternalRequest, InternalResponse};
+pub(super) use requests::LeaseRequest;
+use requests::Requests;
 
-/// How many leases end at a time, so that the end of many does not hold up other writes.
-const AT_A_TIME: usize = 500;
-/// The pause between two such rounds.
-const ROUND: Duration = Duration::from_millis(500);
-/// How long the leader may take to answer for a lease.
-const PATIENCE: Duration = Duration::from_secs(5);
+/// The most leases that are revoked in one round, so that many expiries do not delay other writes.
+const REVOCATIONS_PER_ROUND: usize = 500;
+/// The pause between two such rounds, and after a proposal that Raft has refused.
+const ROUND_INTERVAL: Duration = Duration::from_millis(500);
+/// How often the leader logs the time that has passed.
+const TICK_INTERVAL: Duration = Duration::from_secs(1);
+/// The most idle leases in one entry.
+const CHECKPOINTS_PER_ENTRY: usize = 2000;
 
-/// The leases as the leader counts them.
+/// What a member keeps about leases besides the replicated state.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Leases {
     /// See [`Bounds::lease_checkpoint`].
-    checkpoint: Duration,
-    /// The term in which this member counts, as its leader.
-    term: Option<u64>,
-    counted: BTreeMap<i64, Counted>,
-    /// When something is due for which lease.
-    due: BTreeSet<(Instant, i64)>,
-    /// When the next round may begin.
+    idle_after: Duration,
+    /// Present while this member leads, and has applied everything that earlier leaders have written.
+    /// Before that, the revocation of a lease may still be in the log.
+    timers: Option<Timers>,
+    requests: Requests,
+}
+
+/// The leader's timers of all leases.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+struct Timers {
+    term: u64,
+    /// The leases whose revocation was not proposed.
+    by_id: BTreeMap<i64, Timer>,
+    by_expiry: BTreeSet<(Instant, i64)>,
+    /// When each lease without a checkpoint gets one.
+    by_checkpoint: BTreeSet<(Instant, i64)>,
     next_round: Instant,
-    /// Questions to the leader, for clients of this member.
-    asked: BTreeMap<CallId, (ClientId, Question)>,
+    /// The log has the passage of time up to here. Remaining TTLs in the log count from this instant.
+    logged_until: Instant,
+    /// When the next entry may be proposed after Raft has refused one.
+    retry_at: Instant,
+    /// The entry of checkpoints that is not applied yet, by its request ID. There is one at a time, so
+    /// renewals share entries, and none pile up while the log is stuck.
+    in_flight: Option<u64>,
+    /// The leases to which that entry gives a checkpoint.
+    checkpointing: BTreeSet<i64>,
 }
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-struct Counted {
-    ends: Instant,
-    /// When the lease ends, or when it is written how much is left of it.
-    due: Instant,
-    /// Its end is on its way through the log.
-    ending: bool,
-    /// How many notes of what is left of it are on their way through the log.
-    notes: u32,
-}
-
-/// What a client wants of a lease.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) enum Question {
-    KeepAlive(i64),
-    TimeToLive(i64),
+struct Timer {
+    expires: Instant,
+    checkpoint_at: Option<Instant>,
 }
 
 impl Leases {
     pub(super) fn new(bounds: &Bounds) -> Self {
-        Self {
-            checkpoint: bounds.lease_checkpoint,
-            term: None,
-            counted: BTreeMap::new(),
-            due: BTreeSet::new(),
-            next_round: Instant::default(),
-            asked: BTreeMap::new(),
+        Self { idle_after: bounds.lease_checkpoint, timers: None, requests: Requests::default() }
+    }
+
+    /// How many clients wait here.
+    pub(super) fn waiting(&self) -> usize {
+        self.requests.len()
+    }
+
+    /// When a lease that is renewed now gets a checkpoint.
+    fn checkpoint_at(&self, now: Instant, ttl: Duration) -> Instant {
+        now + if planted!(CheckpointAtHalfTtl) { ttl / 2 } else { self.idle_after }
+    }
+
+    /// Gives a lease its whole TTL.
+    fn renew(&mut self, now: Instant, id: i64, ttl: Duration) {
+        let checkpoint_at = Some(self.checkpoint_at(now, ttl));
+        if let Some(timers) = &mut self.timers {
+            timers.set(id, Timer { expires: now + ttl, checkpoint_at });
+        }
+    }
+}
+
+impl Timers {
+    /// The timers of a new leader. Clients get `grace` to find it.
+    fn resume(now: Instant, term: u64, keys: &Image, grace: Duration) -> Self {
+        let mut timers = Self { term, logged_until: now, ..Self::default() };
+        for lease in keys.leases() {
+            let (remaining, granted) = (keys.remaining_ttl(lease), lease.granted_ttl());
+            let left = seconds(if remaining > 0 { remaining.min(granted) } else { granted });
+            let expires = if planted!(EndLeasesAtElection) { now } else { now + left + grace };
+            // The lease may have been idle for long, and this leader may not last either.
+            let checkpoint_at = (remaining <= 0).then_some(now);
+            timers.set(lease.id(), Timer { expires, checkpoint_at });
+        }
+        timers
+    }
+
+    fn set(&mut self, id: i64, timer: Timer) {
+        self.remove(id);
+        self.by_id.insert(id, timer);
+        self.by_expiry.insert((timer.expires, id));
+        self.by_checkpoint.extend(timer.checkpoint_at.map(|at| (at, id)));
+    }
+
+    fn remove(&mut self, id: i64) {
+        let Some(timer) = self.by_id.remove(&id) else { return };
+        self.by_expiry.remove(&(timer.expires, id));
+        if let Some(at) = timer.checkpoint_at {
+            self.by_checkpoint.remove(&(at, id));
         }
     }
 
-    /// When something is due for a lease of which so much is left.
-    fn due(&self, now: Instant, left: Duration) -> Instant {
-        if left >= self.checkpoint * 2 { now + left / 2 } else { now + left }
-    }
-
-    /// Begins to count the time of a lease.
-    fn count(&mut self, now: Instant, id: i64, left: Duration) {
-        let notes = self.counted.get(&id).map_or(0, |counted| counted.notes);
-        self.forget(id);
-        let (ends, due) = (now + left, self.due(now, left));
-        self.counted.insert(id, Counted { ends, due, ending: false, notes });
-        self.due.insert((due, id));
-    }
-
-    /// Changes how many notes are on their way for these leases.
-    fn noted(&mut self, ids: &[i64], change: impl Fn(u32) -> u32) {
-        for id in ids {
-            if let Some(counted) = self.counted.get_mut(id) {
-                counted.notes = change(counted.notes);
-            }
+    /// When the next entry of checkpoints is due. `renews` says whether renewals wait for it.
+    fn next_entry(&self, renews: bool) -> Option<Instant> {
+        if self.in_flight.is_some() {
+            return None;
         }
+        let tick = self.logged_until + TICK_INTERVAL;
+        let has_checkpoints = self.by_checkpoint.len() < self.by_id.len();
+        // Idle leases wait for the next tick, unless the last entry had no room for them.
+        let idle = self.by_checkpoint.first().map(|(at, _)| match *at < self.logged_until {
+            true => *at,
+            false => tick.max(*at),
+        });
+        let due = [renews.then(Instant::default), has_checkpoints.then_some(tick), idle];
+        due.into_iter().flatten().min().map(|at| at.max(self.retry_at))
     }
 
-    fn forget(&mut self, id: i64) {
-        if let Some(counted) = self.counted.remove(&id) {
-            self.due.remove(&(counted.due, id));
-        }
-    }
-
-    /// When something is due next.
-    pub(super) fn deadline(&self) -> Option<Instant> {
-        self.due.first().map(|(at, _)| (*at).max(self.next_round))
+    fn next_expiry(&self) -> Option<Instant> {
+        self.by_expiry.first().map(|(at, _)| (*at).max(self.next_round))
     }
 }
 
@@ -125,247 +156,130 @@ fn seconds(seconds: i64) -> Duration {
     Duration::from_secs(u64::try_from(seconds).unwrap_or(0))
 }
 
-/// What is left of a lease as far as the log says.
-fn left(lease: &Lease) -> Duration {
-    let left = lease.remaining_ttl();
-    seconds(if left > 0 { left } else { lease.granted_ttl() })
+fn whole_seconds(duration: Duration) -> i64 {
+    i64::try_from(duration.as_secs()).unwrap_or(i64::MAX)
 }
 
 impl Replica {
-    /// Whether this member counts the time of leases: it leads, and has applied everything that
-    /// earlier leaders have written.
+    /// Whether this member is the leader that counts the time of leases.
     fn counts_leases(&self) -> bool {
-        self.raft.leads() && self.leases.term == Some(self.raft.term())
+        let term = self.leases.timers.as_ref().map(|timers| timers.term);
+        self.raft.leads() && term == Some(self.raft.term())
     }
 
-    /// Does what is due for leases.
-    pub(super) fn end_leases(&mut self, now: Instant) {
-        let leads = self.raft.leads() || planted!(EndLeasesAnywhere);
-        if !leads || self.raft.term() != self.state.term {
-            if self.leases.term.take().is_some() {
-                self.leases.counted.clear();
-                self.leases.due.clear();
-            }
-            return;
+    /// When [`serve_leases`](Self::serve_leases) has work to do.
+    pub(super) fn leases_deadline(&self) -> Option<Instant> {
+        let renews = self.leases.requests.awaits_entry();
+        let timers = self.leases.timers.iter();
+        let timers = timers.flat_map(|timers| [timers.next_expiry(), timers.next_entry(renews)]);
+        timers.chain([self.lease_requests_deadline()]).flatten().min()
+    }
+
+    /// Revokes expired leases, writes checkpoints, and routes the requests of clients.
+    pub(super) fn serve_leases(&mut self, now: Instant, fx: &mut Effects<'_>) {
+        let term = self.raft.term();
+        let counts = (self.raft.leads() || planted!(EndLeasesAnywhere)) && term == self.state.term;
+        if self.leases.timers.take_if(|timers| !counts || timers.term != term).is_some() {
+            self.requeue_lease_requests();
         }
-        if self.leases.term != Some(self.raft.term()) {
-            self.leases.term = Some(self.raft.term());
-            // Clients need time to find the new leader.
-            let grace = self.config.election_timeout;
-            let left = |lease| match planted!(EndLeasesAtElection) {
-                true => Duration::ZERO,
-                false => left(lease) + grace,
+        if counts && self.leases.timers.is_none() {
+            let (keys, grace) = (self.state.keys.as_image(), self.config.election_timeout);
+            self.leases.timers = Some(Timers::resume(now, term, keys, grace));
+        }
+        if let Some(mut timers) = self.leases.timers.take() {
+            self.revoke_expired(now, &mut timers);
+            self.write_checkpoints(now, &mut timers);
+            self.leases.timers = Some(timers);
+        }
+        self.route_lease_requests(now, fx);
+    }
+
+    fn revoke_expired(&mut self, now: Instant, timers: &mut Timers) {
+        let is_due = |timers: &Timers| timers.next_expiry().is_some_and(|at| at <= now);
+        for _ in 0..REVOCATIONS_PER_ROUND {
+            let Some(&(_, id)) = timers.by_expiry.first().filter(|_| is_due(timers)) else {
+                return;
             };
-            let keys = self.state.keys.image();
-            keys.leases().for_each(|lease| self.leases.count(now, lease.id(), left(lease)));
-        }
-        if now < self.leases.next_round {
-            return;
-        }
-        let mut checkpoints = Vec::new();
-        for _ in 0..AT_A_TIME {
-            let Some(&(at, id)) = self.leases.due.first().filter(|(at, _)| *at <= now) else {
+            let revoke = Proposal::LeaseRevoke(LeaseRevokeRequest { id });
+            if !planted!(NeverEndLeases) && self.propose_v3(revoke).is_none() {
                 break;
-            };
-            self.leases.due.remove(&(at, id));
-            let Some(counted) = self.leases.counted.get_mut(&id) else { continue };
-            if now >= counted.ends {
-                counted.ending = true;
-                let revoke = Proposal::LeaseRevoke(LeaseRevokeRequest { id });
-                if planted!(NeverEndLeases) {
-                    continue;
-                }
-                if self.propose_v3(revoke).is_none() {
-                    // Try again in the next round.
-                    self.leases.due.insert((at, id));
-                    break;
-                }
-            } else {
-                let left = counted.ends.since(now);
-                // Rounded up, or a new leader would end the lease early.
-                let whole = left.as_secs() + u64::from(left.subsec_nanos() > 0);
-                let remaining_ttl = i64::try_from(whole).unwrap_or(i64::MAX);
-                checkpoints.push(LeaseCheckpoint { id, remaining_ttl });
-                let due = self.leases.due(now, left);
-                self.leases.due.insert((due, id));
-                if let Some(counted) = self.leases.counted.get_mut(&id) {
-                    counted.due = due;
-                }
             }
+            timers.remove(id);
         }
-        if !checkpoints.is_empty() {
-            let noted: Vec<i64> = checkpoints.iter().map(|checkpoint| checkpoint.id).collect();
-            let request = LeaseCheckpointRequest { checkpoints };
-            // If it is lost, a new leader gives the leases more time.
-            if self.propose_v3(Proposal::LeaseCheckpoint(request)).is_some() {
-                self.leases.noted(&noted, |notes| notes + 1);
-            }
-        }
-        if self.leases.due.first().is_some_and(|(at, _)| *at <= now) {
-            self.leases.next_round = now + ROUND;
+        if is_due(timers) {
+            timers.next_round = now + ROUND_INTERVAL;
         }
     }
 
-    /// A lease was granted.
+    /// Proposes one entry with the time that has passed, the renewals that wait, and the idle leases.
+    fn write_checkpoints(&mut self, now: Instant, timers: &mut Timers) {
+        if timers.next_entry(self.leases.requests.awaits_entry()).is_none_or(|at| now < at) {
+            return;
+        }
+        let elapsed = whole_seconds(now.since(timers.logged_until));
+        let logged_until = timers.logged_until + seconds(elapsed);
+        let is_logged = elapsed > 0 && !planted!(CheckpointAtHalfTtl);
+        let mut checkpoints = Vec::from_iter(is_logged.then(|| LeaseCheckpoint::elapsed(elapsed)));
+        let renewed = self.leases.requests.renewals_to_log();
+        checkpoints.extend(renewed.map(|id| LeaseCheckpoint { id, remaining_ttl: 0 }));
+        let idle = timers.by_checkpoint.iter().take_while(|(at, _)| *at <= now);
+        let idle = idle.filter_map(|(_, id)| Some((*id, timers.by_id.get(id)?.expires)));
+        let idle: Vec<(i64, Instant)> = idle.take(CHECKPOINTS_PER_ENTRY).collect();
+        checkpoints.extend(idle.iter().map(|&(id, expires)| {
+            // Rounded up, or a new leader would let the lease expire early.
+            let remaining_ttl = whole_seconds(expires.since(logged_until)).saturating_add(1);
+            LeaseCheckpoint { id, remaining_ttl }
+        }));
+        let request = LeaseCheckpointRequest { checkpoints };
+        timers.in_flight = self.propose_v3(Proposal::LeaseCheckpoint(request));
+        if timers.in_flight.is_none() {
+            timers.retry_at = now + ROUND_INTERVAL;
+            return;
+        }
+        timers.logged_until = logged_until;
+        self.leases.requests.renewals_proposed();
+        for (id, expires) in idle {
+            timers.set(id, Timer { expires, checkpoint_at: None });
+            timers.checkpointing.insert(id);
+        }
+    }
+
+    /// Starts the timer of a lease that was granted.
     pub(super) fn lease_granted(&mut self, now: Instant, id: i64) {
-        let left = self.state.keys.as_image().lease(id).map(left);
-        if let Some(left) = left.filter(|_| self.counts_leases()) {
-            self.leases.count(now, id, left);
+        if let Some(lease) = self.state.keys.as_image().lease(id) {
+            self.leases.renew(now, id, seconds(lease.granted_ttl()));
         }
     }
 
-    /// A lease has ended.
+    /// Stops the timer of a lease that was revoked.
     pub(super) fn lease_ended(&mut self, id: i64) {
-        self.leases.forget(id);
+        if let Some(timers) = &mut self.leases.timers {
+            timers.remove(id);
+        }
     }
 
-    /// The log says how much is left of leases. If that is a renewal, its client is answered.
-    pub(super) fn leases_noted(&mut self, id: u64, request: &LeaseCheckpointRequest) {
-        if let [LeaseCheckpoint { id: lease, remaining_ttl: 0 }] = request.checkpoints[..] {
-            // Without the lead, this member does not know whether the lease is about to end.
-            let told = match self.counts_leases() {
-                true => Told::Lease(self.remaining(lease, None)),
-                false => Told::Refused(Refused::NoLeader),
-            };
-            return self.answer(id, Response::V3(told));
+    /// Responds to the renewals that were in the entry with this request ID.
+    pub(super) fn lease_checkpoints_applied(&mut self, id: u64) {
+        if self.counts_leases()
+            && let Some(timers) = &mut self.leases.timers
+            && timers.in_flight.take_if(|in_flight| *in_flight == id).is_some()
+        {
+            timers.checkpointing.clear();
+            self.finish_logged_renewals();
         }
-        let noted: Vec<i64> = request.checkpoints.iter().map(|checkpoint| checkpoint.id).collect();
-        self.leases.noted(&noted, |notes| notes.saturating_sub(1));
     }
 
-    /// Takes a question for a lease: to have it answered here, or by the leader.
-    pub(super) fn ask_for_lease(
-        &mut self,
-        now: Instant,
-        client: ClientId,
-        ask: &Ask,
-        fx: &mut Effects<'_>,
-    ) {
-        let (question, forwarded) = match ask {
-            Ask::KeepAlive(id) => (Question::KeepAlive(*id), false),
-            Ask::TimeToLive(id) => (Question::TimeToLive(*id), false),
-            Ask::Forwarded(ask) => match &**ask {
-                Ask::KeepAlive(id) => (Question::KeepAlive(*id), true),
-                Ask::TimeToLive(id) => (Question::TimeToLive(*id), true),
-                _ => return,
-            },
-            _ => return,
-        };
-        if !self.counts_leases() {
-            return if forwarded || self.raft.leads() {
-                self.reply(client, Response::V3(Told::Refused(Refused::NotLeader)), true);
-            } else {
-                self.ask_leader(client, question, fx);
-            };
-        }
-        if planted!(AnswerForLeasesAlone) {
-            return self.answer_for_lease(now, client, question);
-        }
-        self.reads.add(now, client, What::Lease(question));
+    /// Whether a later leader may find a checkpoint of this lease in the log.
+    fn has_checkpoint(&self, id: i64) -> bool {
+        let logged = self.state.keys.as_image().lease(id).map_or(0, Lease::remaining_ttl);
+        logged > 0 || self.leases.timers.iter().any(|timers| timers.checkpointing.contains(&id))
     }
 
-    /// Lets a lease begin again, or tells how long it still lives. This member was the leader after
-    /// the client had asked.
-    pub(super) fn answer_for_lease(&mut self, now: Instant, client: ClientId, question: Question) {
-        if !self.counts_leases() {
-            return self.reply(client, Response::V3(Told::Refused(Refused::NoLeader)), true);
-        }
-        let told = match question {
-            Question::TimeToLive(id) => self.remaining(id, Some(now)),
-            Question::KeepAlive(id) => {
-                let Some(told) = self.remaining(id, None) else {
-                    return self.reply(client, Response::V3(Told::Lease(None)), true);
-                };
-                let keys = self.state.keys.as_image();
-                if !planted!(IgnoreRenewal) {
-                    self.leases.count(now, id, seconds(told.granted));
-                }
-                let counted = self.leases.counted.get(&id);
-                let noted = counted.is_some_and(|counted| counted.notes > 0)
-                    || keys.lease(id).is_some_and(|lease| lease.remaining_ttl() > 0);
-                if noted && !planted!(RenewInMemory) {
-                    return self.renew_in_log(now, client, id);
-                }
-                Some(told)
-            }
-        };
-        self.reply(client, Response::V3(Told::Lease(told)), true);
-    }
-
-    /// What is left of a lease: at `now`, or after its renewal. `None` if it has ended, or is about
-    /// to.
+    /// What is left of a lease: at `now`, or after its renewal. `None` if it has expired.
     fn remaining(&self, id: i64, now: Option<Instant>) -> Option<Remaining> {
         let granted = self.state.keys.as_image().lease(id)?.granted_ttl();
-        let counted = self.leases.counted.get(&id).filter(|counted| !counted.ending)?;
-        let left = match now {
-            Some(now) => i64::try_from(counted.ends.since(now).as_secs()).unwrap_or(i64::MAX),
-            None => granted,
-        };
+        let timer = self.leases.timers.as_ref()?.by_id.get(&id)?;
+        let left = now.map_or(granted, |now| whole_seconds(timer.expires.since(now)));
         Some(Remaining { granted, left: left.min(granted) })
-    }
-
-    /// The log says that less is left of the lease. A later leader must learn of the renewal, or it
-    /// would end the lease early.
-    fn renew_in_log(&mut self, now: Instant, client: ClientId, id: i64) {
-        let checkpoints = Vec::from([LeaseCheckpoint { id, remaining_ttl: 0 }]);
-        let proposal = Proposal::LeaseCheckpoint(LeaseCheckpointRequest { checkpoints });
-        self.submit_v3(now, client, proposal);
-    }
-
-    /// Asks the leader for a client of this member.
-    fn ask_leader(&mut self, client: ClientId, question: Question, fx: &mut Effects<'_>) {
-        let leader = self.raft.leader().and_then(|leader| self.members().members.get(&leader));
-        let Some(url) = leader.and_then(|leader| leader.peer_urls.first()) else {
-            return self.reply(client, Response::V3(Told::Refused(Refused::NoLeader)), true);
-        };
-        let (path, body) = match question {
-            Question::KeepAlive(id) => {
-                (leases::KEEP_ALIVE, LeaseKeepAliveRequest { id }.encode_to_vec())
-            }
-            Question::TimeToLive(id) => {
-                let request = Some(LeaseTimeToLiveRequest { id, keys: false });
-                (leases::TIME_TO_LIVE, InternalRequest { request }.encode_to_vec())
-            }
-        };
-        let request = Call {
-            method: Method::Post,
-            headers: Vec::from([("Content-Type".into(), "application/protobuf".into())]),
-            body: body.into(),
-            ..Call::get(format!("{url}{path}"), Role::Peer, PATIENCE)
-        };
-        let call = fx.call();
-        self.leases.asked.insert(call, (client, question));
-        fx.out.push(Output::Http { call, request });
-    }
-
-    /// Handles the leader's answer. Returns false if the call was about something else.
-    pub(super) fn take_lease_answer(
-        &mut self,
-        call: CallId,
-        result: &Result<Answer, alloc::string::String>,
-    ) -> bool {
-        let Some((client, question)) = self.leases.asked.remove(&call) else { return false };
-        let answer = result.as_ref().ok().filter(|answer| answer.status == 200);
-        let told = answer.and_then(|answer| match question {
-            Question::KeepAlive(_) => {
-                let answer = LeaseKeepAliveResponse::decode(&*answer.body).ok()?;
-                let alive = Remaining { granted: answer.ttl, left: answer.ttl };
-                Some((answer.ttl > 0).then_some(alive))
-            }
-            Question::TimeToLive(_) => {
-                let answer = InternalResponse::decode(&*answer.body).ok()?.response?;
-                let alive = Remaining { granted: answer.granted_ttl, left: answer.ttl };
-                Some((answer.ttl >= 0).then_some(alive))
-            }
-        });
-        // The leader says 404 for a lease that it does not have.
-        let unknown = matches!(result, Ok(answer) if answer.status == 404);
-        let told = match told {
-            Some(told) => Told::Lease(told),
-            None if unknown => Told::Lease(None),
-            None => Told::Refused(Refused::NoLeader),
-        };
-        self.reply(client, Response::V3(told), true);
-        true
     }
 }

@@ -13,7 +13,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::Replica;
-use super::leases::Question;
+use super::leases::LeaseRequest;
 use crate::base::id::ClientId;
 use crate::base::time::{Duration, Instant};
 use crate::entry::veil::Veil;
@@ -45,7 +45,7 @@ pub(super) enum What {
     /// The published view, which the client reads by itself.
     View,
     /// A lease, for which the leader answers.
-    Lease(Question),
+    Lease(LeaseRequest),
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -87,6 +87,20 @@ impl Reads {
         let oldest = self.rounds.front().and_then(|round| round.reads.first());
         let late = oldest.or_else(|| self.new.first()).map(|read| read.since + timeout);
         asks.into_iter().chain(late).min()
+    }
+
+    /// Removes the requests about leases. They stay here only while this member leads.
+    pub(super) fn take_lease_requests(&mut self) -> Vec<LeaseRequest> {
+        let mut requests = Vec::new();
+        for reads in self.rounds.iter_mut().map(|round| &mut round.reads).chain([&mut self.new]) {
+            reads.retain(|read| {
+                let What::Lease(request) = read.what else { return true };
+                requests.push(request);
+                false
+            });
+        }
+        self.rounds.retain(|round| !round.reads.is_empty());
+        requests
     }
 
     /// Returns all reads that wait, when the member stops.
@@ -156,8 +170,8 @@ impl Replica {
                         Response::Keys { result, stamp: self.stamp() }
                     }
                     What::View => Response::V3(Told::Latest),
-                    What::Lease(question) => {
-                        self.answer_for_lease(now, client, question);
+                    What::Lease(request) => {
+                        self.answer_for_lease(now, request);
                         continue;
                     }
                 };

@@ -56,8 +56,6 @@ pub(super) struct Api {
     proposed: Option<u64>,
     /// Writes that wait for the switch.
     early: VecDeque<(Instant, ClientId, Write)>,
-    /// Requests about leases that came since the last turn.
-    of_leases: Vec<(ClientId, Ask)>,
     /// Clients that wait until a member leads.
     moving: Vec<(Instant, ClientId, MemberId)>,
     /// From when on the history is swept, and before which revision. `None` if that is done.
@@ -88,7 +86,7 @@ impl Replica {
     /// Handles a request of the v3 API.
     pub(super) fn take_v3(&mut self, now: Now, client: ClientId, ask: Ask) {
         let bounds = &self.config.bounds;
-        let waiting = self.reads.len() + self.api.early.len() + self.api.of_leases.len();
+        let waiting = self.reads.len() + self.api.early.len() + self.leases.waiting();
         if self.stop.is_stopping() {
             return self.reply(client, Response::Failed(Failure::Stopping), true);
         }
@@ -100,7 +98,7 @@ impl Replica {
             Ask::Write(write) => self.api.early.push_back((now.mono + PATIENCE, client, write)),
             Ask::Latest => self.reads.add(now.mono, client, What::View),
             Ask::KeepAlive(_) | Ask::TimeToLive(_) | Ask::Forwarded(_) => {
-                self.api.of_leases.push((client, ask));
+                self.take_lease_request(now.mono, client, &ask);
             }
             Ask::MoveLeader(to) => self.move_leader(now.mono, client, to),
         }
@@ -120,11 +118,6 @@ impl Replica {
         let header = RequestHeader { id: 0, username: user, auth_revision };
         let id = self.submit(now, client, proposal, header);
         self.clients.keeps(id, kept_bytes);
-    }
-
-    /// Submits a request for a client, as the member itself.
-    pub(super) fn submit_v3(&mut self, now: Instant, client: ClientId, proposal: Proposal) {
-        self.submit(now, client, proposal, header_of_member());
     }
 
     /// Returns the ID of the request.
@@ -164,11 +157,8 @@ impl Replica {
         while let Some((_, client, _)) = self.api.early.pop_front_if(|(until, ..)| now >= *until) {
             self.reply(client, Response::V3(Told::Refused(Refused::NotCapable)), true);
         }
-        self.end_leases(now);
+        self.serve_leases(now, fx);
         self.end_history(now);
-        for (client, ask) in core::mem::take(&mut self.api.of_leases) {
-            self.ask_for_lease(now, client, &ask, fx);
-        }
         self.answer_moves(now);
         self.sweep(now);
     }
@@ -188,8 +178,8 @@ impl Replica {
     pub(super) fn dismiss_v3(&mut self) {
         let early = core::mem::take(&mut self.api.early).into_iter().map(|(_, client, _)| client);
         let moving = core::mem::take(&mut self.api.moving).into_iter().map(|(_, client, _)| client);
-        let of_leases = core::mem::take(&mut self.api.of_leases).into_iter().map(|(id, _)| id);
-        for client in early.chain(moving).chain(of_leases) {
+        self.dismiss_lease_requests();
+        for client in early.chain(moving) {
             self.reply(client, Response::Failed(Failure::Stopping), true);
         }
     }
@@ -257,7 +247,7 @@ impl Replica {
         let id = header.id;
         if let Proposal::LeaseCheckpoint(request) = &proposal {
             self.state.keys.checkpoint(request);
-            return self.leases_noted(id, request);
+            return self.lease_checkpoints_applied(id);
         }
         let carried = self.carry_out_v3(now, &header, proposal);
         let revision = self.state.keys.as_image().revision();

@@ -83,7 +83,7 @@ pub(super) fn decode(section: &[u8], file: Option<&Bytes>) -> Result<State, Dama
     let history = History::restored(changes);
     let (keys, size) = (Tree::from_sorted(content.keys), content.size);
     let swept = if content.lacks_compacted { compacted } else { compacted.max(0) - 1 };
-    Ok(State { keys, history, leases, revision, compacted, swept, size })
+    Ok(State { keys, history, leases, lease_clock: 0, revision, compacted, swept, size })
 }
 
 /// What the keys tell.

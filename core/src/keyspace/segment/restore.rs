@@ -50,7 +50,7 @@ impl Image {
         let grant = |lease: &Lease| Grant {
             id: lease.id(),
             granted_ttl: lease.granted_ttl(),
-            remaining_ttl: lease.remaining_ttl(),
+            remaining_ttl: self.remaining_ttl(lease),
         };
         Outline {
             revision: *revision,

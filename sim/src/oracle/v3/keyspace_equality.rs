@@ -110,7 +110,7 @@ impl KeyspaceEquality {
         let wrong = |detail| Violation::safety(NAME, node, detail).at(index);
         let leases = image.leases().map(|lease| {
             let keys = lease.keys().cloned().collect();
-            (lease.id(), lease.granted_ttl(), lease.remaining_ttl(), keys)
+            (lease.id(), lease.granted_ttl(), image.remaining_ttl(lease), keys)
         });
         let leases: Vec<Lease> = leases.collect();
         if let Some(words) = astray(image, &leases) {

@@ -11,11 +11,9 @@ use super::{Answers, Ending, Requests, Terms};
 use crate::client::port::Port;
 use crate::platform::Platform;
 
-/// Renewals of one stream that the leader works on at a time. They share one round of heartbeats.
-const IN_FLIGHT_AT_LEADER: usize = 32;
-
-/// The same at a follower, where each takes a connection to the leader.
-const IN_FLIGHT_AT_FOLLOWER: usize = 4;
+/// Renewals of one stream that are in flight together. They share a round of heartbeats and a log
+/// entry. A follower's node limits its connections to the leader by itself.
+const MAX_IN_FLIGHT: usize = 128;
 
 /// Bytes of a renewal in flight. The first is part of the stream.
 const RENEWAL_BYTES: usize = 2048;
@@ -46,9 +44,7 @@ impl<P: Platform> KeepAlive<P> {
 
     /// Starts the renewals that have arrived, as far as there is room.
     fn take_requests(&mut self, cx: &mut Context<'_>) {
-        let leads = self.port.look(|view| view.leader == view.member) == Ok(true);
-        let limit = if leads { IN_FLIGHT_AT_LEADER } else { IN_FLIGHT_AT_FOLLOWER };
-        while self.renewals.len() < limit
+        while self.renewals.len() < MAX_IN_FLIGHT
             && (self.renewals.is_empty() || self.terms.account.fits(RENEWAL_BYTES))
             && let Some(Poll::Ready(next)) = self.requests.as_mut().map(|from| from.poll_next(cx))
         {
