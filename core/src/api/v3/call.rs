@@ -32,7 +32,7 @@ use super::{Error, check};
 pub use crate::auth::Claim;
 use crate::base::id::MemberId;
 use crate::interface::response::failure_text;
-use crate::interface::v3::{Ask, Outcome, Refused, Told};
+use crate::interface::v3::{Ask, Outcome, Refused, Remaining, Told};
 use crate::interface::{Computed, Failure, MembersRequest, Response, Task, View};
 use crate::messages::ResponseHeader;
 use crate::messages::auth::{AuthenticateRequest, AuthenticateResponse};
@@ -115,6 +115,8 @@ enum After {
     KeepAlive { id: i64, revision: i64 },
     /// How long a lease still lives.
     TimeToLive(LeaseTimeToLiveRequest),
+    /// A view with all acknowledged keys of a lease, of which so much is left.
+    LeaseKeys(LeaseTimeToLiveRequest, Remaining),
     /// Another leader.
     MoveLeader,
     /// A view that knows whether this member is a learner.
@@ -130,7 +132,9 @@ enum After {
 /// Begins a call.
 pub fn begin(request: Request, scene: Scene<'_>) -> Step {
     let reads_here = matches!(&request, Request::Range(range) if range.serializable);
-    let admitted = admit(request.method(), reads_here, scene.view, scene.needs_leader);
+    // A renewal waits for the next leader. Its stream was admitted, and ends if none is elected.
+    let needs_leader = scene.needs_leader && !matches!(request, Request::LeaseKeepAlive(_));
+    let admitted = admit(request.method(), reads_here, scene.view, needs_leader);
     admitted
         .map_err(Status::from)
         .and_then(|()| check::fields(&request, &scene.settings.limits))
@@ -300,9 +304,18 @@ impl Next {
             (After::KeepAlive { id, revision }, Told::Lease(lease)) => {
                 Ok(done(lease::kept_alive(id, lease, header(view, revision))))
             }
+            // The leader has told the TTL, but the keys come from this member.
+            (After::TimeToLive(request), Told::Lease(Some(lease)))
+                if request.keys && !planted!(StaleLeaseKeys) =>
+            {
+                Ok(ask(Ask::Latest, After::LeaseKeys(request, lease)))
+            }
             (After::TimeToLive(request), Told::Lease(lease)) => {
-                access::check_lease(&request, scene)?;
-                Ok(done(lease::time_to_live(request, lease, view)))
+                lease::time_to_live(request, lease, scene)
+            }
+            (After::LeaseKeys(request, lease), Told::Latest) => {
+                // The lease may have expired meanwhile.
+                lease::time_to_live(request, view.keys.lease(request.id).and(Some(lease)), scene)
             }
             (After::MoveLeader, Told::Moved) => Ok(done(HeaderResponse::default())),
             _ => Err(unexpected()),
@@ -333,9 +346,7 @@ impl Next {
     /// Looks whether the change has ended the wait.
     pub fn changed(self, scene: Scene<'_>) -> Step {
         let looked = match self.0 {
-            After::Contest(Stage::Waiting, contest) => {
-                contest.look(scene.view.keys.revision(), scene.view)
-            }
+            After::Contest(Stage::Waiting, contest) => contest.look(scene.view),
             _ => Err(unexpected()),
         };
         looked.unwrap_or_else(refuse)

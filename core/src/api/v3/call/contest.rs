@@ -3,6 +3,10 @@
 //! Who wants a lock or leadership writes a key under its name. The oldest key wins, and the others
 //! wait until all older ones are gone. Each key has a lease, so a contender that has died holds
 //! nobody up for long.
+//!
+//! A call that is abandoned while it waits deletes its key. But the key is named after the lease, so a
+//! retry at another member uses the same one. That retry writes the key again, and the deletion holds
+//! only if the key is unchanged.
 
 use alloc::format;
 
@@ -12,10 +16,11 @@ use super::{After, Next, Scene, Step, Written, check_key, done, header, lease, u
 use crate::api::v3::{Answer, Status};
 use crate::interface::View;
 use crate::interface::v3::{Ask, Outcome, Write};
-use crate::messages::ResponseHeader;
+use crate::keyspace;
 use crate::messages::kv::{
-    Compare, CompareTarget, DeleteRangeRequest, KeyValue, Operand, Operation, Outcome as Found,
-    PutRequest, RangeRequest, RequestOp, SortOrder, SortTarget, TxnRequest, TxnResponse,
+    Compare, CompareResult, CompareTarget, DeleteRangeRequest, KeyValue, Operand, Operation,
+    Outcome as Found, PutRequest, RangeRequest, RequestOp, SortOrder, SortTarget, TxnRequest,
+    TxnResponse,
 };
 use crate::messages::lease::LeaseGrantRequest;
 use crate::messages::lock::{
@@ -40,8 +45,9 @@ pub(super) enum Stage {
     Leasing,
     /// It writes its key.
     Entering,
-    /// It had written its key before, and changes the value.
-    Proclaiming,
+    /// It has found its key, and writes it again: to change the value, or to take it over from an
+    /// earlier call.
+    Claiming,
     /// It waits for an older key.
     Waiting,
 }
@@ -58,6 +64,8 @@ pub(super) struct Contest {
     created: i64,
     /// The revision at which it has written or found its key.
     entered: i64,
+    /// The revision at which this call has last written the key; 0 if it has not.
+    written: i64,
 }
 
 impl Contest {
@@ -68,7 +76,8 @@ impl Contest {
         value: Bytes,
         scene: Scene<'_>,
     ) -> Result<Step, Status> {
-        let contest = Self { prize, name, value, lease, key: Bytes::new(), created: 0, entered: 0 };
+        let (key, created, entered, written) = (Bytes::new(), 0, 0, 0);
+        let contest = Self { prize, name, value, lease, key, created, entered, written };
         if lease != 0 {
             return contest.enter(scene);
         }
@@ -108,56 +117,74 @@ impl Contest {
                 self.enter(scene)
             }
             (Stage::Entering, Outcome::Txn(response)) if response.succeeded => {
-                self.created = revision;
-                self.look(revision, scene.view)
+                (self.created, self.written) = (revision, revision);
+                self.look(scene.view)
             }
             (Stage::Entering, Outcome::Txn(response)) => {
                 let own = found(response).ok_or_else(unexpected)?;
                 self.created = own.create_revision;
-                if self.prize == Prize::Lock || own.value == self.value {
-                    return self.look(revision, scene.view);
+                // If the key never had to wait, no call deletes it. Then this one takes no revision, as
+                // in etcd. For a creation that is compacted, see `give_up`.
+                let has_waited = |at| matches!(self.predecessor(scene.view, at), Ok(Some(_)));
+                let is_shared = [self.created, 0].into_iter().any(has_waited);
+                if self.prize == Prize::Lock {
+                    self.value = own.value.clone();
+                }
+                if own.value == self.value && !is_shared {
+                    return self.look(scene.view);
                 }
                 let txn = if_created(&self.key, self.created, self.put(), None);
-                write(Proposal::Txn(txn), After::Contest(Stage::Proclaiming, self), scene)
+                write(Proposal::Txn(txn), After::Contest(Stage::Claiming, self), scene)
             }
-            (Stage::Proclaiming, Outcome::Txn(response)) if response.succeeded => {
-                self.look(revision, scene.view)
+            (Stage::Claiming, Outcome::Txn(response)) if response.succeeded => {
+                self.written = revision;
+                self.look(scene.view)
             }
-            (Stage::Proclaiming, Outcome::Txn(_)) => Err(self.lost()),
+            // The earlier call has deleted the key meanwhile.
+            (Stage::Claiming, Outcome::Txn(_)) => self.enter(scene),
             _ => Err(unexpected()),
         }
     }
 
-    /// Looks whether the contender has won. `revision` is that of the answer.
-    pub(super) fn look(self, revision: i64, view: &View) -> Result<Step, Status> {
+    /// Looks whether the contender has won.
+    pub(super) fn look(self, view: &View) -> Result<Step, Status> {
         let own =
             RangeRequest { key: self.key.clone(), keys_only: true, ..RangeRequest::default() };
         let own = view.keys.range(&own)?;
         if own.kvs.first().is_none_or(|kv| kv.create_revision != self.created) {
             return Err(self.lost());
         }
+        // Each waits only for the next older one. So the end of one key wakes one contender.
+        Ok(match self.predecessor(view, 0)? {
+            Some(older) => Step::Wait(older, Next(After::Contest(Stage::Waiting, self))),
+            None => done(self.won(view)),
+        })
+    }
+
+    /// The next older key at a revision; 0 is the current one.
+    fn predecessor(&self, view: &View, revision: i64) -> Result<Option<Bytes>, keyspace::Error> {
         let older = RangeRequest {
             limit: 1,
+            revision,
             sort_order: SortOrder::Descend.into(),
             sort_target: SortTarget::Create.into(),
             keys_only: true,
             max_create_revision: self.created - 1,
             ..all_of(&self.name)
         };
-        // Each waits only for the next older one. So the end of one key wakes one contender.
-        Ok(match view.keys.range(&older)?.kvs.into_iter().next() {
-            Some(older) => Step::Wait(older.key, Next(After::Contest(Stage::Waiting, self))),
-            None => done(self.won(header(view, revision))),
-        })
+        Ok(view.keys.range(&older)?.kvs.into_iter().next().map(|kv| kv.key))
     }
 
-    fn won(self, header: ResponseHeader) -> Answer {
-        let Self { prize, name, key, lease, created: rev, entered, .. } = self;
+    /// The response has a revision at which this contender is the holder. So the revisions of
+    /// successive holders ascend, and clients can fence with them.
+    fn won(self, view: &View) -> Answer {
+        let at_once = matches!(self.predecessor(view, self.entered), Ok(None));
+        let at_entry = at_once || planted!(LockRevisionOfEntry);
+        let header = Some(header(view, if at_entry { self.entered } else { view.keys.revision() }));
+        let Self { prize, name, key, lease, created: rev, .. } = self;
         match prize {
-            Prize::Lock => LockResponse { header: Some(header), key }.into(),
+            Prize::Lock => LockResponse { header, key }.into(),
             Prize::Leadership => {
-                // As in etcd, however long the client has waited.
-                let header = Some(ResponseHeader { revision: entered, ..header });
                 let leader = Some(LeaderKey { name, key, rev, lease });
                 CampaignResponse { header, leader }.into()
             }
@@ -172,10 +199,32 @@ impl Contest {
         }
     }
 
-    /// Deletes the key, so that it holds nobody up. That needs no permission: the client has made it.
+    /// Deletes the key, so that it holds nobody up, unless another call may rely on it. That needs no
+    /// permission: the client has made it.
     pub(super) fn give_up(&self) -> Ask {
-        let txn = if_created(&self.key, self.created, delete(&self.key), None);
-        Ask::Write(Write::by_member(Proposal::Txn(txn)))
+        let key = &self.key;
+        let deletion = if planted!(AbandonSharedLock) {
+            if_created(key, self.created, delete(key), None)
+        } else {
+            let is_holder = Compare {
+                result: CompareResult::Greater.into(),
+                range_end: all_of(&self.name).range_end,
+                ..compare(&all_of(&self.name).key, Operand::CreateRevision(self.created - 1))
+            };
+            // The call that has created the key wins without a write. So only that call knows that
+            // nobody relies on a holder's key. A retry cannot tell that the key had to wait once its
+            // creation is compacted; the read then fails the transaction.
+            let creation = RangeRequest {
+                key: key.clone(),
+                revision: self.created,
+                ..RangeRequest::default()
+            };
+            let as_creator = [Operation::Range(creation), delete(key)];
+            let as_holder = as_creator.into_iter().filter(|_| self.written == self.created);
+            let by_role = txn(is_holder, as_holder, [delete(key)]);
+            txn(compare(key, Operand::ModRevision(self.written)), [Operation::Txn(by_role)], [])
+        };
+        Ask::Write(Write::by_member(Proposal::Txn(deletion)))
     }
 }
 
@@ -231,17 +280,27 @@ fn if_created(
     then: Operation,
     otherwise: Option<Operation>,
 ) -> TxnRequest {
-    let compare = Compare {
-        target: CompareTarget::Create.into(),
-        key: key.clone(),
-        target_union: Some(Operand::CreateRevision(revision)),
-        ..Compare::default()
-    };
+    txn(compare(key, Operand::CreateRevision(revision)), [then], otherwise)
+}
+
+/// Whether the revision of a key's creation or last change equals the operand.
+fn compare(key: &Bytes, operand: Operand) -> Compare {
+    let is_change = matches!(operand, Operand::ModRevision(_));
+    let target = if is_change { CompareTarget::Mod } else { CompareTarget::Create };
+    let (key, target_union) = (key.clone(), Some(operand));
+    Compare { target: target.into(), key, target_union, ..Compare::default() }
+}
+
+fn txn(
+    compare: Compare,
+    then: impl IntoIterator<Item = Operation>,
+    otherwise: impl IntoIterator<Item = Operation>,
+) -> TxnRequest {
     let operation = |operation| RequestOp { request: Some(operation) };
     TxnRequest {
         compare: [compare].into(),
-        success: [operation(then)].into(),
-        failure: otherwise.map(operation).into_iter().collect(),
+        success: then.into_iter().map(operation).collect(),
+        failure: otherwise.into_iter().map(operation).collect(),
     }
 }
 

@@ -2,9 +2,8 @@
 
 use bytes::Bytes;
 
-use super::{After, Scene, Step, header, write};
+use super::{After, Scene, Step, access, done, header, write};
 use crate::api::v3::Status;
-use crate::interface::View;
 use crate::interface::v3::Remaining;
 use crate::messages::ResponseHeader;
 use crate::messages::lease::{
@@ -39,10 +38,12 @@ pub(super) fn kept_alive(
 pub(super) fn time_to_live(
     request: LeaseTimeToLiveRequest,
     lease: Option<Remaining>,
-    view: &View,
-) -> LeaseTimeToLiveResponse {
+    scene: Scene<'_>,
+) -> Result<Step, Status> {
+    access::check_lease(&request, scene)?;
+    let view = scene.view;
     let keys = view.keys.lease(request.id).filter(|_| request.keys && lease.is_some());
-    LeaseTimeToLiveResponse {
+    Ok(done(LeaseTimeToLiveResponse {
         header: Some(header(view, view.keys.revision())),
         id: request.id,
         ttl: lease.map_or(-1, |lease| lease.left),
@@ -52,5 +53,5 @@ pub(super) fn time_to_live(
             .flat_map(|lease| lease.raw_keys())
             .map(Bytes::copy_from_slice)
             .collect(),
-    }
+    }))
 }

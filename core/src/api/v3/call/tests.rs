@@ -12,8 +12,10 @@ use crate::cluster::identity::Nonce;
 use crate::interface::v3::{Outcome, Refused, Write};
 use crate::keyspace::Keyspace;
 use crate::messages::cluster::{MemberAddRequest, MemberPromoteRequest, MemberUpdateRequest};
-use crate::messages::kv::{Operation, PutRequest, RangeRequest, RequestOp, TxnRequest};
-use crate::messages::lease::LeaseGrantRequest;
+use crate::messages::kv::{
+    CompactionRequest, Operation, PutRequest, RangeRequest, RequestOp, TxnRequest,
+};
+use crate::messages::lease::{LeaseGrantRequest, LeaseKeepAliveRequest};
 use crate::messages::lock::{
     CampaignRequest, LeaderKey, LeaderRequest, LockRequest, ProclaimRequest, ResignRequest,
     UnlockRequest,
@@ -101,6 +103,7 @@ impl Server {
             }
             Proposal::Txn(request) => Outcome::Txn(keys.txn(&request)?.response),
             Proposal::LeaseGrant(request) => Outcome::LeaseGrant(keys.grant(&request)?),
+            Proposal::Compaction(request) => keys.compact(&request).map(|_| Outcome::Done)?,
             other => panic!("no test writes {other:?}"),
         })
     }
@@ -175,6 +178,91 @@ fn a_contender_that_gives_up_or_dies_holds_nobody_up() {
     server.unlock("job/10");
     assert_eq!(locked(server.lock(0)), "job/26");
     assert_eq!(server.keys.as_image().lease(38).map(|lease| lease.granted_ttl()), Some(60));
+}
+
+#[test]
+fn revisions_ascend_from_holder_to_holder() {
+    let revision = |outcome| match outcome {
+        Outcomes::Done(Ok(Answer::Lock(lock))) => lock.header.unwrap().revision,
+        Outcomes::Done(Ok(Answer::Campaign(won))) => won.header.unwrap().revision,
+        other => panic!("{other:?}"),
+    };
+    let lock = |lease| Request::Lock(LockRequest { name: "job".into(), lease });
+    let campaign =
+        |lease| Request::Campaign(CampaignRequest { name: "job".into(), lease, value: "".into() });
+    for request in [lock, campaign] {
+        let mut server = Server::new();
+        server.lease(&[16, 17, 18]);
+        let first = revision(server.call(request(16)));
+        let (_, waiting) = waits(server.call(request(17)));
+        // The member of the third client applies its key together with what follows.
+        let Step::Ask(ask, late) = begin(request(18), server.scene()) else { panic!("no write") };
+        let entered = Response::V3(server.told(*ask));
+        server.unlock("job/10");
+        let step = waiting.changed(server.scene());
+        let second = revision(server.carry_out(step));
+        server.unlock("job/11");
+        let step = late.answered(entered, server.scene());
+        assert_eq!([first, second, revision(server.carry_out(step))], [2, 5, 6]);
+    }
+}
+
+#[test]
+fn abandoned_call_leaves_the_key_to_its_retry() {
+    for (retries_as_holder, compacts) in [(false, false), (true, false), (true, true)] {
+        let mut server = Server::new();
+        server.lease(&[16, 17]);
+        locked(server.lock(16));
+        let (_, abandoned) = waits(server.lock(17));
+        if retries_as_holder {
+            server.unlock("job/10");
+        }
+        if compacts {
+            let revision = server.view.keys.revision();
+            server
+                .answer(Request::Compact(CompactionRequest { revision, physical: false }))
+                .unwrap();
+        }
+        assert_eq!(matches!(server.lock(17), Outcomes::Done(Ok(_))), retries_as_holder);
+        server.told(*abandoned.abandoned().unwrap());
+        assert_eq!(server.contenders().last().unwrap(), "job/11");
+    }
+}
+
+#[test]
+fn abandoned_call_that_arrives_after_its_retry_leaves_the_key_to_the_holder() {
+    let mut server = Server::new();
+    server.lease(&[16, 17]);
+    locked(server.lock(16));
+    let (_, retry) = waits(server.lock(17));
+    let (_, abandoned) = waits(server.lock(17));
+    server.unlock("job/10");
+    let step = retry.changed(server.scene());
+    locked(server.carry_out(step));
+    server.told(*abandoned.abandoned().unwrap());
+    assert_eq!(server.contenders(), ["job/11"]);
+}
+
+#[test]
+fn abandoned_call_deletes_a_key_that_no_other_call_uses() {
+    let mut server = Server::new();
+    server.lease(&[16, 17, 18]);
+    locked(server.lock(16));
+    let (_, next_holder) = waits(server.lock(17));
+    let calls = [server.lock(18), server.lock(18)].map(|call| waits(call).1);
+    server.unlock("job/10");
+    for call in calls.iter().chain([&next_holder]) {
+        server.told(*call.abandoned().unwrap());
+    }
+    assert_eq!(server.contenders(), [""; 0]);
+}
+
+#[test]
+fn renewal_that_requires_a_leader_waits_for_an_election() {
+    let mut server = Server::new();
+    server.view.leader = None;
+    let step = begin(Request::LeaseKeepAlive(LeaseKeepAliveRequest { id: 7 }), server.scene());
+    assert!(matches!(step, Step::Ask(ask, _) if *ask == Ask::KeepAlive(7)));
 }
 
 #[test]
@@ -277,7 +365,7 @@ fn clients_can_ask_for_one_learner_at_a_time() {
 }
 
 #[test]
-fn the_answer_to_a_campaign_has_the_revision_at_which_it_began() {
+fn uncontended_campaign_has_the_revision_at_which_it_began() {
     let mut server = Server::new();
     server.answer(Request::LeaseGrant(LeaseGrantRequest { ttl: 60, id: 5 })).unwrap();
     let mut revision = |value: &'static str| {
