@@ -249,8 +249,10 @@ options! {
     v3_historians,
     /// Clients of the v3 API that watch.
     v3_watchers,
-    /// The leader writes what is left of a lease down to this time; 0 for the default of the members.
+    /// The time without a renewal after which a lease gets a checkpoint; 0 for the default of the members.
     v3_checkpoint_s,
+    /// Clients of the v3 API that contend for a lock.
+    v3_lockers,
 }
 
 impl Options {
@@ -297,6 +299,7 @@ impl Options {
         options.draw_append_bytes(c);
         options.draw_v3(c);
         options.draw_checkpoints(c);
+        options.v3_lockers = if options.v3_leases > 1 { 3 } else { 0 };
         options.settled()
     }
 

@@ -122,6 +122,7 @@ impl Oracles {
     pub const fn options_are(&mut self, options: &Options) {
         self.ttl.clocks_drift(options.drift_ppm);
         self.keyspaces.clocks_drift(options.drift_ppm);
+        self.keyspaces.election_timeout_is(options.election_ms * 1_000_000);
         self.quorum_check.election_timeout_is(options.election_ms * 1_000_000);
     }
 
@@ -401,6 +402,7 @@ impl Oracles {
     /// The promise that is broken.
     pub fn published(&mut self, node: usize, view: &View) -> Result<(), Violation> {
         self.quorum_check.published(node, view, self.time);
+        self.keyspaces.published(node, view, self.time)?;
         self.swapped_directories.shown(node, view)?;
         self.incarnations.shown(node, &view.peers, self.ledger.configurations())
     }
@@ -423,6 +425,7 @@ impl Oracles {
     /// A member's call to another server has ended. `came` says whether an answer arrived.
     pub fn call_ended(&mut self, node: usize, call: CallId, came: bool) {
         self.bootstrap.answered(node, call, came);
+        self.keyspaces.call_ended(node, call);
     }
 
     /// A member exits by itself.

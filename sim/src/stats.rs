@@ -326,7 +326,7 @@ impl Stats {
             v3::Outcome::Lease(Some(_)) if matches!(asked, v3::Asked::KeepAlive(_)) => {
                 self.leases_renewed += 1;
             }
-            v3::Outcome::Lease(_) => {}
+            v3::Outcome::Lease(_) | v3::Outcome::Answered(_) => {}
             v3::Outcome::Refused(_) => self.refused_v3 += 1,
             v3::Outcome::Unknown => self.unknown_v3 += 1,
         }

@@ -247,7 +247,12 @@ impl<M: Machine> World<M> {
         response: interface::Response,
         last: bool,
     ) {
+        let verdict = self.oracles.keyspaces().responded(process.host, id, &response, self.time);
+        self.check(verdict);
         let Some(running) = self.hosts[process.host].process(process) else { return };
+        if let Some(call) = running.calls_v3.remove(&id) {
+            return self.continue_call(call, response);
+        }
         if let Some(number) = running.operations.remove(&id) {
             return self.told(number, changed(&response));
         }

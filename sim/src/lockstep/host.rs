@@ -7,7 +7,7 @@ use quorate_core::base::id::{ClientId, MemberId};
 use quorate_core::interface::{Input, View};
 
 use super::event::{Process, Queued, To};
-use super::v3::Question;
+use super::v3::{Call, Question};
 use crate::clock::Clock;
 use crate::disk::Disk;
 use crate::hosts::{Doom, Reasons};
@@ -43,6 +43,8 @@ pub(super) struct Running<M> {
     pub(super) requests: BTreeMap<ClientId, (usize, u64)>,
     /// The same for clients of the v3 API.
     pub(super) requests_v3: BTreeMap<ClientId, (usize, u64)>,
+    /// Calls of the v3 API with several steps that wait for the node.
+    pub(super) calls_v3: BTreeMap<ClientId, Call>,
     /// The numbers of the requested changes of the membership.
     pub(super) operations: BTreeMap<ClientId, usize>,
     /// Calls of other members that its loop answers.
@@ -92,6 +94,7 @@ impl<M> Running<M> {
             disk_free_at: 0,
             requests: BTreeMap::new(),
             requests_v3: BTreeMap::new(),
+            calls_v3: BTreeMap::new(),
             operations: BTreeMap::new(),
             questions: BTreeMap::new(),
             stopping: None,

@@ -1,5 +1,6 @@
 //! The calls of nodes to other servers, and their DNS lookups.
 
+use quorate_core::api::peer::leases;
 use quorate_core::base::dns::Query;
 use quorate_core::base::http::{Answer, Call};
 use quorate_core::base::id::CallId;
@@ -37,6 +38,11 @@ impl<M: Machine> World<M> {
             self.oracles.asks_members(process.host, call);
         } else if request.url.ends_with("/version") {
             self.oracles.asks_version(process.host);
+        } else if let Some(leases::Question::KeepAlive(lease)) = lease_question(&request)
+            && let Some(running) = &self.hosts[process.host].running
+            && let Some(status) = running.machine.standing()
+        {
+            self.oracles.keyspaces().renewal_forwarded(process.host, lease, call, status.term);
         }
         let request = Box::new(request);
         self.queue.push(self.time + wait, Event::Call { from: process, to, call, request });

@@ -1,6 +1,7 @@
 //! Clients of the v3 API. They send one request after the other, each to a member of their choice,
 //! and give up soon. Watchers follow the views of one member.
 
+mod calls;
 mod forwarded;
 mod watchers;
 
@@ -18,6 +19,7 @@ use crate::oracle::v3::Keyspaces;
 use crate::record::{End, What, Who, brief};
 use crate::workload::v3::{self as workload, Asked, Outcome, Workload};
 
+pub(super) use calls::Call;
 pub(super) use forwarded::{Question, lease_question};
 
 /// The clients of the v3 API in a run.
@@ -66,6 +68,8 @@ pub(super) enum Happening {
     GiveUp { client: usize, turn: u64 },
     /// The watcher is ready for more.
     Look(usize),
+    /// A call that waits for a key looks at it again.
+    Wake(Box<Call>),
 }
 
 impl Happening {
@@ -77,6 +81,7 @@ impl Happening {
             Self::Ended { client, .. } => 2000 + *client,
             Self::GiveUp { client, .. } => 3000 + *client,
             Self::Look(watcher) => 4000 + *watcher,
+            Self::Wake(_) => 5000,
         }
     }
 }
@@ -117,6 +122,7 @@ impl<M: Machine> World<M> {
             Happening::Ended { client, turn, outcome } => self.ended_v3(client, turn, &outcome),
             Happening::GiveUp { client, turn } => self.give_up_v3(client, turn),
             Happening::Look(watcher) => self.look(watcher),
+            Happening::Wake(call) => self.wake_call(*call),
         }
     }
 
@@ -177,9 +183,16 @@ impl<M: Machine> World<M> {
                 Ask::Write(Write { proposal, user: String::new(), auth_revision: 0 })
             }
             Asked::Read(_) => Ask::Latest,
-            Asked::KeepAlive(id) => Ask::KeepAlive(id),
+            Asked::KeepAlive(lease) => {
+                self.oracles.keyspaces().renewal_arrived(host, id, lease, self.time);
+                Ask::KeepAlive(lease)
+            }
             Asked::TimeToLive(id) => Ask::TimeToLive(id),
-            Asked::Serializable(_) if running.paused.is_some() => return,
+            Asked::Serializable(_) | Asked::Call(_) if running.paused.is_some() => return,
+            Asked::Call(request) => {
+                let Some(process) = self.current(host) else { return };
+                return self.begin_call(calls::Origin { process, client: number, turn }, request);
+            }
             Asked::Serializable(request) => {
                 let ready = running.view.as_ref().is_some_and(|view| view.ready);
                 let outcome =
@@ -274,9 +287,10 @@ impl<M: Machine> World<M> {
         let verdict = self.oracles.keyspaces().answered(&asked, called, now, outcome);
         let work = &mut self.v3.workloads[workload];
         let verdict = verdict.and_then(|()| work.ended(own, called, now, outcome));
+        let hurries = is_write && work.hurries(own);
         self.check(verdict);
         let pause = if self.healthy.is_some() { 50 } else { self.options.think_mean_ms };
-        let wait = self.v3.chance.wait(pause * MS);
+        let wait = if hurries { 0 } else { self.v3.chance.wait(pause * MS) };
         self.queue.push(self.time + wait, Event::V3(Happening::Act(number)));
     }
 

@@ -25,6 +25,7 @@ impl Options {
         }
         (self.v3_registers, self.v3_counters, self.v3_leases) = (0, 0, 0);
         (self.v3_historians, self.v3_watchers, self.v3_checkpoint_s) = (0, 0, 0);
+        self.v3_lockers = 0;
         self
     }
 
@@ -35,6 +36,6 @@ impl Options {
 
     /// Whether the run has clients of the v3 API that write.
     pub(crate) const fn writes_v3(&self) -> bool {
-        self.v3_registers + self.v3_counters + self.v3_leases > 0
+        self.v3_registers + self.v3_counters + self.v3_leases + self.v3_lockers > 0
     }
 }

@@ -4,9 +4,13 @@
 
 mod changes;
 mod keyspace_equality;
+mod lease_expiry;
 mod leases;
+mod renewals;
 mod watches;
 
+use quorate_core::base::id::{CallId, ClientId};
+use quorate_core::interface::{Response, View};
 use quorate_core::keyspace::Image;
 use quorate_core::messages::kv::{RangeRequest, RangeResponse};
 use quorate_core::messages::watch::{WatchCreateRequest, WatchResponse};
@@ -21,6 +25,8 @@ pub struct Keyspaces {
     changes: changes::Changes,
     equality: keyspace_equality::KeyspaceEquality,
     leases: leases::Leases,
+    expiry: lease_expiry::LeaseExpiry,
+    renewals: renewals::Renewals,
     watches: watches::Watches,
 }
 
@@ -30,6 +36,8 @@ impl Keyspaces {
             changes: changes::Changes::new(members),
             equality: keyspace_equality::KeyspaceEquality::new(members),
             leases: leases::Leases::default(),
+            expiry: lease_expiry::LeaseExpiry::default(),
+            renewals: renewals::Renewals::new(members),
             watches: watches::Watches::default(),
         }
     }
@@ -37,6 +45,12 @@ impl Keyspaces {
     /// Sets how far monotonic clocks may drift, in parts per million.
     pub(super) const fn clocks_drift(&mut self, ppm: u64) {
         self.leases.clocks_drift(ppm);
+    }
+
+    /// Sets the election timeout, in nanoseconds.
+    pub(super) const fn election_timeout_is(&mut self, nanos: u64) {
+        self.expiry.election_timeout_is(nanos);
+        self.renewals.election_timeout_is(nanos);
     }
 
     /// A member applied the entries up to `index`, at the true time `now`.
@@ -57,6 +71,10 @@ impl Keyspaces {
             self.leases.applied(index, now, keys)?;
             self.equality.applied(node, index, keys)?;
         }
+        let last = machine.last();
+        if machine.standing().is_some_and(|it| it.leads && it.applied == last.index) {
+            self.expiry.leader_works(last.term, now, keys)?;
+        }
         Ok(())
     }
 
@@ -76,6 +94,49 @@ impl Keyspaces {
     /// A member starts.
     pub(super) fn started(&mut self, node: usize) {
         self.equality.started(node);
+        self.renewals.started(node);
+    }
+
+    /// A member publishes a view.
+    ///
+    /// # Errors
+    /// The promise that is broken.
+    pub(super) fn published(
+        &mut self,
+        node: usize,
+        view: &View,
+        now: u64,
+    ) -> Result<(), Violation> {
+        self.renewals.published(node, view, now)
+    }
+
+    /// A client's renewal of a lease reaches a member.
+    pub fn renewal_arrived(&mut self, node: usize, id: ClientId, lease: i64, now: u64) {
+        self.renewals.arrived(node, id, lease, now);
+    }
+
+    /// A member forwards a renewal in `term`.
+    pub fn renewal_forwarded(&mut self, node: usize, lease: i64, call: CallId, term: u64) {
+        self.renewals.forwarded(node, lease, call, term);
+    }
+
+    /// A member's call to another server has ended.
+    pub(super) fn call_ended(&mut self, node: usize, call: CallId) {
+        self.renewals.call_ended(node, call);
+    }
+
+    /// A member responds to a client, which may be gone.
+    ///
+    /// # Errors
+    /// The promise that is broken.
+    pub fn responded(
+        &mut self,
+        node: usize,
+        id: ClientId,
+        response: &Response,
+        now: u64,
+    ) -> Result<(), Violation> {
+        self.renewals.responded(node, id, response, now)
     }
 
     /// The directories of two members are swapped.
@@ -92,6 +153,7 @@ impl Keyspaces {
     /// A client sends a request.
     pub fn asked(&mut self, asked: &Asked) {
         self.leases.asked(asked);
+        self.expiry.asked(asked);
     }
 
     /// A member answers a request that went through the log. `revision` is that of the keyspace
@@ -114,6 +176,7 @@ impl Keyspaces {
         now: u64,
         outcome: &Outcome,
     ) -> Result<(), Violation> {
+        self.expiry.answered(asked, now, outcome);
         self.leases.answered(asked, called, now, outcome)
     }
 
@@ -131,9 +194,9 @@ impl Keyspaces {
         self.changes.shown(node, request, response, revision)
     }
 
-    /// A watcher begins a watch at a member that shows `revision`.
-    pub fn watch_began(&mut self, watcher: usize, request: &WatchCreateRequest, revision: i64) {
-        self.watches.began(watcher, request, revision);
+    /// A watcher begins a watch at a member that shows `image`.
+    pub fn watch_began(&mut self, watcher: usize, request: &WatchCreateRequest, image: &Image) {
+        self.watches.began(watcher, request, image);
     }
 
     /// A watcher gets a message.

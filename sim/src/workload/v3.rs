@@ -3,11 +3,13 @@
 mod counter;
 mod historian;
 mod leases;
+mod locks;
 mod registers;
 
 use std::fmt;
 
 use bytes::Bytes;
+use quorate_core::api::v3::{Answer, Request};
 use quorate_core::interface::v3::{self, Refused, Remaining};
 use quorate_core::keyspace::Image;
 use quorate_core::messages::kv::{
@@ -35,6 +37,8 @@ pub enum Asked {
     KeepAlive(i64),
     /// A question for the time that is left of a lease.
     TimeToLive(i64),
+    /// A call that takes several steps.
+    Call(Request),
 }
 
 /// The outcome of a request.
@@ -56,6 +60,8 @@ pub enum Outcome {
     },
     /// A lease; `None` if there is none with this ID.
     Lease(Option<Remaining>),
+    /// The response to a call.
+    Answered(Box<Answer>),
     /// The request has certainly changed nothing. The member may have said why.
     Refused(Option<Refused>),
     /// The client will never know.
@@ -66,6 +72,11 @@ pub enum Outcome {
 pub trait Workload: fmt::Debug + Send {
     /// The client's next request.
     fn next(&mut self, client: usize, chance: &mut Chance) -> Asked;
+
+    /// Whether the client sends its next request before all members have applied its last one.
+    fn hurries(&self, _client: usize) -> bool {
+        false
+    }
 
     /// Takes the outcome of the client's last request, made at `called` and ended at `now`.
     ///
@@ -96,6 +107,7 @@ pub fn all(options: &Options) -> Vec<(Box<dyn Workload>, u64)> {
         (Box::new(counter::Counter::new(options)), options.v3_counters),
         (Box::new(leases::Holders::new(options.v3_leases)), options.v3_leases),
         (Box::new(historian::Historians::new(options.v3_historians)), options.v3_historians),
+        (Box::new(locks::Lockers::new(options.v3_lockers)), options.v3_lockers),
     ]
 }
 

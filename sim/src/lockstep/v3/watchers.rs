@@ -1,5 +1,7 @@
 //! Watchers of the v3 API. Each follows the views of one member, as fast as it likes. When the process
 //! ends, or at will, it goes on at another member, from the revision after the last that it has.
+//!
+//! Each stream has a second watch, of all keys, and is asked for its progress now and then.
 
 use bytes::Bytes;
 use quorate_core::keyspace::watch::Stream;
@@ -59,9 +61,11 @@ impl<M: Machine> World<M> {
                 ..WatchCreateRequest::default()
             };
         }
-        self.oracles.keyspaces().watch_began(number, request, view.keys.revision());
+        self.oracles.keyspaces().watch_began(number, request, &view.keys);
         let mut stream = Stream::new();
         stream.create(&view.keys, request);
+        let (key, range_end) = (Bytes::from("\0"), Bytes::from("\0"));
+        stream.create(&view.keys, &WatchCreateRequest { key, range_end, ..Default::default() });
         if request.start_revision == 0 {
             request.start_revision = view.keys.revision() + 1;
         }
@@ -79,6 +83,9 @@ impl<M: Machine> World<M> {
         let running = self.hosts[process.host].process(process);
         let running = running.filter(|running| running.paused.is_none());
         let Some(view) = running.and_then(|running| running.view.clone()) else { return true };
+        if most == 1 && self.v3.chance.coin() {
+            stream.request_progress(&view.keys);
+        }
         for _ in 0..most {
             let Some(message) = stream.next(&view.keys, ResponseHeader::default()) else {
                 let revision = view.keys.revision();
@@ -88,6 +95,9 @@ impl<M: Machine> World<M> {
             };
             let verdict = self.oracles.keyspaces().watch_told(number, &message, &view.keys);
             self.check(verdict);
+            if message.watch_id > 0 {
+                continue;
+            }
             let request = &mut self.v3.watchers[number].request;
             if message.canceled {
                 self.stats.watches_compacted += 1;

@@ -1,6 +1,7 @@
 //! A watch of the v3 API delivers each change of its range exactly once and in order, from the
 //! revision that was asked for. Changes of one revision come together. A watch ends only if its next
-//! changes are compacted.
+//! changes are compacted. No event has a `prev_kv` that was compacted before its watch began. Progress
+//! is never below a revision that the stream has sent.
 
 use quorate_core::keyspace::Image;
 use quorate_core::messages::kv::{Event, EventType};
@@ -20,16 +21,22 @@ struct Watch {
     request: WatchCreateRequest,
     /// The watcher has all changes before this revision.
     next: i64,
+    /// The revision of the last compaction before it began.
+    compacted: i64,
+    /// The highest revision in any message of its stream.
+    highest: i64,
 }
 
 impl Watches {
-    /// A watcher begins a watch at a member that shows `revision`. Its earlier watch is over.
-    pub(super) fn began(&mut self, watcher: usize, request: &WatchCreateRequest, revision: i64) {
+    /// A watcher begins a watch at a member that shows `image`. Its earlier watch is over. The watch
+    /// has the ID 0. Of other watches in its stream, only the revisions count.
+    pub(super) fn began(&mut self, watcher: usize, request: &WatchCreateRequest, image: &Image) {
+        let (revision, compacted) = (image.revision(), image.compacted());
         if self.0.len() <= watcher {
             self.0.resize(watcher + 1, None);
         }
         let next = if request.start_revision == 0 { revision + 1 } else { request.start_revision };
-        self.0[watcher] = Some(Watch { request: request.clone(), next });
+        self.0[watcher] = Some(Watch { request: request.clone(), next, compacted, highest: 0 });
     }
 
     /// A watcher gets a message of a member that shows `image`.
@@ -44,6 +51,14 @@ impl Watches {
         changes: &Changes,
     ) -> Result<(), Violation> {
         let Some(Some(watch)) = self.0.get_mut(watcher) else { return Ok(()) };
+        let revision = message.header.map_or(0, |header| header.revision);
+        watch.highest = watch.highest.max(revision);
+        if message.watch_id < 0 && revision < watch.highest {
+            return Err(watch.broken(&format!("progress goes back to {revision}")));
+        }
+        if message.watch_id > 0 {
+            return Ok(());
+        }
         if message.canceled {
             return match message.compact_revision {
                 at if at <= image.compacted() && watch.next < at => Ok(()),
@@ -53,7 +68,6 @@ impl Watches {
         if message.created {
             return Ok(());
         }
-        let revision = message.header.map_or(0, |header| header.revision);
         watch.compare(&message.events, revision, changes)?;
         watch.next = watch.next.max(revision + 1);
         Ok(())
@@ -85,7 +99,8 @@ impl Watch {
             let Some(events) = changes.at(at) else { return Ok(()) };
             due.extend(events.iter().filter(|event| self.wants(event)));
         }
-        let shown = |event: &Event| match self.request.prev_kv {
+        let is_kept = |event: &Event| event.kv.iter().all(|kv| kv.mod_revision > self.compacted);
+        let shown = |event: &Event| match self.request.prev_kv && is_kept(event) {
             true => event.clone(),
             false => Event { prev_kv: None, ..event.clone() },
         };
@@ -128,7 +143,7 @@ mod tests {
         let mut watches = Watches::default();
         let request =
             WatchCreateRequest { key: "a".into(), start_revision: 2, ..Default::default() };
-        watches.began(0, &request, 1);
+        watches.began(0, &request, Keyspace::new().as_image());
         for revision in told {
             let header = Some(ResponseHeader { revision: *revision, ..ResponseHeader::default() });
             let events = image.changes(*revision).take(1).map(|change| change.event(false));

@@ -1,0 +1,102 @@
+//! A lease that is not renewed expires at most a few seconds late for each election.
+//!
+//! Only time with a working leader counts. A leader works from the first to the last moment at which
+//! it has applied its whole log. At each such moment, the oracle checks the TTL that the next leader
+//! would find. So a run need not last until a long lease expires.
+
+use std::collections::BTreeMap;
+
+use quorate_core::keyspace::Image;
+
+use super::Violation;
+use crate::workload::v3::{Asked, Outcome};
+
+const NAME: &str = "lease_expiry";
+const SECOND: u64 = 1_000_000_000;
+
+/// The lateness that any lease may have: until its first checkpoint, and by rounding.
+const LATE_ONCE: u64 = 9 * SECOND;
+/// The lateness for each leader, besides two election timeouts.
+const LATE_PER_TERM: u64 = 2 * SECOND;
+/// How long after its response a renewal may count again. It may have been forwarded twice.
+const ECHO: u64 = 14 * SECOND;
+/// The pause between two checks.
+const CHECK_INTERVAL: u64 = SECOND / 4;
+
+/// The leaders and the renewals of a run.
+#[derive(Debug, Default)]
+pub(super) struct LeaseExpiry {
+    election_timeout: u64,
+    /// From when until when the leader of each term has worked.
+    terms: BTreeMap<u64, (u64, u64)>,
+    leases: BTreeMap<i64, Lease>,
+    next_check: u64,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+struct Lease {
+    /// When a leader was first seen to have it.
+    granted: Option<u64>,
+    /// The last moment at which a renewal with a response may have counted.
+    renewed: u64,
+    /// Renewals without a response. They may count at any time.
+    open_renewals: u64,
+}
+
+impl LeaseExpiry {
+    pub(super) const fn election_timeout_is(&mut self, nanos: u64) {
+        self.election_timeout = nanos;
+    }
+
+    pub(super) fn asked(&mut self, asked: &Asked) {
+        if let Asked::KeepAlive(id) = asked {
+            self.leases.entry(*id).or_default().open_renewals += 1;
+        }
+    }
+
+    pub(super) fn answered(&mut self, asked: &Asked, now: u64, outcome: &Outcome) {
+        if let (Asked::KeepAlive(id), Outcome::Lease(_)) = (asked, outcome) {
+            let lease = self.leases.entry(*id).or_default();
+            (lease.renewed, lease.open_renewals) = (now + ECHO, lease.open_renewals - 1);
+        }
+    }
+
+    /// The leader of `term` has applied its whole log, and has these keys.
+    ///
+    /// # Errors
+    /// If the next leader would give a lease too much time.
+    pub(super) fn leader_works(
+        &mut self,
+        term: u64,
+        now: u64,
+        keys: &Image,
+    ) -> Result<(), Violation> {
+        if self.terms.last_key_value().is_some_and(|(last, _)| term < *last) {
+            return Ok(());
+        }
+        self.terms.entry(term).or_insert((now, now)).1 = now;
+        if now < self.next_check {
+            return Ok(());
+        }
+        self.next_check = now + CHECK_INTERVAL;
+        for stored in keys.leases() {
+            let lease = self.leases.entry(stored.id()).or_default();
+            let since = lease.renewed.max(*lease.granted.get_or_insert(now));
+            let terms = self.terms.values().filter(|(_, until)| *until > since);
+            let worked: u64 = terms.clone().map(|(from, until)| until - since.max(*from)).sum();
+            let late =
+                LATE_ONCE + terms.count() as u64 * (LATE_PER_TERM + 2 * self.election_timeout);
+            let ttl = stored.granted_ttl();
+            let left = Some(keys.remaining_ttl(stored)).filter(|left| *left > 0).unwrap_or(ttl);
+            // Clocks drift by up to 2 %.
+            let counted = worked / 100 * 97;
+            let used = (ttl - left.min(ttl)).unsigned_abs() * SECOND;
+            if lease.open_renewals == 0 && counted > used + late {
+                let (id, worked) = (stored.id(), worked / SECOND);
+                let detail = format!("lease {id} has {left} s of {ttl} s left after {worked} s");
+                return Err(Violation::anywhere(NAME, detail));
+            }
+        }
+        Ok(())
+    }
+}
