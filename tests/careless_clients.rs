@@ -168,7 +168,8 @@ async fn misbehave(kind: usize, client: Grpc) -> Result<Vec<Call>, String> {
                 open.push(client.start(&events).await?);
             }
         }
-        5 => drop(call_all(&client, (0..5000).map(|_| grant(0, 9_000_000_000))).await),
+        5 => drop(call_all(&client, (0..20).map(|_| Request::HashKv(Default::default()))).await),
+        6 => drop(call_all(&client, (0..5000).map(|_| grant(0, 9_000_000_000))).await),
         _ => {
             let (name, password) = ("u1".into(), "u1".into());
             let login = Request::Authenticate(AuthenticateRequest { name, password });
@@ -219,7 +220,7 @@ fn member_with_1_gib_serves_a_polite_client_among_careless_ones() {
     run(async {
         let mut careless = JoinSet::new();
         for (kind, token) in
-            (0..7).flat_map(|kind| [&root, &root, &root, ""].map(|token| (kind, token)))
+            (0..8).flat_map(|kind| [&root, &root, &root, ""].map(|token| (kind, token)))
         {
             let (url, token) = (url.clone(), token.to_owned());
             careless
@@ -375,4 +376,63 @@ fn v2_listing_that_cannot_fit_is_refused() {
         assert_eq!(refused.status, 429, "{query}");
     }
     cluster.get_local(0, "/dir/0").ok();
+}
+
+#[test]
+fn v2_history_and_stalled_v2_watches_keep_few_large_values() {
+    let flags = ["-max-client-memory-bytes", "40000000", "-send-timeout", "0"];
+    let mut cluster = small_member(&flags);
+    let mut stalled = raw::connect(&cluster.url(0, ""));
+    stalled.write_all(b"GET /v2/keys/a?wait=true&stream=true HTTP/1.1\r\nHost: a\r\n\r\n").unwrap();
+    let watchers = |cluster: &Cluster| {
+        cluster.client.get(&cluster.url(0, "/v2/stats/store")).unwrap().at("/watchers")
+    };
+    wait_until("the watch is open", || watchers(&cluster) == 1);
+    let value = "x".repeat(MB);
+    let indexes: Vec<_> = (0..40).map(|_| cluster.put(0, "/a", &value).index()).collect();
+    wait_until("the watch is cut off", || watchers(&cluster) == 0);
+
+    for _ in 0..2 {
+        let since = |index| cluster.get_local(0, &format!("/a?wait=true&waitIndex={index}"));
+        assert_eq!(since(indexes[0]).at("/errorCode"), 401);
+        assert_eq!(since(indexes[10]).at("/node/modifiedIndex"), indexes[10]);
+        cluster.kill(0);
+        start_small(&mut cluster);
+    }
+}
+
+/// Earlier releases built the response at each replay, and so could never start again.
+#[test]
+#[ignore = "slow"]
+fn log_with_a_huge_transaction_is_replayed_in_little_memory() {
+    let mut cluster = Cluster::new(1).with_flags(&["-snapshot-count", "1000000"]);
+    let command = |cluster: &Cluster| {
+        let mut command = cluster.command(0);
+        command.args(["-initial-cluster", &cluster.list()]);
+        command
+    };
+    let mut unlimited = command(&cluster);
+    unlimited.env("ETCD_MAX_CLIENT_MEMORY_BYTES", "8000000000");
+    cluster.start_as(0, unlimited);
+    cluster.await_ready();
+    run(async {
+        let client = Grpc::connect(&cluster.url(0, ""), "").await.unwrap();
+        let batch =
+            |batch| txn((0..100).map(|key| Operation::Put(put(format!("s/{batch}/{key}"), 1))));
+        assert_eq!(call_all(&client, (0..250).map(batch)).await, [""; 0]);
+        let reads = vec![Operation::Range(prefix(b's')); 127];
+        let mut huge = client
+            .start(&txn(reads.into_iter().chain([Operation::Put(put("x", 1))])))
+            .await
+            .unwrap();
+        // On a busy machine, the request times out, and is applied all the same.
+        drop(huge.head().await);
+    });
+    cluster.kill(0);
+    cluster.start_as(0, with_ulimits(&command(&cluster), &[format!("-d {}", 320 << 10)]));
+    cluster.await_ready();
+    let read = run(async {
+        Grpc::connect(&cluster.url(0, ""), "").await?.call(&Request::Range(prefix(b'x'))).await
+    });
+    assert!(matches!(read, Ok(Answer::Range(read)) if read.count == 1));
 }

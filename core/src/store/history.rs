@@ -10,10 +10,14 @@ use super::{Action, Code, Error, Event, path};
 /// How many events are kept. etcd cannot read a dump with another capacity.
 pub(crate) const CAPACITY: u64 = 1000;
 
+/// The most bytes of paths and values in the events that are kept. The quota does not count them, so without
+/// this a thousand writes of one large key could exhaust the memory. All members must use the same number.
+const CAPACITY_BYTES: usize = 64 << 20;
+
 /// How many events are shared in one piece.
 const PIECE: usize = 16;
 
-/// The last 1000 events of the store: of all keys, silent refreshes included. Part of the
+/// The last 1000 events of the store, or fewer large ones: of all keys, silent refreshes included. Part of the
 /// replicated state. Cloning is O(1).
 ///
 /// Each index of the store has one event, so the event of an index is found by arithmetic.
@@ -33,13 +37,15 @@ pub struct History {
     start: u64,
     /// Index of the latest event, kept or not.
     last: u64,
+    /// The [`event_bytes`] of those that are kept.
+    bytes: usize,
 }
 
 impl History {
     /// An empty history for a store at index `last`.
     pub(crate) fn after(last: u64) -> Self {
         let (full, tail) = (Arc::default(), Arc::default());
-        Self { full, tail, first: last + 1, start: last + 1, last }
+        Self { full, tail, first: last + 1, start: last + 1, last, bytes: 0 }
     }
 
     /// Index of the oldest event that is kept; one more than [`last`](Self::last) if none is.
@@ -111,10 +117,14 @@ impl History {
     /// If the event does not follow the last one.
     pub(crate) fn push(&mut self, event: Arc<Event>) {
         assert!(event.index == self.last + 1, "each index has one event");
-        self.last = event.index;
-        if self.last - self.start >= CAPACITY {
+        self.bytes += event_bytes(&event);
+        while (event.index - self.start >= CAPACITY || self.bytes > CAPACITY_BYTES)
+            && let Some(oldest) = self.event(self.start)
+        {
+            self.bytes -= event_bytes(oldest);
             self.start += 1;
         }
+        self.last = event.index;
         match Arc::get_mut(&mut self.tail) {
             Some(tail) => tail.push(event),
             None => {
@@ -127,12 +137,17 @@ impl History {
         if self.tail.len() == PIECE {
             let full = Arc::make_mut(&mut self.full);
             full.push_back(core::mem::take(&mut self.tail));
-            if self.start - self.first >= PIECE as u64 {
+            while self.start - self.first >= PIECE as u64 {
                 full.pop_front();
                 self.first += PIECE as u64;
             }
         }
     }
+}
+
+fn event_bytes(event: &Event) -> usize {
+    let nodes = [Some(&event.node), event.prev.as_ref()].into_iter().flatten();
+    nodes.map(|node| node.path.len() + node.value.as_ref().map_or(0, |value| value.len())).sum()
 }
 
 /// The slot of the event with this index.

@@ -95,7 +95,7 @@ impl<P: Platform> Port<P> {
             }
             Parsed::Watch(asked) => {
                 self.shared.counted.metrics.watch_requests.inc();
-                Ok(watch(self, asked).await)
+                Ok(watch(self, asked, body.reservation.account()).await)
             }
         }
     }

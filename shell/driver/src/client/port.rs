@@ -18,8 +18,8 @@ use quorate_core::base::gate::Readable;
 use quorate_core::base::http::{Head, Reply};
 use quorate_core::base::id::ClusterId;
 use quorate_core::base::time::{Instant, Wall};
-use quorate_core::interface::{self, Request as Asked, View};
-use tokio::sync::Semaphore;
+use quorate_core::interface::{self, Computed, Request as Asked, Task, View};
+use tokio::sync::{Semaphore, oneshot};
 
 use super::auth::Passwords;
 use super::backup::AT_A_TIME;
@@ -34,6 +34,9 @@ use crate::shared::{Options, Shared};
 
 /// A body is in memory so many times: as it came, decoded, and as a log entry.
 const BODY_COPIES: usize = 3;
+
+/// Computations over the whole store that clients may cause at a time. Each takes a thread.
+const COMPUTATIONS: usize = 2;
 
 /// Answers clients.
 pub(crate) struct Port<P: Platform> {
@@ -51,6 +54,7 @@ pub(crate) struct Common<P: Platform> {
     pub(super) passwords: Arc<Passwords>,
     pub(super) backups: Arc<Semaphore>,
     pub(super) snapshots: Arc<Semaphore>,
+    computations: Arc<Semaphore>,
     pub(super) life: Life,
     pub(super) chance: Chance,
     pub(super) sessions: Sessions,
@@ -115,6 +119,7 @@ impl<P: Platform> Port<P> {
             passwords,
             backups,
             snapshots,
+            computations: Arc::new(Semaphore::new(COMPUTATIONS)),
             life,
             chance,
             sessions: Sessions::default(),
@@ -186,6 +191,18 @@ impl<P: Platform> Port<P> {
             self.shared.counted.metrics.failed();
         }
         answered
+    }
+
+    /// Computes over the whole store, in turn with other clients. `None` if this member stops.
+    pub(super) async fn compute_in_turn(&self, task: Task) -> Option<Computed> {
+        let turn = Arc::clone(&self.computations).acquire_owned().await.ok()?;
+        let (platform, (sender, result)) = (self.platform.clone(), oneshot::channel());
+        // A computation cannot be cancelled, so it keeps its turn even if the client gives up.
+        self.life.spawn(&self.platform, async move {
+            drop(sender.send(platform.compute(task).await));
+            drop(turn);
+        });
+        result.await.ok()
     }
 
     /// How many watches are open.

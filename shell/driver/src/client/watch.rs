@@ -1,10 +1,12 @@
 //! Watches: answers that begin at once and end when something has happened, or never.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
-use std::task::{Context, Poll, ready};
+use std::task::{Context, Poll, Waker, ready};
 
 use bytes::Bytes;
 use quorate_core::api::Rendered;
+use quorate_core::api::budget::{Account, Reservation};
 use quorate_core::api::v2::keys;
 use quorate_core::interface::Request;
 use quorate_core::store::Watch;
@@ -21,6 +23,9 @@ use crate::platform::Platform;
 struct WatchBody<P: Platform> {
     events: Answering,
     port: Port<P>,
+    /// Events that were taken from the queue while the client did not read, and their memory.
+    unread: VecDeque<Told>,
+    reservation: Reservation,
     breaks: Option<Breaks>,
     _room: OwnedSemaphorePermit,
 }
@@ -41,7 +46,14 @@ impl<P: Platform> Parts for WatchBody<P> {
                 Some(Breaks::Stopping) => return Poll::Ready(Some(Err(Broken::stopping()))),
                 None => {}
             }
-            let Some(event) = ready!(self.events.poll_next(cx)) else {
+            let next = match self.unread.pop_front() {
+                Some(unread) => {
+                    self.reservation.release(text_bytes(&unread));
+                    Some(unread)
+                }
+                None => ready!(self.events.poll_next(cx)),
+            };
+            let Some(event) = next else {
                 if !self.events.is_cut_off() {
                     return Poll::Ready(None);
                 }
@@ -62,6 +74,17 @@ impl<P: Platform> Parts for WatchBody<P> {
         }
     }
 
+    /// The queue is short, but its events can be large.
+    fn review(&mut self) -> Result<(), Broken> {
+        // The task polls the queue again before it waits for it.
+        let mut cx = Context::from_waker(Waker::noop());
+        while let Poll::Ready(Some(event)) = self.events.poll_next(&mut cx) {
+            self.reservation.grow(text_bytes(&event))?;
+            self.unread.push_back(event);
+        }
+        if self.unread.len() > WATCH_QUEUE { Err(Broken::too_slow()) } else { Ok(()) }
+    }
+
     fn is_shared(&self) -> bool {
         true
     }
@@ -76,8 +99,15 @@ impl<P: Platform> WatchBody<P> {
     }
 }
 
+fn text_bytes(event: &Told) -> usize {
+    match event {
+        Told::Event(text) => text.len(),
+        Told::Other(_) => 0,
+    }
+}
+
 /// Starts a watch. The head goes out as soon as the node has accepted it.
-pub(super) async fn watch<P: Platform>(port: &Port<P>, watch: Watch) -> Answer {
+pub(super) async fn watch<P: Platform>(port: &Port<P>, watch: Watch, account: &Account) -> Answer {
     let Ok(room) = Arc::clone(&port.watchers).try_acquire_owned() else {
         let limit = port.shared.options.limits.watchers;
         return keys::too_many_watches(limit, port.cluster()).into();
@@ -86,8 +116,12 @@ pub(super) async fn watch<P: Platform>(port: &Port<P>, watch: Watch) -> Answer {
     let first = events.first().await;
     match port.render(&first, port.cluster(), false) {
         Rendered::Head(head) => {
-            let port = port.clone();
-            Answer::waiting(head, WatchBody { events, port, breaks: None, _room: room })
+            let (port, unread, reservation) =
+                (port.clone(), VecDeque::new(), account.responses().charge(0));
+            Answer::waiting(
+                head,
+                WatchBody { events, port, unread, reservation, breaks: None, _room: room },
+            )
         }
         _ => port.whole(&first, port.cluster(), false).into(),
     }

@@ -41,7 +41,8 @@ impl<P: Platform> Port<P> {
         })?;
         let database = self.look(View::database)?;
         let (revision, history) = (database.keys.revision(), PinnedHistory::of(&database.keys));
-        let Computed::LaidOut(file) = self.platform.compute(Task::LayOut(database)).await else {
+        let Some(Computed::LaidOut(file)) = self.compute_in_turn(Task::LayOut(database)).await
+        else {
             return Err(Status::new(Code::Internal, "the snapshot could not be laid out"));
         };
         let to = terms.address.map(|address| address.to_string()).unwrap_or_default();

@@ -93,7 +93,8 @@ impl<P: Platform> Port<P> {
                     self.scene(terms, |scene| next.answered(answered, scene))?
                 }
                 Step::Compute(task, next) => {
-                    let computed = Box::pin(self.platform.compute(task)).await;
+                    let computed =
+                        Box::pin(self.compute_in_turn(task)).await.ok_or(Error::Stopped)?;
                     self.scene(terms, |scene| next.computed(computed, scene))?
                 }
                 Step::Verify(claim, next) => {
