@@ -23,6 +23,8 @@ pub enum Stream {
     Hosts = 6,
     /// What clients of the v3 API do.
     V3 = 7,
+    /// The options about new clusters, added members and full followers.
+    Members = 9,
 }
 
 /// A deterministic source of numbers.

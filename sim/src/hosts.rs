@@ -106,6 +106,8 @@ pub(crate) struct HostStates {
     operations: Vec<Operation>,
     /// Two hosts that have each other's directory.
     swapped: Option<(usize, usize)>,
+    /// Whether members are added as learners.
+    manual_learners: bool,
 }
 
 impl Index<usize> for HostStates {
@@ -209,7 +211,8 @@ impl HostStates {
             HostState { belongs, ..HostState::vacant() }
         };
         let all = (0..options.hosts()).map(first).collect();
-        Self { all, operations: Vec::new(), swapped: None }
+        let manual_learners = options.manual_learners > 0;
+        Self { all, operations: Vec::new(), swapped: None, manual_learners }
     }
 
     /// How many hosts there are.
@@ -249,14 +252,15 @@ impl HostStates {
         self.swapped.is_some_and(|(a, b)| a == host || b == host)
     }
 
-    /// The healthy hosts whose members are still learners.
+    /// The healthy hosts whose members are still learners, and wait for no operator.
     pub(crate) fn learners(&self, healthy: &[usize], known: &Configurations) -> Vec<usize> {
         let is_learner = |host: &&usize| {
             let learners = known.latest().map(|now| &now.learners);
             let member = self[**host].belongs;
             learners.zip(member).is_some_and(|(learners, member)| learners.contains(&member))
         };
-        healthy.iter().filter(is_learner).copied().collect()
+        let is_manual = self.manual_learners;
+        healthy.iter().filter(is_learner).filter(|_| !is_manual).copied().collect()
     }
 
     fn others(&self, host: usize) -> impl Iterator<Item = &HostState> {

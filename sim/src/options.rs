@@ -4,6 +4,7 @@
 //! Each run enables a random subset of the faults at random rates (swarm testing): if everything
 //! failed at once, that would hide what a single fault shows.
 
+mod members;
 mod themes;
 mod v3;
 
@@ -239,6 +240,14 @@ options! {
     compute_ms,
     /// The most bytes of entries in one message to a follower; 0 for the default of the members.
     append_bytes,
+    /// Whether members are added as learners, which an operator must promote. This and the next two
+    /// only in `lockstep`.
+    manual_learners,
+    /// Whether the cluster's version becomes 3.5.0, as after an import from etcd 3.5.
+    imported,
+    /// How long the first member that forms the cluster is down, before it has sent a message; 0 if
+    /// it stays up.
+    first_death_ms,
     /// Clients of the v3 API that use registers; this and the next ones only in `lockstep`.
     v3_registers,
     /// Clients of the v3 API that increment a counter.
@@ -300,6 +309,7 @@ impl Options {
         options.draw_v3(c);
         options.draw_checkpoints(c);
         options.v3_lockers = if options.v3_leases > 1 { 3 } else { 0 };
+        options.draw_members(seed);
         options.settled()
     }
 
@@ -438,6 +448,7 @@ impl Options {
         self.real_service = self.discovery_length_ms % 2;
         self.dead_addresses = self.dns_length_ms % 2;
         self.exact_moments = 1;
+        (self.manual_learners, self.imported, self.first_death_ms) = (0, 0, 0);
         self.without_v3()
     }
 

@@ -8,6 +8,7 @@ pub mod configurations;
 pub mod durability;
 pub mod election_safety;
 pub mod event_history;
+mod full_disk;
 mod incarnations;
 pub mod index_history;
 pub mod leader_completeness;
@@ -28,6 +29,7 @@ mod token;
 mod transfers;
 pub mod ttl;
 pub mod v3;
+mod v3_enabled;
 mod violation;
 pub mod watch;
 
@@ -75,6 +77,7 @@ pub struct Oracles {
     incarnations: incarnations::Incarnations,
     repetition: repetition::Repetition,
     transfers: transfers::Transfers,
+    full_disk: full_disk::FullDisk,
     keyspaces: v3::Keyspaces,
     /// Whether a restored member has broken a promise that it could no longer know about.
     untold: bool,
@@ -106,6 +109,7 @@ impl Oracles {
             incarnations: incarnations::Incarnations::new(members),
             repetition: repetition::Repetition::new(members),
             transfers: transfers::Transfers::default(),
+            full_disk: full_disk::FullDisk::new(members),
             keyspaces: v3::Keyspaces::new(members),
             untold: false,
             time: 0,
@@ -137,6 +141,7 @@ impl Oracles {
         note: &Note,
     ) -> Result<(), Violation> {
         self.completeness.noted(node, note);
+        self.full_disk.noted(node, note);
         self.publications.noted(node, note, self.ledger.last_index());
         self.copies.noted(node, machine, note)?;
         match note {
@@ -278,6 +283,7 @@ impl Oracles {
         message: &Message,
     ) -> Result<(), Violation> {
         self.election.sent(node, message)?;
+        self.full_disk.sent(node, message)?;
         self.matching.sent(node, machine, message)?;
         if !machine.has_log() {
             return Ok(());
@@ -320,6 +326,7 @@ impl Oracles {
         self.copies.started(node);
         self.swapped_directories.started(node);
         self.repetition.started(node);
+        self.full_disk.started(node);
         self.keyspaces.started(node);
     }
 
@@ -350,6 +357,7 @@ impl Oracles {
         self.membership.delivered(node, message, said);
         self.quorum_check.delivered(node, view, message.from, self.time);
         self.repetition.delivered(node, message);
+        self.full_disk.delivered(node, message);
     }
 
     /// The introduction of `from` is about to reach a member with this `view`. The member ignores
@@ -370,6 +378,7 @@ impl Oracles {
     /// The promise that is broken.
     pub fn handled<M: Machine>(&mut self, node: usize, machine: &M) -> Result<(), Violation> {
         self.copies.handled(node, machine);
+        self.full_disk.handled(node, machine);
         let kept = self.durability.handled(node, machine);
         self.unless_untold(node, kept)?;
         let (own, known) = (self.membership.member(node), self.ledger.configurations());
@@ -385,6 +394,7 @@ impl Oracles {
     pub fn had_turn<M: Machine>(&mut self, node: usize, machine: &M) -> Result<(), Violation> {
         self.ledger.had_turn(node, machine)?;
         let (own, known) = (self.membership.member(node), self.ledger.configurations());
+        v3_enabled::had_turn(node, machine, known)?;
         self.quorum_check.had_turn(node, own, machine, self.time, known)
     }
 

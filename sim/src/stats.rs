@@ -47,6 +47,14 @@ counters! {
     events,
     /// Simulated time in milliseconds.
     simulated_ms,
+    /// Members that died as soon as they had formed the cluster.
+    first_deaths,
+    /// Clusters that got the version of etcd 3.5.
+    imports,
+    /// Learners that were promoted on request.
+    promotions,
+    /// Requests for a promotion that were refused.
+    promotions_refused,
     /// Elections won.
     leaders,
     /// Entries committed.

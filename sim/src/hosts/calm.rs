@@ -164,6 +164,7 @@ fn owed(world: &mut impl Settles, healthy: &[usize]) -> Option<String> {
 /// Judges the final state, once the healthy members have converged. Without healthy members, the
 /// clients' answers are judged alone.
 pub(crate) fn finish(world: &mut impl Settles, healthy: &[usize]) {
+    super::membership::check_learners(world);
     for host in healthy {
         let verdict = world.judge(*host);
         world.check(verdict);

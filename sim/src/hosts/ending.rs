@@ -205,6 +205,12 @@ impl HostStates {
                 stats.files_refused += u64::from(lacks_files);
                 true
             }
+            // All members are of one release.
+            Exit::Refused(refusal)
+                if refusal.hints.iter().any(|hint| hint.contains(" reports 3.")) =>
+            {
+                false
+            }
             Exit::Refused(refusal) => {
                 let cause = swapped.or_else(|| reasons.cause(host_state, files));
                 count(cause, stats);

@@ -19,6 +19,9 @@ use crate::plan::{At, Change, Crash};
 /// How often a change is requested while its outcome is unknown.
 const TRIES: u32 = 3;
 
+/// How often an operator asks to promote a learner.
+const PROMOTION_TRIES: u32 = 10;
+
 /// The pause before another member receives the request.
 const AGAIN_US: u64 = 1_000_000;
 
@@ -31,6 +34,8 @@ pub(super) struct Operation {
     change: Change,
     request: MembersRequest,
     tries: u32,
+    /// How many of the tries were refused.
+    refused: u32,
 }
 
 /// The outcome of a requested change.
@@ -104,7 +109,12 @@ pub(super) fn change(world: &mut impl Hosts, changes: &[Change]) {
     for change in changes {
         if let Some(request) = prepare(world, *change) {
             let Parts { host_states, stats, .. } = world.parts();
-            host_states.operations.push(Operation { change: *change, request, tries: 0 });
+            host_states.operations.push(Operation {
+                change: *change,
+                request,
+                tries: 0,
+                refused: 0,
+            });
             stats.changes += 1;
             let number = host_states.operations.len() - 1;
             ask(world, number);
@@ -114,6 +124,7 @@ pub(super) fn change(world: &mut impl Hosts, changes: &[Change]) {
 
 /// Requests a change from some running member.
 pub(super) fn ask(world: &mut impl Hosts, number: usize) {
+    check_learners(world);
     let Parts { host_states, is_calm, .. } = world.parts();
     if is_calm {
         return;
@@ -136,10 +147,24 @@ pub(super) fn told(world: &mut impl Hosts, number: usize, told: Told) {
     let Operation { change, tries, .. } = host_states.operations[number];
     let known = oracles.ledger().configurations();
     host_states.learn(known);
+    let request = host_states.operations[number].request.clone();
+    let promotes = matches!(request, MembersRequest::Promote { .. });
     match (change, told) {
         (_, Told::Done(added)) => {
-            let verdict = acknowledged(&host_states.operations[number].request, added, known);
+            let verdict = acknowledged(&request, added, known);
             world.check(verdict);
+            world.parts().stats.promotions += u64::from(promotes);
+            if let (MembersRequest::AddLearner { .. }, Some(id)) = (request, added) {
+                plan_promotion(world, change, id);
+            }
+        }
+        _ if promotes => {
+            let refused = told == Told::Refused;
+            host_states.operations[number].refused += u32::from(refused);
+            world.parts().stats.promotions_refused += u64::from(refused);
+            if tries < PROMOTION_TRIES {
+                world.plan_later(AGAIN_US, Later::Ask(number));
+            }
         }
         // A late repetition could undo a newer update.
         (Change::Move { .. }, _) => {}
@@ -148,6 +173,36 @@ pub(super) fn told(world: &mut impl Hosts, number: usize, told: Told) {
             vacate(world, host);
         }
         _ => {}
+    }
+}
+
+/// Has an operator ask to promote a learner, perhaps before it has started.
+fn plan_promotion(world: &mut impl Hosts, change: Change, id: MemberId) {
+    let operations = &mut world.parts().host_states.operations;
+    let (number, request) = (operations.len(), MembersRequest::Promote { id });
+    operations.push(Operation { change, request, tries: 0, refused: 0 });
+    let after_us = world.choose(2 * START_US as usize) as u64;
+    world.plan_later(after_us, Later::Ask(number));
+}
+
+/// Checks that no member that was added as a learner has a vote, unless a request to promote it was
+/// not refused.
+pub(super) fn check_learners(world: &mut impl Hosts) {
+    let Parts { host_states, oracles, .. } = world.parts();
+    if !host_states.manual_learners {
+        return;
+    }
+    let known = oracles.ledger().configurations();
+    let was_asked = |id| {
+        let mut open = host_states.operations.iter().filter(|asked| asked.tries > asked.refused);
+        open.any(|asked| asked.request == MembersRequest::Promote { id })
+    };
+    let added = host_states.all.iter().filter(|host_state| host_state.joins.is_some());
+    let mut added = added.filter_map(|host_state| host_state.belongs);
+    if let Some(id) = added.find(|id| known.is_voter(*id) && !was_asked(*id)) {
+        let detail =
+            format!("{id} was added as a learner, and has a vote that no client asked for");
+        world.check(Err(Violation::anywhere("membership", detail)));
     }
 }
 
@@ -222,7 +277,12 @@ fn prepare(world: &mut impl Hosts, change: Change) -> Option<MembersRequest> {
             }
             let down_us = world.choose(START_US as usize) as u64;
             world.plan_start(host, down_us);
-            Some(MembersRequest::Add { peer_urls: vec![url] })
+            let peer_urls = vec![url];
+            Some(if world.parts().host_states.manual_learners {
+                MembersRequest::AddLearner { peer_urls }
+            } else {
+                MembersRequest::Add { peer_urls }
+            })
         }
     }
 }

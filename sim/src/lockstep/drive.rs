@@ -221,6 +221,8 @@ impl<M: Machine> World<M> {
                 self.check(verdict);
                 self.took_part_in_election(process);
             }
+            Note::Formed => self.die_first(process),
+            Note::ClusterVersion { .. } => self.import(process),
             Note::Voted { .. } => self.took_part_in_election(process),
             Note::BecameFollower { .. } | Note::QuorumLost { .. } => running.leads_in = None,
             Note::CheckpointTransfer { direction: Direction::Receiving, status, .. } => {

@@ -1,7 +1,9 @@
 //! The part of the faults that differs between the worlds. The kinds of faults, and the times at
 //! which they strike, are shared.
 
+use quorate_core::cluster::record::VERSION;
 use quorate_core::interface::{Input, MembersRequest, Request};
+use quorate_core::store::{Command, Verb};
 
 use super::event::{Event, Process};
 use super::world::{MS, World};
@@ -126,6 +128,25 @@ impl<M: Machine> World<M> {
         if let Some((_, doom)) = doomed {
             let at = self.time + self.chances.hosts.below(AFTER_ELECTION_US * 1000);
             self.queue.push(at, Event::Doom(process, doom));
+        }
+    }
+
+    /// Kills the first member that has formed the cluster, before its peers hear of it.
+    pub(super) fn die_first(&mut self, process: Process) {
+        if self.options.first_death_ms > 0 && self.stats.first_deaths == 0 {
+            self.stats.first_deaths = 1;
+            let doom = Doom { by: Crash::Kill, down_us: self.options.first_death_ms * 1000 };
+            self.queue.push(self.time, Event::Doom(process, doom));
+        }
+    }
+
+    /// Writes the version of etcd 3.5, once the cluster has its own. No client of a real member can.
+    pub(super) fn import(&mut self, process: Process) {
+        if self.options.imported > 0 && self.stats.imports == 0 && self.healthy.is_none() {
+            self.stats.imports = 1;
+            let command = Command { value: "3.5.0".into(), ..Command::new(Verb::Put, VERSION) };
+            let input = Input::Client { id: self.next_request(), request: Request::Keys(command) };
+            self.queue.push(self.time, Event::Input(process, Box::new(input)));
         }
     }
 

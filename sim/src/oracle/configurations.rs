@@ -6,10 +6,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_core::base::id::MemberId;
+use quorate_core::base::id::{LogId, MemberId};
 use quorate_core::base::url::Url;
 use quorate_core::cluster::json::Context;
-use quorate_core::cluster::record::member_of_attributes;
+use quorate_core::cluster::record::{VERSION, member_of_attributes};
 use quorate_core::entry::conf_change::{ConfChange, ConfChangeKind};
 use quorate_core::raft::{Entry, EntryKind};
 use quorate_core::store::{Command, Verb};
@@ -43,6 +43,10 @@ pub struct Configurations {
     publications: Vec<(u64, MemberId)>,
     /// Whether the log says that all members are Quorate.
     all_quorate: bool,
+    /// Whether the cluster has a version.
+    has_version: bool,
+    /// The entry with the nonce, if it came before the version and v3 is not enabled yet.
+    founded_without_v3: Option<LogId>,
 }
 
 impl Configurations {
@@ -62,7 +66,13 @@ impl Configurations {
         self.last = entry.index;
         match entry.kind {
             EntryKind::Normal => {
-                self.all_quorate = self.all_quorate || says_quorate(entry);
+                self.has_version =
+                    self.has_version || command_with(entry, VERSION.as_bytes()).is_some();
+                if !self.all_quorate && says_quorate(entry) {
+                    self.all_quorate = true;
+                    self.founded_without_v3 = Some(entry.id()).filter(|_| !self.has_version);
+                }
+                self.founded_without_v3.take_if(|_| enables_v3(entry));
                 // A publication has no effect if its member is not in the cluster.
                 let member = published(entry).filter(|member| self.contains(*member));
                 self.publications.extend(member.map(|member| (entry.index, member)));
@@ -171,6 +181,11 @@ impl Configurations {
         self.waiting.is_empty().then_some(last.map_or(0, |(at, _)| *at))
     }
 
+    /// The entry with which the first leader wrote the nonce, as long as v3 is not enabled.
+    pub const fn founded_without_v3(&self) -> Option<LogId> {
+        self.founded_without_v3
+    }
+
     /// Whether the log says that all members are Quorate. Then new members start as learners.
     pub const fn all_quorate(&self) -> bool {
         self.all_quorate
@@ -179,6 +194,10 @@ impl Configurations {
 
 fn says_quorate(entry: &Entry) -> bool {
     command_with(entry, b"QUORATE").is_some_and(|command| command.verb == Verb::Quorate)
+}
+
+fn enables_v3(entry: &Entry) -> bool {
+    command_with(entry, b"QUORATE").is_some_and(|command| command.path == "v3")
 }
 
 /// The member whose name and client URLs the entry publishes.

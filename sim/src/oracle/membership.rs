@@ -309,7 +309,8 @@ fn promoted(entry: &Entry) -> Option<MemberId> {
     let change = Some(entry).filter(|entry| is_change(entry))?;
     let change = ConfChange::decode(change.data.clone()).ok()?;
     let context = Context::decode(&change.context).ok()?;
-    context.promote.then_some(change.node)
+    // A request that the leader has not approved names no member.
+    (context.promote && context.member.id == change.node).then_some(change.node)
 }
 
 fn same(

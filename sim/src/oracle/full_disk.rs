@@ -1,0 +1,115 @@
+//! A follower that has no room for the leader's entries forwards no write of a client.
+//!
+//! The write would be applied by the others, while its client waits for a timeout.
+
+use quorate_core::base::id::LogId;
+use quorate_core::base::note::Note;
+use quorate_core::entry::request::Request;
+use quorate_core::messages::log::Proposal;
+use quorate_core::raft::{Body, Entry, EntryKind, Message};
+
+use super::Violation;
+use crate::machine::Machine;
+
+const NAME: &str = "full_disk";
+
+/// How often a follower must have ignored its next entries. It may ignore some for other reasons:
+/// it does not know the leader yet, or is just asking the disk for space again.
+const IGNORED: u32 = 3;
+
+/// What the members have done with the appends of their leaders.
+#[derive(Debug)]
+pub(super) struct FullDisk {
+    followers: Vec<Follower>,
+}
+
+#[derive(Clone, Debug, Default)]
+struct Follower {
+    /// Whether it has reported a lack of space or of file descriptors.
+    is_full: bool,
+    /// The term of the append that it is handling, and the entry before those in it.
+    append: Option<(u64, LogId)>,
+    /// The last entry of its log. The other fields count from when that has changed.
+    last: LogId,
+    /// Whether it was sent a snapshot. It takes no entries while it installs one.
+    has_snapshot: bool,
+    /// Whether it has responded to a heartbeat since it last ignored entries.
+    responds: bool,
+    ignored: u32,
+}
+
+impl FullDisk {
+    pub(super) fn new(members: usize) -> Self {
+        Self { followers: vec![Follower::default(); members] }
+    }
+
+    /// A member starts.
+    pub(super) fn started(&mut self, node: usize) {
+        self.followers[node] = Follower::default();
+    }
+
+    /// A member emitted a note.
+    pub(super) fn noted(&mut self, node: usize, note: &Note) {
+        let follower = &mut self.followers[node];
+        match note {
+            Note::DiskFull { .. } | Note::NoFiles { .. } => follower.is_full = true,
+            Note::DiskRecovered => (follower.is_full, follower.ignored) = (false, 0),
+            _ => {}
+        }
+    }
+
+    /// A message is about to reach a member.
+    pub(super) fn delivered(&mut self, node: usize, message: &Message) {
+        let follower = &mut self.followers[node];
+        match &message.body {
+            Body::Append { prev, entries, .. } if !entries.is_empty() => {
+                follower.append = Some((message.term, *prev));
+            }
+            Body::Snapshot(_) => follower.has_snapshot = true,
+            _ => {}
+        }
+    }
+
+    /// A member has handled an input.
+    pub(super) fn handled<M: Machine>(&mut self, node: usize, machine: &M) {
+        let (follower, last) = (&mut self.followers[node], machine.last());
+        if follower.last != last {
+            *follower = Follower { is_full: follower.is_full, last, ..Follower::default() };
+        }
+        let Some(append) = follower.append.take() else { return };
+        let is_next = machine.standing().is_some_and(|now| append == (now.term, last));
+        if is_next && follower.is_full && !follower.has_snapshot {
+            follower.ignored += u32::from(std::mem::take(&mut follower.responds));
+        }
+    }
+
+    /// A member sends a message.
+    ///
+    /// # Errors
+    /// It forwards a write that it cannot apply.
+    pub(super) fn sent(&mut self, node: usize, message: &Message) -> Result<(), Violation> {
+        let follower = &mut self.followers[node];
+        match &message.body {
+            Body::HeartbeatResponse { .. } => follower.responds = true,
+            Body::Propose { entries }
+                if follower.ignored >= IGNORED && entries.iter().any(is_of_client) =>
+            {
+                let detail = "forwards a write, but has no room for the next entries".to_owned();
+                return Err(Violation::safety(NAME, node, detail).at(follower.last.index));
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+}
+
+fn is_of_client(entry: &Entry) -> bool {
+    entry.kind == EntryKind::Normal
+        && match Request::decode(&entry.data) {
+            Ok(Request::V2(command)) => command.path.starts_with("/1/"),
+            Ok(Request::V3(request)) => {
+                matches!(request.proposal, Some(Proposal::Put(_) | Proposal::Txn(_)))
+            }
+            Err(_) => false,
+        }
+}
