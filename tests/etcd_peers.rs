@@ -211,22 +211,40 @@ fn reads_that_etcd_asks_its_leader_about_are_answered() {
     cluster.await_equal("/");
 }
 
-#[test]
-fn cluster_that_forms_without_asking_stays_mixed_if_etcd_runs() {
-    let Some(etcd) = etcd::server_for("forming beside etcd without asking") else { return };
-    let mut cluster = Cluster::new(3).with_etcd(&etcd, &[0]);
-    cluster.start(0);
+/// Starts the members of Quorate, 1 and 2, by etcd's rule for forming a cluster.
+fn start_without_asking(cluster: &mut Cluster) {
     for member in [1, 2] {
         let mut command = cluster.command(member);
         command.args(["-initial-cluster", &cluster.list(), "-initial-cluster-form", "majority"]);
         cluster.start_as(member, command);
     }
+}
+
+#[test]
+fn cluster_that_forms_without_asking_stays_mixed_if_etcd_runs() {
+    let Some(etcd) = etcd::server_for("forming beside etcd without asking") else { return };
+    let mut cluster = Cluster::new(3).with_etcd(&etcd, &[0]);
+    cluster.start(0);
+    start_without_asking(&mut cluster);
     cluster.await_ready();
     let_lead(&mut cluster, OURS);
     let put = cluster.client.post_json(&cluster.url(OURS, "/v3/kv/put"), r#"{"key":"aw=="}"#);
     assert_eq!(put.expect("it responds").at("/message"), "etcdserver: not capable");
     cluster.put(0, "/a", "1");
     cluster.await_equal("/");
+}
+
+#[test]
+fn etcd_that_was_absent_at_the_first_election_is_refused_by_name() {
+    let Some(etcd) = etcd::server_for("etcd that starts late") else { return };
+    let mut cluster = Cluster::new(3).with_etcd(&etcd, &[0]);
+    start_without_asking(&mut cluster);
+    cluster.await_ready();
+    cluster.start(0);
+    wait_until("the log names the cause", || {
+        cluster.process(OURS).log().contains("it does not run Quorate")
+    });
+    cluster.put(OURS, "/a", "1");
 }
 
 /// The number of learners, as one member knows it.

@@ -3,7 +3,7 @@
 use std::fs;
 use std::process::Command;
 
-use crate::support::QUORATE;
+use crate::support::binary;
 use crate::support::cluster::Cluster;
 use crate::support::refusal::{is_absent, run};
 use crate::support::wait::wait_until;
@@ -11,7 +11,7 @@ use crate::support::wait::wait_until;
 /// The command of a member that adds itself through `endpoints`.
 fn joining(cluster: &Cluster, member: usize, endpoints: &str) -> Command {
     let plain = cluster.command(member);
-    let mut command = Command::new(QUORATE);
+    let mut command = Command::new(binary());
     command.args(["join", "-endpoints", endpoints]).args(plain.get_args());
     command
 }
