@@ -1,7 +1,8 @@
 //! A machine that exists only in memory, for the tests of this crate: paused time, connections
 //! that are pipes, and a disk that forgets.
 
-#![cfg_attr(not(test), allow(dead_code, clippy::unwrap_used, reason = "test code, for the fuzzer"))]
+#![allow(clippy::unwrap_used, reason = "test code, which the fuzzer uses too")]
+#![cfg_attr(not(test), allow(dead_code, reason = "the fuzzer uses only a part"))]
 
 #[cfg(feature = "fuzzing")]
 pub mod fuzzing;

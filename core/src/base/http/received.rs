@@ -142,6 +142,8 @@ impl<'a> Received<'a> {
             (true, _) => Extent::Chunked(Chunks::Start),
             (false, length) => Extent::Length(length.unwrap_or(0)),
         };
+        // A proxy before this server may have gone by the length (RFC 9112, 6.1).
+        let is_ambiguous = read.chunked && read.length.is_some();
         Ok(Self {
             method,
             target,
@@ -149,10 +151,7 @@ impl<'a> Received<'a> {
             early,
             fields,
             body,
-            // A proxy before this server may have gone by the length (RFC 9112, 6.1).
-            persistent: !read.closes
-                && (!early || read.keeps)
-                && !(read.chunked && read.length.is_some()),
+            persistent: !read.closes && !is_ambiguous && (!early || read.keeps),
             waits_to_send: read.expects && !early,
         })
     }

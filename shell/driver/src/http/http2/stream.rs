@@ -152,7 +152,7 @@ impl<P: Platform> Sender<'_, P> {
         match trailers {
             Some(trailers) => self.stream.send_trailers(trailers)?,
             None => {
-                self.stream.send_data(Chunk { data: Bytes::new(), _reservation: None }, true)?
+                self.stream.send_data(Chunk { data: Bytes::new(), _reservation: None }, true)?;
             }
         }
         Ok(())
