@@ -207,7 +207,7 @@ mod tests {
         cluster.nonce = Some(Nonce::new(&[1; 32]));
         let plain = addition(1, false);
         let context = marked(String::from_utf8(plain.context.to_vec()).unwrap()).into();
-        let add = ConfChange { kind: ConfChangeKind::AddLearner, context, ..plain.clone() };
+        let add = ConfChange { kind: ConfChangeKind::AddLearner, context, ..plain };
         let update = ConfChange { kind: ConfChangeKind::UpdateNode, ..plain };
         for (change, manual) in [(add, true), (update, true), (addition(1, true), false)] {
             cluster.carry_out(&change, &mut store).unwrap();
