@@ -1,8 +1,8 @@
 //! A lease that is not renewed expires at most a few seconds late for each election.
 //!
-//! Only time with a working leader counts. A leader works from the first to the last moment at which
-//! it has applied its whole log. At each such moment, the oracle checks the TTL that the next leader
-//! would find. So a run need not last until a long lease expires.
+//! Only time with a working leader counts. A leader works between the moments at which it has applied
+//! its whole log, unless they are far apart, as with a full disk. At those moments, the oracle checks the
+//! TTL that the next leader would find. So a run need not last until a long lease expires.
 
 use std::collections::BTreeMap;
 
@@ -16,10 +16,12 @@ const SECOND: u64 = 1_000_000_000;
 
 /// The lateness that any lease may have: until its first checkpoint, and by rounding.
 const LATE_ONCE: u64 = 9 * SECOND;
-/// The lateness for each leader, besides two election timeouts.
-const LATE_PER_TERM: u64 = 2 * SECOND;
+/// The lateness for each period of work, besides two election timeouts.
+const LATE_PER_PERIOD: u64 = 2 * SECOND;
 /// How long after its response a renewal may count again. It may have been forwarded twice.
 const ECHO: u64 = 14 * SECOND;
+/// A leader whose log is stuck for longer does not work.
+const MAX_GAP: u64 = 2 * SECOND;
 /// The pause between two checks.
 const CHECK_INTERVAL: u64 = SECOND / 4;
 
@@ -27,8 +29,10 @@ const CHECK_INTERVAL: u64 = SECOND / 4;
 #[derive(Debug, Default)]
 pub(super) struct LeaseExpiry {
     election_timeout: u64,
-    /// From when until when the leader of each term has worked.
-    terms: BTreeMap<u64, (u64, u64)>,
+    /// The term of the last leader that has worked.
+    term: u64,
+    /// From when until when leaders have worked.
+    periods: Vec<(u64, u64)>,
     leases: BTreeMap<i64, Lease>,
     next_check: u64,
 }
@@ -71,10 +75,14 @@ impl LeaseExpiry {
         now: u64,
         keys: &Image,
     ) -> Result<(), Violation> {
-        if self.terms.last_key_value().is_some_and(|(last, _)| term < *last) {
+        if term < self.term {
             return Ok(());
         }
-        self.terms.entry(term).or_insert((now, now)).1 = now;
+        match self.periods.last_mut() {
+            Some((_, until)) if term == self.term && now <= *until + MAX_GAP => *until = now,
+            _ => self.periods.push((now, now)),
+        }
+        self.term = term;
         if now < self.next_check {
             return Ok(());
         }
@@ -82,10 +90,10 @@ impl LeaseExpiry {
         for stored in keys.leases() {
             let lease = self.leases.entry(stored.id()).or_default();
             let since = lease.renewed.max(*lease.granted.get_or_insert(now));
-            let terms = self.terms.values().filter(|(_, until)| *until > since);
-            let worked: u64 = terms.clone().map(|(from, until)| until - since.max(*from)).sum();
+            let periods = self.periods.iter().filter(|(_, until)| *until > since);
+            let worked: u64 = periods.clone().map(|(from, until)| until - since.max(*from)).sum();
             let late =
-                LATE_ONCE + terms.count() as u64 * (LATE_PER_TERM + 2 * self.election_timeout);
+                LATE_ONCE + periods.count() as u64 * (LATE_PER_PERIOD + 2 * self.election_timeout);
             let ttl = stored.granted_ttl();
             let left = Some(keys.remaining_ttl(stored)).filter(|left| *left > 0).unwrap_or(ttl);
             // Clocks drift by up to 2 %.
