@@ -57,6 +57,7 @@ fn the_swarm_finds_nothing() {
     };
     let written = reports.iter().filter(|report| writes(report) >= 100).count() as u64;
     assert!(written >= percent(83), "100 writes were acknowledged in {written} runs only");
+    let mut too_rare = Vec::new();
     for (at, (name, _)) in Stats::default().values().enumerate() {
         let seen = runs_with(&|s| s.values().nth(at).is_some_and(|v| v.1 > 0));
         println!("{name} in {seen} runs");
@@ -66,7 +67,8 @@ fn the_swarm_finds_nothing() {
         let rare =
             matches!(name, "undecided" | "torn_tails" | "stranded" | "untold" | "unknown_dropped");
         // Few clusters begin with one member, or shrink to one. Few leaders stay long enough to give
-        // a lost snapshot up. Most damage is found by a start, not by a running member.
+        // a lost snapshot up. Most damage is found by a start, not by a running member. Few runs add
+        // members as learners.
         let seldom = matches!(
             name,
             "leaders_removed"
@@ -75,14 +77,17 @@ fn the_swarm_finds_nothing() {
                 | "shrunk_to_one"
                 | "snapshots_given_up"
                 | "damage_exits"
+                | "promotions"
+                | "promotions_refused"
         );
         let least = match (rare, seldom) {
             (true, _) => 0,
             (_, true) => percent(1),
             _ => percent(5),
         };
-        assert!(seen >= least, "{name} happened in {seen} runs only");
+        too_rare.extend((seen < least).then_some((name, seen)));
     }
+    assert!(too_rare.is_empty(), "these happened in too few runs: {too_rare:?}");
     let undecided = runs_with(&|s| s.undecided > 0);
     assert!(undecided <= percent(1), "{undecided} histories could not be judged");
     let untold = runs_with(&|s| s.untold > 0);

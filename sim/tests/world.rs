@@ -18,7 +18,7 @@ const FEW_RUNS: u64 = 10;
 
 /// Counters that these runs need not reach: what is rare by its nature, and what only the lockstep
 /// world has.
-const RARE: [&str; 16] = [
+const RARE: [&str; 20] = [
     "undecided",
     "torn_tails",
     "cleared",
@@ -35,6 +35,10 @@ const RARE: [&str; 16] = [
     "snapshots_given_up",
     "damage_exits",
     "transfers_interrupted",
+    "first_deaths",
+    "imports",
+    "promotions",
+    "promotions_refused",
 ];
 
 /// A percentage of the runs.
@@ -98,12 +102,14 @@ fn the_world_keeps_every_promise_and_every_run_repeats() {
     // A cluster forms only with all its members. In some runs, faults keep one away until they end.
     let written = runs_with(&|s| s.acknowledged >= 5);
     assert!(written >= percent(85), "5 writes were acknowledged in {written} runs only");
+    let mut too_rare = Vec::new();
     for (at, (name, _)) in Stats::default().values().enumerate() {
         let seen = runs_with(&|s| s.values().nth(at).is_some_and(|v| v.1 > 0));
         println!("{name} in {seen} runs");
         // This world has no clients of the v3 API.
         let is_rare = RARE.contains(&name) || OF_V3.contains(&name);
         let least = if is_rare { 0 } else { percent(2) };
-        assert!(seen >= least, "{name} happened in {seen} runs only");
+        too_rare.extend((seen < least).then_some((name, seen)));
     }
+    assert!(too_rare.is_empty(), "these happened in too few runs: {too_rare:?}");
 }
