@@ -23,7 +23,7 @@ pub fn run(input: &[u8]) {
 }
 
 fn sound(list: &InitialCluster, text: &str, urls: &[Url]) {
-    let again = InitialCluster::parse(&list.to_string());
+    let again = InitialCluster::parse(&list.expose());
     assert_eq!(again.as_ref(), Ok(list), "what is printed reads the same");
     let mut pieces: Vec<&str> = text.split(',').collect();
     pieces.reverse();

@@ -43,7 +43,7 @@ mod tests {
     #[test]
     fn latin_1_password_is_hashed_as_its_bytes() {
         /// What etcd 3.5.30 stores for the bytes `s\xe9same`.
-        const HASH: &str = "@HASH@";
+        const HASH: &str = "$2a$04$TkuoNFOiXaO7k7TVufxRmu/AJ1h0OrdCToAVSf5c3kUmMyRhsXJjK";
         let message = || Bytes::from_static(b"\x0a\x03ann\x12\x06s\xe9same");
         for method in [Method::Authenticate, Method::UserAdd, Method::UserChangePassword] {
             let (name, text) = match Request::decode(method, message()).unwrap() {
