@@ -1,6 +1,7 @@
 //! The frames of gRPC: a byte for compression, four bytes for the length, and the message.
 
 use alloc::format;
+use alloc::vec::Vec;
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use prost::Message;
@@ -24,13 +25,13 @@ pub struct Reader {
     /// How much of the head has arrived.
     filled: usize,
     /// What has arrived of a message that is not complete.
-    message: BytesMut,
+    message: Vec<u8>,
 }
 
 impl Reader {
     /// A reader of messages with up to `limit` bytes.
     pub fn new(limit: usize) -> Self {
-        Self { limit, head: [0; HEAD], filled: 0, message: BytesMut::new() }
+        Self { limit, head: [0; HEAD], filled: 0, message: Vec::new() }
     }
 
     /// Takes the next message from `data`, the newest piece of the body. `None` means that `data`
@@ -47,19 +48,25 @@ impl Reader {
         }
         let missing = self.length_in(self.head)? - self.message.len();
         let message = if data.len() < missing {
-            // The driver has reserved the announced length, and growing would overshoot it.
-            self.message.reserve(missing);
-            self.message.extend_from_slice(data);
+            self.append(data, missing);
             data.clear();
             return Ok(None);
         } else if self.message.is_empty() {
             data.split_to(missing)
         } else {
-            self.message.extend_from_slice(&data.split_to(missing));
-            core::mem::take(&mut self.message).freeze()
+            self.append(&data.split_to(missing), missing);
+            core::mem::take(&mut self.message).into()
         };
         self.filled = 0;
         Ok(Some(message))
+    }
+
+    /// Grows the message in proportion to what has arrived, but never beyond its announced length.
+    fn append(&mut self, data: &[u8], missing: usize) {
+        if self.message.capacity() - self.message.len() < data.len() {
+            self.message.reserve_exact((3 * (self.message.len() + data.len())).min(missing));
+        }
+        self.message.extend_from_slice(data);
     }
 
     /// The length of the next message, if its head is complete with `data`. A driver reserves that much
@@ -121,8 +128,6 @@ pub(super) fn write(message: &impl Message, out: &mut BytesMut) -> Result<(), St
 
 #[cfg(test)]
 mod tests {
-    use alloc::vec::Vec;
-
     use proptest::prelude::*;
 
     use super::*;
