@@ -91,6 +91,10 @@ fn the_sound_toy_passes() {
         "grown_to_two",
         "shrunk_to_one",
         "stranded",
+        "first_deaths",
+        "imports",
+        "promotions",
+        "promotions_refused",
         // Faults never damage the toy's file, and the toy starts without asking other members.
         "rotten",
         "misreads",
