@@ -194,7 +194,7 @@ async fn behave(client: Grpc, done: Arc<AtomicBool>) -> usize {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "slow: runs in the gate"]
 fn member_with_1_gib_serves_a_polite_client_among_careless_ones() {
     // The client shares its processors with the member, and must not run into a timeout.
     let mut cluster = small_member(&["-bcrypt-cost", "4", "-election-timeout", "20000"]);
@@ -253,7 +253,7 @@ fn member_with_1_gib_serves_a_polite_client_among_careless_ones() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "slow: runs in the gate"]
 fn member_with_1_gib_holds_200_000_watches_and_renews_100_000_leases() {
     let cluster = small_member(&[]);
     run(async {
@@ -403,7 +403,7 @@ fn v2_history_and_stalled_v2_watches_keep_few_large_values() {
 
 /// Earlier releases built the response at each replay, and so could never start again.
 #[test]
-#[ignore = "slow"]
+#[ignore = "slow: runs in the gate"]
 fn log_with_a_huge_transaction_is_replayed_in_little_memory() {
     let mut cluster = Cluster::new(1).with_flags(&["-snapshot-count", "1000000"]);
     let command = |cluster: &Cluster| {

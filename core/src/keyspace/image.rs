@@ -10,7 +10,7 @@ use super::record::Record;
 use crate::base::transfer::Transfers;
 use crate::base::tree::Tree;
 
-/// The memory of a lease, with the leader's timers for it. It was measured.
+/// The memory of a lease, with the leader's timers for it. It is an estimate.
 const LEASE_BYTES: u64 = 320;
 
 /// A version of the keyspace, structurally shared with the keyspace that it was taken from. It never

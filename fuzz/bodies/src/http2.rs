@@ -38,7 +38,7 @@ const SLEEP_MAX: u64 = 8000;
 /// Whether any task has panicked. The runtime would hide that.
 static PANICKED: AtomicBool = AtomicBool::new(false);
 
-/// Whatever the client does, no task panics, the member goes on serving, and the client's memory is returned once
+/// Whatever the client does, no task panics, the member keeps serving, and the client's memory is returned once
 /// it has gone.
 pub fn run(input: &[u8]) {
     static HOOK: Once = Once::new();

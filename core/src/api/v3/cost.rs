@@ -13,7 +13,7 @@ use crate::messages::watch::WatchCreateRequest;
 /// is the largest: it is decoded into a growing vector, checked, and gets a response.
 const ELEMENT_BYTES: usize = 640;
 
-/// Bytes for a watch besides its keys: its entries in the stream and in two indexes. It was measured.
+/// Bytes for a watch besides its keys: its entries in the stream and in two indexes. It is an estimate.
 const WATCH_BYTES: usize = 600;
 
 /// The decoder refuses messages that are nested deeper.
