@@ -9,7 +9,7 @@ use serde_json::json;
 
 use crate::support::cluster::Cluster;
 use crate::support::wait::{wait_for, wait_until};
-use crate::v3_users::{ask, guard, log_in};
+use crate::v3_users::{enable_auth, log_in, v3_post};
 
 #[test]
 fn keys_cannot_forge_or_flood_log_lines() {
@@ -21,7 +21,7 @@ fn keys_cannot_forge_or_flood_log_lines() {
         cluster.await_ready();
         let put = json!({"key": STANDARD.encode(prefix + "k"), "value": "eHh4".repeat(20_000)});
         wait_until("the store is reported", || {
-            ask(&cluster, 0, "", "kv/put", &put);
+            v3_post(&cluster, 0, "", "kv/put", &put);
             cluster.process(0).log().contains("most space is taken by")
         });
         let log = fs::read_to_string(cluster.process(0).log_file()).expect("the log is text");
@@ -31,9 +31,9 @@ fn keys_cannot_forge_or_flood_log_lines() {
 }
 
 #[test]
-fn restarted_member_answers_only_once_it_knows_its_users_and_members() {
+fn restarted_member_responds_only_after_loading_users_and_members() {
     let mut cluster = Cluster::started(3);
-    guard(&cluster);
+    enable_auth(&cluster);
     // The next entry brings the commit index to the disk.
     log_in(&cluster, 1, "root");
     log_in(&cluster, 1, "root");
@@ -59,10 +59,10 @@ fn restarted_member_answers_only_once_it_knows_its_users_and_members() {
 }
 
 #[test]
-fn names_that_etcd_cannot_restore_are_refused() {
+fn user_and_role_names_over_32_kib_are_refused() {
     let cluster = Cluster::started(1);
     for path in ["auth/user/add", "auth/role/add"] {
-        let add = |len| ask(&cluster, 0, "", path, &json!({"name": "n".repeat(len)})).status;
+        let add = |len| v3_post(&cluster, 0, "", path, &json!({"name": "n".repeat(len)})).status;
         wait_until("the longest name is accepted", || add(32_768) == 200);
         assert_eq!(add(32_769), 400);
     }

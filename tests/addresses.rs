@@ -6,13 +6,13 @@ use std::net::{SocketAddr, TcpStream, UdpSocket};
 use std::process::Command;
 use std::time::Duration;
 
+use crate::support::blackhole::Blackhole;
 use crate::support::client::Client;
 use crate::support::cluster::{self, Cluster, name};
-use crate::support::dns::NameServer;
+use crate::support::dns::MockDnsServer;
 use crate::support::process::{Process, Signal};
 use crate::support::refusal::run;
-use crate::support::silent::Silent;
-use crate::support::wait::{PATIENCE, wait_until};
+use crate::support::wait::{WAIT_TIMEOUT, wait_until};
 use crate::support::{QUORATE, sandbox};
 
 const SIZE: usize = 3;
@@ -22,75 +22,75 @@ fn host(member: usize) -> String {
 }
 
 /// A member's URL with its host name instead of its address.
-fn named(cluster: &Cluster, url: &str) -> String {
+fn with_hostname(cluster: &Cluster, url: &str) -> String {
     let (_, port) = url.rsplit_once(':').expect("a URL has a port");
     let member = (usize::from(port.parse::<u16>().expect("a port")) - 2379) / 10;
     url.replace(cluster.host(), &host(member))
 }
 
 /// A list of these members with their host names.
-fn list(cluster: &Cluster, members: &[usize]) -> String {
+fn initial_cluster(cluster: &Cluster, members: &[usize]) -> String {
     let pair = |member: &usize| {
-        format!("{}={}", name(*member), named(cluster, &cluster.peer_url(*member)))
+        format!("{}={}", name(*member), with_hostname(cluster, &cluster.peer_url(*member)))
     };
     members.iter().map(pair).collect::<Vec<_>>().join(",")
 }
 
 /// The first address of each name belongs to a dead machine.
 #[test]
-fn a_dead_address_before_the_living_one_holds_up_nobody() {
+fn cluster_works_when_first_address_of_each_host_is_dead() {
     let mut cluster = Cluster::new(SIZE);
-    let dead = Silent::new(&[2379, 2380, 2389, 2390, 2399, 2400]);
-    let server = NameServer::start();
+    let dead = Blackhole::new(&[2379, 2380, 2389, 2390, 2399, 2400]);
+    let server = MockDnsServer::start();
     for member in 0..SIZE {
-        server.host(&host(member), &[&dead.address.to_string(), cluster.host()]);
+        server.set_host(&host(member), &[&dead.address.to_string(), cluster.host()]);
     }
     let command = |cluster: &Cluster, member: usize| {
         let mut command = cluster.command(member);
-        let advertised = named(cluster, &cluster.peer_url(member));
+        let advertised = with_hostname(cluster, &cluster.peer_url(member));
         command.args(["-initial-advertise-peer-urls", &advertised]);
-        command.args(["-advertise-client-urls", &named(cluster, &cluster.url(member, ""))]);
+        command.args(["-advertise-client-urls", &with_hostname(cluster, &cluster.url(member, ""))]);
         command.args(["-discovery-srv-resolver", &server.address()]);
         command
     };
     for member in [0, 1] {
         let mut command = command(&cluster, member);
-        command.args(["-initial-cluster", &list(&cluster, &[0, 1])]);
-        cluster.start_as(member, command);
+        command.args(["-initial-cluster", &initial_cluster(&cluster, &[0, 1])]);
+        cluster.start_with(member, command);
     }
     cluster.await_ready();
     cluster.put(0, "/from0", "1");
     assert_eq!(cluster.get_quorum(1, "/from0").at("/node/value"), "1");
 
     // A new member joins through a client URL.
-    let endpoint = named(&cluster, &cluster.url(0, ""));
+    let endpoint = with_hostname(&cluster, &cluster.url(0, ""));
     let mut join = Command::new(QUORATE);
     join.args(["join", "-endpoints", &endpoint]).args(command(&cluster, 2).get_args());
     cluster::isolate(&mut join);
-    cluster.start_as(2, join);
+    cluster.start_with(2, join);
     cluster.await_ready();
 
     // A proxy, which asks peer URLs and forwards to client URLs.
     let port = "http://127.0.0.1:0";
-    let address = crate::support::address::own_address();
-    let at = format!("http://{address}:2379");
+    let address = crate::support::address::unique_address();
+    let base = format!("http://{address}:2379");
     let mut proxy = Command::new(QUORATE);
-    proxy.args(["-proxy", "on", "-listen-client-urls", &at, "-listen-peer-urls", port]);
-    proxy.args(["-initial-cluster", &list(&cluster, &[0, 1, 2]), "-data-dir"]);
+    proxy.args(["-proxy", "on", "-listen-client-urls", &base, "-listen-peer-urls", port]);
+    proxy.args(["-initial-cluster", &initial_cluster(&cluster, &[0, 1, 2]), "-data-dir"]);
     proxy.arg(cluster.dir().join("proxy"));
     proxy.args(["-discovery-srv-resolver", &server.address()]);
     cluster::isolate(&mut proxy);
     let _proxy = Process::start(proxy, &cluster.dir().join("proxy.log"));
     wait_until("the proxy forwards", || {
-        let read = cluster.client.get(&format!("{at}/v2/keys/from0?quorum=true"));
+        let read = cluster.client.get(&format!("{base}/v2/keys/from0?quorum=true"));
         read.is_ok_and(|read| read.at("/node/value") == "1")
     });
 }
 
 /// Gives the test its own network with a loopback, and its own configuration of the system's
 /// resolver. Returns false if that is impossible, or if the test has already run there.
-fn own_machine(test: &str, resolv_conf: &str) -> bool {
-    if !sandbox::inside(module_path!(), test, &["--net", "--mount"], &["ip", "mount"]) {
+fn enter_sandbox(test: &str, resolv_conf: &str) -> bool {
+    if !sandbox::enter(module_path!(), test, &["--net", "--mount"], &["ip", "mount"]) {
         return false;
     }
     let sh = |script: &str| sandbox::run(Command::new("sh").args(["-e", "-c", script]));
@@ -107,19 +107,19 @@ fn own_machine(test: &str, resolv_conf: &str) -> bool {
 /// Without a name server in resolv.conf, the system asks this machine. Lookups of SRV records must
 /// do the same. The records are in a search domain, and their targets are in punycode.
 #[test]
-fn records_are_looked_up_as_the_system_looks_up_names() {
-    let test = "records_are_looked_up_as_the_system_looks_up_names";
-    if !own_machine(test, "search example.com\noptions edns0 no-such-option\n") {
+fn srv_lookup_follows_the_system_resolver_config() {
+    let test = "srv_lookup_follows_the_system_resolver_config";
+    if !enter_sandbox(test, "search example.com\noptions edns0 no-such-option\n") {
         return;
     }
-    let server = NameServer::at("127.0.0.1:53");
+    let server = MockDnsServer::start_at("127.0.0.1:53");
     let mut cluster = Cluster::new(1);
     let target = "xn--bcher-kva.example.com";
-    server.services("_etcd-server._tcp.db.example.com", &[(target, 2380)]);
-    server.host(target, &[cluster.host()]);
+    server.set_srv("_etcd-server._tcp.db.example.com", &[(target, 2380)]);
+    server.set_host(target, &[cluster.host()]);
     let mut command = cluster.command(0);
     command.args(["-discovery-srv", "db"]);
-    cluster.start_as(0, command);
+    cluster.start_with(0, command);
     cluster.await_ready();
     let members = cluster.client.get(&cluster.url(0, "/v2/members")).expect("answered");
     let url = format!("http://{target}:2380");
@@ -128,24 +128,24 @@ fn records_are_looked_up_as_the_system_looks_up_names() {
     let mut command = cluster.command(0);
     command.args(["-data-dir", "/run/other", "-discovery-srv", "db."]);
     command.args(["-discovery-srv-timeout", "100"]);
-    let ended = run(command);
-    assert!(ended.output.contains("_etcd-server._tcp.db: no SRV record"), "{ended:#?}");
+    let exit = run(command);
+    assert!(exit.output.contains("_etcd-server._tcp.db: no SRV record"), "{exit:#?}");
 }
 
 /// The system's resolver would try for minutes.
 #[test]
-fn a_silent_name_server_does_not_hold_up_the_stop() {
-    let test = "a_silent_name_server_does_not_hold_up_the_stop";
-    if !own_machine(test, "nameserver 127.0.0.1\noptions timeout:30 attempts:5\n") {
+fn unresponsive_name_server_does_not_delay_shutdown() {
+    let test = "unresponsive_name_server_does_not_delay_shutdown";
+    if !enter_sandbox(test, "nameserver 127.0.0.1\noptions timeout:30 attempts:5\n") {
         return;
     }
     let server = UdpSocket::bind("127.0.0.1:53").expect("the port is free");
     let mut cluster = Cluster::new(2);
     let mut command = cluster.command(0);
     let other = "infra1=http://elsewhere.example.com:2380";
-    command.args(["-initial-cluster", &format!("{},{other}", cluster.list_of(&[0]))]);
-    cluster.start_as(0, command);
-    server.set_read_timeout(Some(PATIENCE)).expect("a socket has a timeout");
+    command.args(["-initial-cluster", &format!("{},{other}", cluster.peer_list(&[0]))]);
+    cluster.start_with(0, command);
+    server.set_read_timeout(Some(WAIT_TIMEOUT)).expect("a socket has a timeout");
     server.recv(&mut [0; 512]).expect("the name server is asked");
     assert_eq!(cluster.terminate(0).code(), Some(0));
 }
@@ -154,31 +154,31 @@ fn a_silent_name_server_does_not_hold_up_the_stop() {
 /// timeout of a connection.
 #[test]
 #[ignore = "slow: runs in the gate"]
-fn a_dead_name_server_before_the_living_one_is_outlasted() {
-    let test = "a_dead_name_server_before_the_living_one_is_outlasted";
+fn cluster_forms_when_first_name_server_is_dead() {
+    let test = "cluster_forms_when_first_name_server_is_dead";
     let resolv_conf = "nameserver 127.0.0.2\nnameserver 127.0.0.1\noptions timeout:3\n";
-    if !own_machine(test, resolv_conf) {
+    if !enter_sandbox(test, resolv_conf) {
         return;
     }
     let _dead = UdpSocket::bind("127.0.0.2:53").expect("the port is free");
-    let server = NameServer::at("127.0.0.1:53");
+    let server = MockDnsServer::start_at("127.0.0.1:53");
     let mut cluster = Cluster::new(2);
     for member in 0..2 {
-        server.host(&host(member), &[cluster.host()]);
+        server.set_host(&host(member), &[cluster.host()]);
         let mut command = cluster.command(member);
-        let advertised = named(&cluster, &cluster.peer_url(member));
+        let advertised = with_hostname(&cluster, &cluster.peer_url(member));
         command.args(["-initial-advertise-peer-urls", &advertised]);
-        command.args(["-initial-cluster", &list(&cluster, &[0, 1])]);
-        cluster.start_as(member, command);
+        command.args(["-initial-cluster", &initial_cluster(&cluster, &[0, 1])]);
+        cluster.start_with(member, command);
     }
     cluster.await_ready();
 }
 
 /// This depends neither on `bindv6only` nor on the family of the address in the flag.
 #[test]
-fn every_address_means_those_of_both_families() {
-    let test = "every_address_means_those_of_both_families";
-    if !own_machine(test, "") {
+fn wildcard_address_listens_on_ipv4_and_ipv6() {
+    let test = "wildcard_address_listens_on_ipv4_and_ipv6";
+    if !enter_sandbox(test, "") {
         return;
     }
     let dir = tempfile::tempdir().expect("a directory for the test");
@@ -197,7 +197,7 @@ fn every_address_means_those_of_both_families() {
             let has_ipv6 = setting == "bindv6only";
             for address in ["127.0.0.1", "[::1]"].into_iter().take(1 + usize::from(has_ipv6)) {
                 wait_until(&format!("{host:?} listens on {address}"), || {
-                    assert!(member.runs(), "it ended");
+                    assert!(member.is_running(), "it ended");
                     client.get(&format!("http://{address}:2379/version")).is_ok()
                 });
             }
@@ -207,21 +207,21 @@ fn every_address_means_those_of_both_families() {
 
 /// The members know each other by link-local addresses, which are only valid with an interface.
 #[test]
-fn peers_meet_at_link_local_addresses() {
-    if !own_machine("peers_meet_at_link_local_addresses", "") {
+fn peers_connect_over_link_local_addresses() {
+    if !enter_sandbox("peers_connect_over_link_local_addresses", "") {
         return;
     }
     let address = ["address", "add", "fe80::1/64", "dev", "lo", "nodad"];
     sandbox::run(Command::new("ip").args(address)).expect("a link-local address");
     let mut cluster = Cluster::new(SIZE);
     let local = "[fe80::1%25lo]";
-    let list = cluster.list().replace(cluster.host(), local);
+    let initial_cluster = cluster.initial_cluster().replace(cluster.host(), local);
     for member in 0..SIZE {
         let url = cluster.peer_url(member).replace(cluster.host(), local);
         let mut command = cluster.command(member);
         command.args(["-listen-peer-urls", &url, "-initial-advertise-peer-urls", &url]);
-        command.args(["-initial-cluster", &list]);
-        cluster.start_as(member, command);
+        command.args(["-initial-cluster", &initial_cluster]);
+        cluster.start_with(member, command);
     }
     cluster.await_ready();
     cluster.put(0, "/from0", "1");
@@ -230,17 +230,17 @@ fn peers_meet_at_link_local_addresses() {
 
 /// While a member is busy, the system accepts the connections. They are answered later.
 #[test]
-fn clients_that_come_all_at_once_are_all_let_in() {
+fn listen_backlog_holds_a_burst_of_connections() {
     const CLIENTS: usize = 400;
     let allowed = fs::read_to_string("/proc/sys/net/core/somaxconn").unwrap_or_default();
     if allowed.trim().parse::<usize>().is_ok_and(|allowed| allowed < CLIENTS) {
-        return crate::support::left_out("clients at once", "net.core.somaxconn is too low");
+        return crate::support::report_skipped("clients at once", "net.core.somaxconn is too low");
     }
     let mut cluster = Cluster::started(1);
     cluster.process(0).signal(Signal::STOP);
-    let at: SocketAddr = format!("{}:2379", cluster.host()).parse().expect("an address");
+    let address: SocketAddr = format!("{}:2379", cluster.host()).parse().expect("an address");
     let connect = |number: usize| {
-        let connected = TcpStream::connect_timeout(&at, Duration::from_secs(20));
+        let connected = TcpStream::connect_timeout(&address, Duration::from_secs(20));
         connected.unwrap_or_else(|error| panic!("client {number}: {error}"))
     };
     let clients: Vec<TcpStream> = (0..CLIENTS).map(connect).collect();
@@ -249,46 +249,47 @@ fn clients_that_come_all_at_once_are_all_let_in() {
         client
             .write_all(b"GET /version HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n")
             .expect("sent");
-        let mut answer = String::new();
-        client.read_to_string(&mut answer).expect("answered");
-        assert!(answer.starts_with("HTTP/1.1 200"), "{answer}");
+        let mut response = String::new();
+        client.read_to_string(&mut response).expect("answered");
+        assert!(response.starts_with("HTTP/1.1 200"), "{response}");
     }
 }
 
 #[test]
-fn urls_of_one_member_that_mean_the_same_place() {
+fn equivalent_listen_urls_bind_once_and_conflict_across_ports() {
     let mut cluster = Cluster::new(1);
-    let server = NameServer::start();
-    server.host(&host(0), &[cluster.host()]);
+    let server = MockDnsServer::start();
+    server.set_host(&host(0), &[cluster.host()]);
     let client_urls = |cluster: &Cluster| {
         let url = cluster.url(0, "");
-        format!("{url},{}", named(cluster, &url))
+        format!("{url},{}", with_hostname(cluster, &url))
     };
     let command = |cluster: &Cluster| {
         let mut command = cluster.command(0);
-        command.args(["-initial-cluster", &cluster.list()]);
+        command.args(["-initial-cluster", &cluster.initial_cluster()]);
         command.args(["-discovery-srv-resolver", &server.address()]);
         command
     };
     // Both URLs are for clients: the port is bound once.
     let mut both = command(&cluster);
     both.args(["-listen-client-urls", &client_urls(&cluster)]);
-    cluster.start_as(0, both);
+    cluster.start_with(0, both);
     cluster.await_ready();
     let log = cluster.process(0).log();
-    let only_here =
-        format!("{} resolves to {}", named(&cluster, &cluster.url(0, "")), cluster.host());
-    assert!(!log.contains(&only_here), "the address was written as well: {log}");
+    let loopback_warning =
+        format!("{} resolves to {}", with_hostname(&cluster, &cluster.url(0, "")), cluster.host());
+    assert!(!log.contains(&loopback_warning), "the address was written as well: {log}");
     cluster.kill_all();
 
     // One URL is for peers, the other for clients.
     let mut collide = command(&cluster);
-    let (peer, named) = (cluster.peer_url(0), named(&cluster, &cluster.peer_url(0)));
-    collide.args(["-listen-client-urls", &named]);
+    let (peer, with_hostname) =
+        (cluster.peer_url(0), with_hostname(&cluster, &cluster.peer_url(0)));
+    collide.args(["-listen-client-urls", &with_hostname]);
     run(collide).assert_refused(
         1,
         &format!(
-            "-listen-client-urls {named} and -listen-peer-urls {peer} use the same address and \
+            "-listen-client-urls {with_hostname} and -listen-peer-urls {peer} use the same address and \
              port"
         ),
     );
@@ -296,16 +297,16 @@ fn urls_of_one_member_that_mean_the_same_place() {
 
 /// Debian writes the machine's own name into its hosts file as 127.0.1.1.
 #[test]
-fn a_member_says_that_its_own_name_is_a_loopback_address() {
+fn member_warns_when_its_hostname_resolves_to_loopback() {
     let mut cluster = Cluster::new(2);
-    let server = NameServer::start();
-    server.host(&host(0), &[cluster.host()]);
-    let url = named(&cluster, &cluster.peer_url(0));
+    let server = MockDnsServer::start();
+    server.set_host(&host(0), &[cluster.host()]);
+    let url = with_hostname(&cluster, &cluster.peer_url(0));
     let mut command = cluster.command(0);
     command.args(["-listen-peer-urls", &url, "-initial-advertise-peer-urls", &url]);
-    command.args(["-initial-cluster", &list(&cluster, &[0, 1])]);
+    command.args(["-initial-cluster", &initial_cluster(&cluster, &[0, 1])]);
     command.args(["-discovery-srv-resolver", &server.address()]);
-    cluster.start_as(0, command);
+    cluster.start_with(0, command);
     let line =
         format!("{url} resolves to {}, so no other machine can connect to it", cluster.host());
     wait_until("it says so", || cluster.process(0).log().contains(&line));

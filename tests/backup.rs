@@ -12,65 +12,65 @@ use serde_json::Value;
 
 use crate::support::backup::{backup_command, restore_command};
 use crate::support::cluster::Cluster;
-use crate::support::cut_off::kill_in_the_middle;
+use crate::support::interrupt::kill_while_staging;
 use crate::support::refusal::{assert_refused, is_absent};
 use crate::support::wait::wait_until;
 use crate::support::{QUORATE, binary};
 
 /// Runs `quorate backup` with these members as endpoints.
-pub(crate) fn backup(endpoints: &str, to: &Path, more: &[&str]) -> Output {
+pub(crate) fn backup(endpoints: &str, to: &Path, flags: &[&str]) -> Output {
     backup_command(&binary(), endpoints, to)
-        .args(more)
+        .args(flags)
         .output()
         .expect("the program can be started")
 }
 
-fn taken(cluster: &Cluster, member: usize, to: &Path) -> String {
+fn backup_ok(cluster: &Cluster, member: usize, to: &Path) -> String {
     let output = backup(&cluster.url(member, ""), to, &[]);
     assert!(output.status.success(), "{output:?}");
     String::from_utf8(output.stdout).expect("words")
 }
 
-pub(crate) fn restored(cluster: &Cluster, member: usize, from: &Path) -> String {
+pub(crate) fn restore_ok(cluster: &Cluster, member: usize, from: &Path) -> String {
     let output = restore_command(cluster, member, from).output().expect("it can be started");
     assert!(output.status.success(), "{output:?}");
     String::from_utf8(output.stdout).expect("words")
 }
 
 /// A cluster of one member with some keys, and a backup of it.
-fn a_backup() -> (Cluster, PathBuf) {
+fn cluster_with_backup() -> (Cluster, PathBuf) {
     let cluster = Cluster::started(1);
     for key in 0..20 {
         cluster.put(0, &format!("/key{key}"), &"value".repeat(1000));
     }
     let file = cluster.dir().join("backup");
-    taken(&cluster, 0, &file);
+    backup_ok(&cluster, 0, &file);
     (cluster, file)
 }
 
 /// The nodes of a tree, without the `ttl`, which counts down.
 fn tree(cluster: &Cluster, member: usize) -> Value {
-    let mut answer = cluster.get_local(member, "/?recursive=true&sorted=true").at("/node/nodes");
-    for node in answer.as_array_mut().into_iter().flatten() {
+    let mut nodes = cluster.get_local(member, "/?recursive=true&sorted=true").at("/node/nodes");
+    for node in nodes.as_array_mut().into_iter().flatten() {
         node.as_object_mut().map(|node| node.remove("ttl"));
     }
-    answer
+    nodes
 }
 
 /// Writes numbers one after the other, to one member after the other, while `during` runs. Returns
 /// the index of each acknowledged write.
 fn while_writing(cluster: &Cluster, during: impl FnOnce(&AtomicUsize)) -> Vec<u64> {
     let (stop, written) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicUsize::new(0)));
-    let (client, stopped, counted) = (cluster.client.clone(), stop.clone(), written.clone());
+    let (client, stopped, counter) = (cluster.client.clone(), stop.clone(), written.clone());
     let urls: Vec<String> = cluster.client_urls();
     let writer = thread::spawn(move || {
         let mut indexes = Vec::new();
         while !stopped.load(Ordering::Relaxed) {
             let number = indexes.len();
             let url = format!("{}/v2/keys/written/{number:06}", urls[number % urls.len()]);
-            let answer = client.put(&url, &format!("value={number}")).expect("answered");
-            indexes.push(answer.ok().at("/node/modifiedIndex").as_u64().expect("an index"));
-            counted.store(indexes.len(), Ordering::Relaxed);
+            let response = client.put(&url, &format!("value={number}")).expect("answered");
+            indexes.push(response.ok().at("/node/modifiedIndex").as_u64().expect("an index"));
+            counter.store(indexes.len(), Ordering::Relaxed);
         }
         indexes
     });
@@ -80,35 +80,35 @@ fn while_writing(cluster: &Cluster, during: impl FnOnce(&AtomicUsize)) -> Vec<u6
 }
 
 #[test]
-fn a_backup_under_a_writer_becomes_a_cluster_with_the_same_keys_and_indexes() {
+fn backup_under_writes_restores_the_same_keys_and_indexes() {
     let old = Cluster::started(3);
     let expires = old.client.put(&old.url(0, "/v2/keys/expires"), "value=late&ttl=80000");
     let expires = expires.expect("answered").ok().at("/node/expiration");
     let file = old.dir().join("backup");
     let mut before = 0;
-    let mut said = String::new();
+    let mut stdout = String::new();
     let indexes = while_writing(&old, |written| {
         wait_until("some is written", || written.load(Ordering::Relaxed) >= 100);
         before = written.load(Ordering::Relaxed);
-        said = taken(&old, 1, &file);
-        let then = written.load(Ordering::Relaxed);
-        wait_until("more is written", || written.load(Ordering::Relaxed) > then + 50);
+        stdout = backup_ok(&old, 1, &file);
+        let start = written.load(Ordering::Relaxed);
+        wait_until("more is written", || written.load(Ordering::Relaxed) > start + 50);
     });
-    let of_backup: u64 = said
+    let backup_index: u64 = stdout
         .split("X-Etcd-Index ")
         .nth(1)
         .and_then(|rest| rest.split_whitespace().next()?.parse().ok())
-        .unwrap_or_else(|| panic!("no index in {said}"));
+        .unwrap_or_else(|| panic!("no index in {stdout}"));
     let mode = fs::metadata(&file).expect("a file").permissions().mode();
     assert_eq!(mode & 0o777, 0o600, "nobody else may read it");
 
     let mut new = Cluster::new(3);
     for member in 0..3 {
-        restored(&new, member, &file);
+        restore_ok(&new, member, &file);
     }
     new.start_all();
     new.await_ready();
-    new.await_equal("/");
+    new.await_converged("/");
     let trees: Vec<Value> = (0..3).map(|member| tree(&new, member)).collect();
     assert!(trees.iter().all(|other| *other == trees[0]));
     // The backup has everything that was written up to one moment, without a gap.
@@ -118,13 +118,13 @@ fn a_backup_under_a_writer_becomes_a_cluster_with_the_same_keys_and_indexes() {
         assert_eq!(node["value"], number.to_string());
         assert_eq!(node["modifiedIndex"].as_u64(), Some(indexes[number]));
     }
-    let kept = indexes.iter().filter(|index| **index <= of_backup).count();
-    assert_eq!(listing.len(), kept, "all up to the index of the backup, and nothing else");
-    assert!(kept >= before, "all that was acknowledged when it was begun");
+    let retained = indexes.iter().filter(|index| **index <= backup_index).count();
+    assert_eq!(listing.len(), retained, "all up to the index of the backup, and nothing else");
+    assert!(retained >= before, "all that was acknowledged when it was begun");
     assert_eq!(new.get_quorum(0, "/expires").at("/node/expiration"), expires);
     // Indexes go on, and watchers find what happened before.
     let next = new.put(1, "/next", "1").at("/node/createdIndex").as_u64();
-    assert!(next > Some(of_backup), "{next:?} behind {of_backup}");
+    assert!(next > Some(backup_index), "{next:?} behind {backup_index}");
     let event =
         new.get_local(0, &format!("/written?wait=true&recursive=true&waitIndex={}", indexes[9]));
     assert_eq!(event.at("/node/modifiedIndex"), indexes[9]);
@@ -133,18 +133,20 @@ fn a_backup_under_a_writer_becomes_a_cluster_with_the_same_keys_and_indexes() {
     new.put(1, "/without", "1");
     new.start(0);
     new.await_ready();
-    assert_eq!(new.await_equal("/without").at("/node/value"), "1");
+    assert_eq!(new.await_converged("/without").at("/node/value"), "1");
 }
 
 #[test]
-fn a_cluster_with_tls_is_backed_up() {
+fn backup_works_over_tls() {
     let mut cluster = Cluster::new(1).with_tls();
     cluster.start_all();
     cluster.await_ready();
     cluster.put(0, "/kept", "1");
     let file = cluster.dir().join("backup");
-    let of_clients = |flag: &&String| !flag.starts_with("-peer-") && !flag.contains("-cert-auth");
-    let flags: Vec<&str> = cluster.flags().iter().filter(of_clients).map(String::as_str).collect();
+    let is_client_flag =
+        |flag: &&String| !flag.starts_with("-peer-") && !flag.contains("-cert-auth");
+    let flags: Vec<&str> =
+        cluster.flags().iter().filter(is_client_flag).map(String::as_str).collect();
     let output = backup(&cluster.url(0, ""), &file, &flags);
     assert!(output.status.success(), "{output:?}");
     let output = backup(&cluster.url(0, ""), &cluster.dir().join("without"), &[]);
@@ -158,17 +160,17 @@ fn old_and_restored_members_do_not_mix() {
     let mut cluster = Cluster::started(3);
     cluster.put(0, "/kept", "before");
     let file = cluster.dir().join("backup");
-    taken(&cluster, 0, &file);
+    backup_ok(&cluster, 0, &file);
     cluster.put(0, "/kept", "after");
-    let aside = |cluster: &Cluster, member: usize, to: &str| {
+    let move_aside = |cluster: &Cluster, member: usize, to: &str| {
         let to = cluster.dir().join(format!("{to}{member}"));
         fs::rename(cluster.data_dir(member), to).expect("a directory is put aside");
     };
-    let put_back = |cluster: &Cluster, member: usize, from: &str| {
+    let move_back = |cluster: &Cluster, member: usize, from: &str| {
         let from = cluster.dir().join(format!("{from}{member}"));
         fs::rename(from, cluster.data_dir(member)).expect("a directory is put back");
     };
-    let is_refused = |cluster: &mut Cluster, member: usize| {
+    let assert_isolated = |cluster: &mut Cluster, member: usize| {
         wait_until("it is told that the clusters differ", || {
             cluster.process(member).log().contains("cluster ID")
         });
@@ -178,10 +180,10 @@ fn old_and_restored_members_do_not_mix() {
 
     // A restored member among the old ones.
     cluster.terminate(2);
-    aside(&cluster, 2, "old");
-    restored(&cluster, 2, &file);
+    move_aside(&cluster, 2, "old");
+    restore_ok(&cluster, 2, &file);
     cluster.start(2);
-    is_refused(&mut cluster, 2);
+    assert_isolated(&mut cluster, 2);
     // Both sides log both cluster IDs and the likely cause, once each.
     let id = |log: &str| -> String {
         let rest = log.split(" in cluster ").nth(1).expect("it says its cluster");
@@ -196,26 +198,26 @@ fn old_and_restored_members_do_not_mix() {
         (2, format!("it belongs to cluster {other} with the members ")),
     ] {
         wait_until("it is told who that is", || {
-            cluster.process(member).log().lines().any(|said| {
-                said.contains(&line) && said.contains("one of them was restored from a backup")
+            cluster.process(member).log().lines().any(|entry| {
+                entry.contains(&line) && entry.contains("one of them was restored from a backup")
             })
         });
     }
-    let refused = |cluster: &mut Cluster| {
+    let logged_refusals = |cluster: &mut Cluster| {
         let log = cluster.process(0).log();
         log.lines().filter(|line| line.contains("refused peer")).count()
     };
-    let before = refused(&mut cluster);
+    let before = logged_refusals(&mut cluster);
     let url = cluster.url(0, "/metrics");
-    let counted = |cluster: &Cluster| {
+    let refusals = |cluster: &Cluster| {
         let text = cluster.client.get(&url).expect("answered").body;
         let name = "quorate_peer_requests_refused_total ";
         let value = text.lines().find_map(|line| line.strip_prefix(name)).unwrap_or("0");
         value.parse::<f64>().expect("a number")
     };
-    let then = counted(&cluster);
-    wait_until("it tries again and again", || counted(&cluster) > then + 5.0);
-    assert_eq!(refused(&mut cluster), before, "nothing is said twice");
+    let start = refusals(&cluster);
+    wait_until("it tries again and again", || refusals(&cluster) > start + 5.0);
+    assert_eq!(logged_refusals(&mut cluster), before, "nothing is said twice");
     cluster.put(0, "/kept", "by the old ones");
     assert_eq!(cluster.get_quorum(1, "/kept").at("/node/value"), "by the old ones");
 
@@ -224,30 +226,30 @@ fn old_and_restored_members_do_not_mix() {
         cluster.terminate(member);
     }
     for member in [0, 1] {
-        aside(&cluster, member, "old");
-        restored(&cluster, member, &file);
+        move_aside(&cluster, member, "old");
+        restore_ok(&cluster, member, &file);
     }
-    aside(&cluster, 2, "new");
-    put_back(&cluster, 2, "old");
+    move_aside(&cluster, 2, "new");
+    move_back(&cluster, 2, "old");
     cluster.start_all();
     cluster.await_member(0);
     cluster.await_member(1);
-    is_refused(&mut cluster, 2);
+    assert_isolated(&mut cluster, 2);
     assert_eq!(cluster.get_quorum(0, "/kept").at("/node/value"), "before");
     cluster.put(1, "/kept", "by the new ones");
 
     // The restored member among the restored ones.
     cluster.terminate(2);
-    aside(&cluster, 2, "old");
-    put_back(&cluster, 2, "new");
+    move_aside(&cluster, 2, "old");
+    move_back(&cluster, 2, "new");
     cluster.start(2);
     cluster.await_ready();
-    assert_eq!(cluster.await_equal("/kept").at("/node/value"), "by the new ones");
+    assert_eq!(cluster.await_converged("/kept").at("/node/value"), "by the new ones");
 }
 
 #[test]
-fn a_backup_replaces_no_file() {
-    let (cluster, file) = a_backup();
+fn backup_never_overwrites_or_leaves_partial_files() {
+    let (cluster, file) = cluster_with_backup();
     let before = fs::read(&file).expect("a file can be read");
     let url = cluster.url(0, "");
     assert_refused(&backup(&url, &file, &[]), "already exists");
@@ -255,28 +257,28 @@ fn a_backup_replaces_no_file() {
     let gone = cluster.dir().join("nowhere/backup");
     assert_refused(&backup(&url, &gone, &[]), "cannot write");
     // First no member answers at the endpoint, then another endpoint has one.
-    let nobody = format!("http://{}:1", cluster.host());
+    let dead_url = format!("http://{}:1", cluster.host());
     let other = cluster.dir().join("other");
-    assert_refused(&backup(&nobody, &other, &[]), "no member gave a backup");
+    assert_refused(&backup(&dead_url, &other, &[]), "no member gave a backup");
     assert!(is_absent(&other));
-    let output = backup(&format!("{nobody},{url}"), &other, &[]);
+    let output = backup(&format!("{dead_url},{url}"), &other, &[]);
     assert!(output.status.success() && other.exists(), "{output:?}");
-    let left = fs::read_dir(cluster.dir()).expect("a directory can be listed");
-    let left = left.filter(|entry| {
+    let leftovers = fs::read_dir(cluster.dir()).expect("a directory can be listed");
+    let leftovers = leftovers.filter(|entry| {
         let name = entry.as_ref().expect("an entry").file_name();
         name.to_string_lossy().starts_with(".quorate-backup")
     });
-    assert_eq!(left.count(), 0, "nothing is left of those that failed");
+    assert_eq!(leftovers.count(), 0, "nothing is left of those that failed");
     let syntax = Command::new(QUORATE).arg("backup").output().expect("the program can be started");
     assert_eq!(syntax.status.code(), Some(2));
 }
 
 /// A member without a quorum can still save its own data, with `-local`.
 #[test]
-fn without_a_quorum_a_member_gives_what_it_has() {
+fn local_backup_works_without_a_quorum() {
     let mut cluster = Cluster::started(2);
     cluster.put(0, "/kept", "yes");
-    cluster.await_equal("/");
+    cluster.await_converged("/");
     cluster.kill(1);
     let file = cluster.dir().join("backup");
     let url = cluster.url(0, "");
@@ -285,45 +287,45 @@ fn without_a_quorum_a_member_gives_what_it_has() {
     let output = backup(&url, &file, &["-local"]);
     assert!(output.status.success(), "{output:?}");
     let mut new = Cluster::new(1);
-    restored(&new, 0, &file);
+    restore_ok(&new, 0, &file);
     new.start_all();
     new.await_ready();
     assert_eq!(new.get_quorum(0, "/kept").at("/node/value"), "yes");
 }
 
 #[test]
-fn what_cannot_be_restored_leaves_no_trace() {
-    let (old, file) = a_backup();
+fn refused_restore_leaves_no_files() {
+    let (old, file) = cluster_with_backup();
     let new = Cluster::new(3);
-    let sound = fs::read(&file).expect("a file can be read");
-    let with = |file: &Path, more: &[&str]| {
+    let intact = fs::read(&file).expect("a file can be read");
+    let restore = |file: &Path, flags: &[&str]| {
         let mut command = restore_command(&new, 0, file);
-        command.args(more).output().expect("the program can be started")
+        command.args(flags).output().expect("the program can be started")
     };
-    let check = |file: &Path| with(file, &["-check"]);
+    let check = |file: &Path| restore(file, &["-check"]);
     let checked = check(&file);
     assert!(checked.status.success(), "{checked:?}");
     assert!(String::from_utf8_lossy(&checked.stdout).contains("it is intact"), "{checked:?}");
 
     let broken = old.dir().join("broken");
-    let refused = |content: &[u8], words: &str| {
+    let refused = |content: &[u8], message: &str| {
         fs::write(&broken, content).expect("a file can be written");
-        assert_refused(&with(&broken, &[]), words);
-        assert_refused(&check(&broken), words);
+        assert_refused(&restore(&broken, &[]), message);
+        assert_refused(&check(&broken), message);
     };
-    let mut damaged = sound.clone();
+    let mut damaged = intact.clone();
     damaged[70_000] ^= 1;
     let second = 92 + (64 << 10) + 4;
     refused(&damaged, &format!("bytes at offset {second} have a wrong checksum"));
-    let cut = &sound[..80_000];
-    let missing = sound.len() - cut.len();
+    let cut = &intact[..80_000];
+    let missing = intact.len() - cut.len();
     refused(cut, &format!("it ends at offset 80000, and {missing} bytes are missing"));
     refused(b"something else", "it is not a backup");
     refused(b"", "it ends at offset 0");
-    assert_refused(&with(&new.dir().join("absent"), &[]), "cannot read");
-    assert_refused(&with(&file, &["-name", "x"]), "x not listed in the initial cluster config");
+    assert_refused(&restore(&new.dir().join("absent"), &[]), "cannot read");
+    assert_refused(&restore(&file, &["-name", "x"]), "x not listed in the initial cluster config");
     assert_refused(
-        &with(&file, &["-initial-advertise-peer-urls", "http://127.0.0.1:1"]),
+        &restore(&file, &["-initial-advertise-peer-urls", "http://127.0.0.1:1"]),
         "infra0 has different advertised URLs in the cluster",
     );
     assert!(is_absent(&new.data_dir(0)));
@@ -332,35 +334,35 @@ fn what_cannot_be_restored_leaves_no_trace() {
     let dir = new.data_dir(0);
     fs::create_dir(&dir).expect("a directory can be made");
     fs::write(dir.join("notes"), "mine").expect("a file can be written");
-    assert_refused(&with(&file, &[]), "is not empty");
+    assert_refused(&restore(&file, &[]), "is not empty");
     assert_eq!(fs::read(dir.join("notes")).expect("it is there"), b"mine");
     let running = old.data_dir(0);
     let running = running.to_str().expect("a path in UTF-8");
-    assert_refused(&with(&file, &["-data-dir", running]), "is not empty");
+    assert_refused(&restore(&file, &["-data-dir", running]), "is not empty");
     fs::remove_dir_all(&dir).expect("a directory can be removed");
     fs::create_dir(&dir).expect("a directory can be made");
-    restored(&new, 0, &file);
+    restore_ok(&new, 0, &file);
 }
 
 /// An interrupted restore leaves nothing that could be started.
 #[test]
 #[ignore = "slow: runs in the gate"]
-fn a_restore_that_is_killed_can_be_repeated() {
-    let (_old, file) = a_backup();
+fn killed_restore_can_be_retried() {
+    let (_old, file) = cluster_with_backup();
     let mut new = Cluster::new(1);
     let (to, staging) = (new.data_dir(0), new.dir().join("infra0.restoring"));
     let command = || restore_command(&new, 0, &file);
-    kill_in_the_middle(command, (&staging, &to), |again| {
-        assert_refused(again, "infra0.restoring already");
+    kill_while_staging(command, (&staging, &to), |retry| {
+        assert_refused(retry, "infra0.restoring already");
     });
-    restored(&new, 0, &file);
+    restore_ok(&new, 0, &file);
     new.start_all();
     new.await_ready();
     assert_eq!(new.get_quorum(0, "/key7").status, 200);
 }
 
 #[test]
-fn restore_with_a_bump_ends_the_watches_of_earlier_revisions() {
+fn restore_with_a_bump_cancels_watches_of_earlier_revisions() {
     let call = |cluster: &Cluster, method: &str| {
         let url = cluster.url(0, &format!("/v3/kv/{method}"));
         cluster.client.post_json(&url, r#"{"key":"aw=="}"#).expect("the member responds").ok()
@@ -368,30 +370,30 @@ fn restore_with_a_bump_ends_the_watches_of_earlier_revisions() {
     let old = Cluster::started(1);
     assert_eq!(call(&old, "put").at("/header/revision"), "2");
     let file = old.dir().join("backup");
-    taken(&old, 0, &file);
+    backup_ok(&old, 0, &file);
     let restore = |cluster: &Cluster, member: usize, flags: &[&str]| {
         restore_command(cluster, member, &file).args(flags).output().expect("it can be started")
     };
 
     let mut new = Cluster::new(3);
-    for (flags, words) in [
+    for (flags, message) in [
         (&["-bump-revision", "100"][..], "-bump-revision needs -mark-compacted"),
         (&["-mark-compacted"], "-mark-compacted needs -bump-revision"),
         (&["-bump-revision", "9223372036854775807", "-mark-compacted"], "invalid value"),
     ] {
         let output = restore(&new, 0, flags);
-        assert!(String::from_utf8_lossy(&output.stderr).contains(words), "{output:?}");
+        assert!(String::from_utf8_lossy(&output.stderr).contains(message), "{output:?}");
         assert!(!output.status.success() && is_absent(&new.data_dir(0)));
     }
-    let plain = restored(&new, 2, &file);
+    let plain = restore_ok(&new, 2, &file);
     assert!(plain.contains("revision is 2, as in the backup: a client that has seen"), "{plain}");
     for member in [0, 1] {
         let output = restore(&new, member, &["-bump-revision", "100", "-mark-compacted"]);
-        let said = String::from_utf8_lossy(&output.stdout);
-        assert!(said.contains("revision is 102, raised by 100"), "{output:?}");
+        let stdout = String::from_utf8_lossy(&output.stdout);
+        assert!(stdout.contains("revision is 102, raised by 100"), "{output:?}");
         let cluster_id =
-            |said: &str| said.split("new cluster ").nth(1).map(|id| id[..8].to_owned());
-        assert_ne!(cluster_id(&said), cluster_id(&plain));
+            |text: &str| text.split("new cluster ").nth(1).map(|id| id[..8].to_owned());
+        assert_ne!(cluster_id(&stdout), cluster_id(&plain));
         new.start(member);
     }
     new.await_ready();
@@ -400,6 +402,6 @@ fn restore_with_a_bump_ends_the_watches_of_earlier_revisions() {
     let create = r#"{"create_request":{"key":"aw==","start_revision":50}}"#;
     let mut watch = new.client.post_watch(&new.url(0, "/v3/watch"), create).expect("it begins");
     let mut responses = std::iter::from_fn(|| watch.next_event());
-    let ended = responses.find(|response| response["result"]["created"] != true);
-    assert_eq!(ended.expect("a response")["result"]["compact_revision"], "102");
+    let canceled = responses.find(|response| response["result"]["created"] != true);
+    assert_eq!(canceled.expect("a response")["result"]["compact_revision"], "102");
 }

@@ -5,11 +5,11 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::support::cluster::{Cluster, contents};
-use crate::support::damage::{cut, last_segment, overwrite, written};
-use crate::support::refusal::{Ended, is_absent, run};
+use crate::support::cluster::{Cluster, dir_contents};
+use crate::support::corruption::{last_segment, overwrite, truncate, written_len};
+use crate::support::refusal::{ProcessExit, is_absent, run};
 
-use crate::support::{Missing, QUORATE, left_out};
+use crate::support::{QUORATE, SkipReason, report_skipped};
 use tempfile::TempDir;
 
 fn quorate(args: &[&str]) -> Command {
@@ -19,18 +19,18 @@ fn quorate(args: &[&str]) -> Command {
 }
 
 /// Runs a member with wrong flags, and checks that it leaves no trace.
-fn refused_without_trace(args: &[&str]) -> Ended {
+fn run_refused(args: &[&str]) -> ProcessExit {
     let dir = tempfile::tempdir().expect("a directory for the test");
     let data = dir.path().join("data");
     let mut command = quorate(args);
     command.arg("-data-dir").arg(&data);
-    let ended = run(command);
-    assert!(is_absent(&data), "{args:?} made {:?}", contents(&data));
-    ended
+    let exit = run(command);
+    assert!(is_absent(&data), "{args:?} made {:?}", dir_contents(&data));
+    exit
 }
 
-/// Runs the guide's `infra0` with some flags changed: the guide's error cases, and similar ones.
-fn infra0(changed: &[(&str, &str)]) -> Ended {
+/// Runs the guide's `run_infra0` with some flags changed: the guide's error cases, and similar ones.
+fn run_infra0(changed: &[(&str, &str)]) -> ProcessExit {
     let mut flags = vec![
         ("-name", "infra0"),
         ("-initial-advertise-peer-urls", "http://10.0.1.10:2380"),
@@ -45,21 +45,21 @@ fn infra0(changed: &[(&str, &str)]) -> Ended {
         flags.push((flag, value));
     }
     let args: Vec<&str> = flags.iter().flat_map(|(flag, value)| [*flag, *value]).collect();
-    refused_without_trace(&args)
+    run_refused(&args)
 }
 
 #[test]
-fn a_member_that_is_not_listed() {
-    let ended =
-        infra0(&[("-name", "infra1"), ("-initial-cluster", "infra0=http://10.0.1.10:2380")]);
-    ended.assert_refused(1, "infra1 not listed in the initial cluster config");
-    assert!(ended.hints()[0].contains("infra1") && ended.hints()[0].contains("infra0"));
+fn unlisted_member_is_refused() {
+    let exit =
+        run_infra0(&[("-name", "infra1"), ("-initial-cluster", "infra0=http://10.0.1.10:2380")]);
+    exit.assert_refused(1, "infra1 not listed in the initial cluster config");
+    assert!(exit.hints()[0].contains("infra1") && exit.hints()[0].contains("infra0"));
 }
 
 /// The guide's own command. Its peer URL to listen on has https, but there is no certificate.
 #[test]
-fn a_member_that_is_not_listed_as_the_guide_prints_it() {
-    let ended = refused_without_trace(&[
+fn unlisted_member_is_refused_with_the_guide_command() {
+    let exit = run_refused(&[
         "-name",
         "infra1",
         "-initial-advertise-peer-urls",
@@ -75,33 +75,33 @@ fn a_member_that_is_not_listed_as_the_guide_prints_it() {
         "-initial-cluster-state",
         "new",
     ]);
-    ended.assert_refused(1, "infra1 not listed in the initial cluster config");
+    exit.assert_refused(1, "infra1 not listed in the initial cluster config");
 }
 
 #[test]
-fn an_advertised_url_that_is_not_the_listed_one() {
-    let ended = infra0(&[("-initial-advertise-peer-urls", "http://127.0.0.1:2380")]);
-    ended.assert_refused(
+fn advertised_url_must_match_the_initial_cluster() {
+    let exit = run_infra0(&[("-initial-advertise-peer-urls", "http://127.0.0.1:2380")]);
+    exit.assert_refused(
         1,
         "error setting up initial cluster: infra0 has different advertised URLs in the cluster \
          and advertised peer URLs list",
     );
-    let hints = ended.hints().join("\n");
+    let hints = exit.hints().join("\n");
     for side in ["http://10.0.1.10:2380", "http://127.0.0.1:2380"] {
         assert!(hints.contains(side), "{side} in {hints}");
     }
 }
 
 #[test]
-fn the_same_url_twice() {
+fn duplicate_peer_url_is_refused() {
     let list = "infra0=http://10.0.1.10:2380,infra1=http://10.0.1.10:2380";
-    let ended = infra0(&[("-initial-cluster", list)]);
-    ended.assert_refused(1, &format!("initial cluster {list} has duplicate url"));
-    assert!(ended.hints()[0].contains("infra0 and infra1"));
+    let exit = run_infra0(&[("-initial-cluster", list)]);
+    exit.assert_refused(1, &format!("initial cluster {list} has duplicate url"));
+    assert!(exit.hints()[0].contains("infra0 and infra1"));
 }
 
 #[test]
-fn pieces_of_the_list_that_are_no_pairs() {
+fn malformed_initial_cluster_entry_is_refused() {
     for (list, cause) in [
         ("infra0", "URL scheme must be http or https: "),
         ("infra0=10.0.1.10:2380", "first path segment in URL cannot contain colon"),
@@ -113,41 +113,41 @@ fn pieces_of_the_list_that_are_no_pairs() {
         ("infra0=http://10.0.1.10:2380/x", "URL must not contain a path: http://10.0.1.10:2380/x"),
         ("%%%", ""),
     ] {
-        let ended = infra0(&[("-initial-cluster", list)]);
-        assert_eq!(ended.status, Some(1), "{list}: {ended:?}");
-        let line = ended.output.lines().find_map(|line| line.strip_prefix("quorate: "));
-        let line = line.unwrap_or_else(|| panic!("{list}: {ended:?}"));
+        let exit = run_infra0(&[("-initial-cluster", list)]);
+        assert_eq!(exit.status, Some(1), "{list}: {exit:?}");
+        let line = exit.output.lines().find_map(|line| line.strip_prefix("quorate: "));
+        let line = line.unwrap_or_else(|| panic!("{list}: {exit:?}"));
         let rest = line.strip_prefix("error setting up initial cluster: ");
         assert!(rest.is_some_and(|rest| rest.contains(cause.trim_end())), "{list}: {line}");
-        assert!(ended.hints()[0].contains(list), "{ended:?}");
+        assert!(exit.hints()[0].contains(list), "{exit:?}");
     }
 }
 
 #[test]
-fn urls_that_are_none() {
+fn malformed_url_flag_is_refused() {
     for flag in [
         "-initial-advertise-peer-urls",
         "-listen-peer-urls",
         "-listen-client-urls",
         "-advertise-client-urls",
     ] {
-        let ended = infra0(&[(flag, "10.0.1.10")]);
-        assert_eq!(ended.status, Some(2), "{ended:?}");
+        let exit = run_infra0(&[(flag, "10.0.1.10")]);
+        assert_eq!(exit.status, Some(2), "{exit:?}");
         let start = format!("quorate: invalid value \"10.0.1.10\" for flag {flag}: ");
-        assert!(ended.output.lines().any(|line| line.starts_with(&start)), "{ended:?}");
-        assert!(!ended.hints().is_empty(), "{ended:?}");
+        assert!(exit.output.lines().any(|line| line.starts_with(&start)), "{exit:?}");
+        assert!(!exit.hints().is_empty(), "{exit:?}");
     }
 }
 
 #[test]
-fn flags_that_do_not_exist_and_words_that_are_no_flags() {
-    let unknown = refused_without_trace(&["-no-such-flag", "1"]);
+fn unknown_flags_and_positional_arguments_are_refused() {
+    let unknown = run_refused(&["-no-such-flag", "1"]);
     unknown.assert_refused(2, "flag provided but not defined: -no-such-flag");
-    let positional = refused_without_trace(&["foo"]);
+    let positional = run_refused(&["foo"]);
     positional.assert_refused(1, "error verifying flags, 'foo' is not a valid flag");
-    let state = infra0(&[("-initial-cluster-state", "old")]);
+    let state = run_infra0(&[("-initial-cluster-state", "old")]);
     state.assert_refused(2, "invalid value \"old\" for flag -initial-cluster-state: invalid value");
-    let required = refused_without_trace(&["-listen-client-urls", "http://127.0.0.1:0"]);
+    let required = run_refused(&["-listen-client-urls", "http://127.0.0.1:0"]);
     required.assert_refused(
         1,
         "error verifying flags, -advertise-client-urls is required when -listen-client-urls is \
@@ -156,48 +156,48 @@ fn flags_that_do_not_exist_and_words_that_are_no_flags() {
 }
 
 #[test]
-fn a_port_in_use() {
+fn start_is_refused_when_a_port_is_in_use() {
     let cluster = Cluster::new(1);
     for url in [cluster.peer_url(0), cluster.url(0, "")] {
         let address = url.trim_start_matches("http://");
         let _taken = std::net::TcpListener::bind(address).expect("the address is free");
-        let ended = run(first_start(&cluster));
-        ended.assert_refused(1, &format!("listen tcp {address}: bind: address already in use"));
-        assert!(is_absent(&cluster.data_dir(0)), "made {:?}", contents(&cluster.data_dir(0)));
+        let exit = run(first_start(&cluster));
+        exit.assert_refused(1, &format!("listen tcp {address}: bind: address already in use"));
+        assert!(is_absent(&cluster.data_dir(0)), "made {:?}", dir_contents(&cluster.data_dir(0)));
     }
 }
 
 fn first_start(cluster: &Cluster) -> Command {
     let mut command = cluster.command(0);
-    command.args(["-initial-cluster", &cluster.list(), "-initial-cluster-state", "new"]);
+    command.args(["-initial-cluster", &cluster.initial_cluster(), "-initial-cluster-state", "new"]);
     command
 }
 
 /// The message of a refusal. Fails if the process was not refused.
-fn message(ended: &Ended) -> &str {
-    assert_eq!(ended.status, Some(1), "{ended:?}");
-    let line = ended.output.lines().find_map(|line| line.strip_prefix("quorate: "));
-    let line = line.unwrap_or_else(|| panic!("no refusal in {ended:?}"));
-    ended.assert_refused(1, line);
+fn message(exit: &ProcessExit) -> &str {
+    assert_eq!(exit.status, Some(1), "{exit:?}");
+    let line = exit.output.lines().find_map(|line| line.strip_prefix("quorate: "));
+    let line = line.unwrap_or_else(|| panic!("no refusal in {exit:?}"));
+    exit.assert_refused(1, line);
     line
 }
 
 /// Not even root can create a directory below a file.
 #[test]
-fn a_data_directory_below_a_file() {
+fn data_dir_below_a_file_is_refused() {
     let cluster = Cluster::new(1);
     fs::write(cluster.dir().join("file"), "kept").expect("a file is written");
     let below = cluster.dir().join("file/data");
     let mut command = first_start(&cluster);
     command.arg("-data-dir").arg(&below);
-    let ended = run(command);
+    let exit = run(command);
     let start = format!("cannot use the data directory {}: ", below.display());
-    assert!(message(&ended).starts_with(&start), "{ended:?}");
+    assert!(message(&exit).starts_with(&start), "{exit:?}");
     assert_eq!(fs::read(cluster.dir().join("file")).expect("it is there"), b"kept");
 }
 
 #[test]
-fn a_data_directory_that_may_not_be_written() {
+fn unwritable_data_dir_is_refused() {
     let cluster = Cluster::new(1);
     let dir = cluster.data_dir(0);
     fs::create_dir(&dir).expect("a directory is made");
@@ -205,22 +205,22 @@ fn a_data_directory_that_may_not_be_written() {
     let mut command = first_start(&cluster);
     if rustix::process::geteuid().is_root() {
         // Permissions do not apply to root, so the member runs as another user.
-        let Some(nobody) = as_nobody(&cluster) else { return };
+        let Some(nobody) = unprivileged_start(&cluster) else { return };
         command = nobody;
     }
-    let ended = run(command);
+    let exit = run(command);
     let start = format!("cannot use the data directory {}: ", dir.display());
-    assert!(message(&ended).starts_with(&start), "{ended:?}");
-    assert!(ended.output.contains("Permission denied"), "{ended:?}");
-    assert!(ended.hints()[0].contains("writable"), "{ended:?}");
-    assert_eq!(contents(&dir), []);
+    assert!(message(&exit).starts_with(&start), "{exit:?}");
+    assert!(exit.output.contains("Permission denied"), "{exit:?}");
+    assert!(exit.hints()[0].contains("writable"), "{exit:?}");
+    assert_eq!(dir_contents(&dir), []);
 }
 
 /// The first start, as a user without rights.
-fn as_nobody(cluster: &Cluster) -> Option<Command> {
-    let name = "a_data_directory_that_may_not_be_written";
+fn unprivileged_start(cluster: &Cluster) -> Option<Command> {
+    let name = "unwritable_data_dir_is_refused";
     if Command::new("setpriv").arg("--version").output().is_err() {
-        left_out(name, Missing::Program("setpriv".to_owned()));
+        report_skipped(name, SkipReason::Program("setpriv".to_owned()));
         return None;
     }
     fs::set_permissions(cluster.dir(), Permissions::from_mode(0o755)).expect("it is one's own");
@@ -233,7 +233,7 @@ fn as_nobody(cluster: &Cluster) -> Option<Command> {
         command
     };
     if !nobody().arg("-version").output().is_ok_and(|output| output.status.success()) {
-        left_out(name, "runs as root, and nobody else may start the binary");
+        report_skipped(name, "runs as root, and nobody else may start the binary");
         return None;
     }
     let mut command = nobody();
@@ -242,7 +242,7 @@ fn as_nobody(cluster: &Cluster) -> Option<Command> {
 }
 
 #[test]
-fn directories_of_others() {
+fn foreign_data_dir_is_refused_and_left_unchanged() {
     for (file, line) in [
         ("member/wal/0000000000000000-0000000000000000.wal", "was written by etcd"),
         ("member/snap/db", "was written by etcd"),
@@ -256,26 +256,26 @@ fn directories_of_others() {
         let path = dir.join(file);
         fs::create_dir_all(path.parent().expect("it is in a directory")).expect("is made");
         fs::write(&path, "precious").expect("a file is written");
-        let before = contents(&dir);
-        let ended = run(first_start(&cluster));
-        ended.assert_refused(1, &format!("the data directory {} {line}", dir.display()));
+        let before = dir_contents(&dir);
+        let exit = run(first_start(&cluster));
+        exit.assert_refused(1, &format!("the data directory {} {line}", dir.display()));
         let first = file.split('/').next().expect("a name");
-        assert!(ended.hints()[0].contains(first), "{ended:?}");
-        assert_eq!(contents(&dir), before, "touched by a refused start");
+        assert!(exit.hints()[0].contains(first), "{exit:?}");
+        assert_eq!(dir_contents(&dir), before, "touched by a refused start");
     }
 }
 
 #[test]
-fn a_directory_that_another_process_uses() {
+fn data_dir_locked_by_another_process_is_refused() {
     let mut first = Cluster::started(1);
     first.put(0, "/a", "1");
     let second = Cluster::new(1);
     let mut command = first_start(&second);
     command.arg("-data-dir").arg(first.data_dir(0));
-    let ended = run(command);
+    let exit = run(command);
     let start = format!("cannot use the data directory {}: lock ", first.data_dir(0).display());
-    assert!(message(&ended).starts_with(&start), "{ended:?}");
-    assert!(ended.hints()[0].contains("another process"), "{ended:?}");
+    assert!(message(&exit).starts_with(&start), "{exit:?}");
+    assert!(exit.hints()[0].contains("another process"), "{exit:?}");
     assert_eq!(first.put(0, "/a", "2").at("/prevNode/value"), "1", "the first goes on");
     // The lock ends with its process, even after SIGKILL.
     first.kill(0);
@@ -284,7 +284,7 @@ fn a_directory_that_another_process_uses() {
 }
 
 /// A cluster of one member that was killed after some writes, and its log file.
-fn killed() -> (Cluster, PathBuf) {
+fn killed_member() -> (Cluster, PathBuf) {
     let mut cluster = Cluster::started(1);
     for number in 0..20 {
         cluster.put(0, "/key", &number.to_string());
@@ -295,9 +295,9 @@ fn killed() -> (Cluster, PathBuf) {
 }
 
 /// The message about a cut of the log, if the start has made one.
-fn said_of_cut(cluster: &mut Cluster, log: &Path) -> Option<String> {
-    let said = cluster.process(0).log();
-    let line = said.lines().find(|line| line.contains("never acknowledged"))?;
+fn truncation_warning(cluster: &mut Cluster, log: &Path) -> Option<String> {
+    let text = cluster.process(0).log();
+    let line = text.lines().find(|line| line.contains("never acknowledged"))?;
     let name = log.file_name().expect("a name").to_string_lossy();
     assert!(
         line.contains("WARN") && line.contains(&*name) && line.contains("truncated to "),
@@ -308,97 +308,98 @@ fn said_of_cut(cluster: &mut Cluster, log: &Path) -> Option<String> {
 
 /// A crash can leave half a batch at the end of the log.
 #[test]
-fn a_torn_tail_is_cut_and_reported() {
-    let (mut cluster, log) = killed();
+fn torn_wal_tail_is_truncated_and_reported() {
+    let (mut cluster, log) = killed_member();
     // The last batch may itself end in zeros.
-    let behind = written(&log).next_multiple_of(8) + 64;
-    overwrite(&log, behind, b"half a batch, torn off by a crash");
+    let offset = written_len(&log).next_multiple_of(8) + 64;
+    overwrite(&log, offset, b"half a batch, torn off by a crash");
     cluster.start(0);
     cluster.await_ready();
-    said_of_cut(&mut cluster, &log).expect("the cut is reported");
+    truncation_warning(&mut cluster, &log).expect("the cut is reported");
     assert_eq!(cluster.get_quorum(0, "/key").ok().at("/node/value"), "19", "nothing is lost");
     cluster.put(0, "/key", "20");
     cluster.kill(0);
     cluster.start(0);
     cluster.await_ready();
-    assert_eq!(said_of_cut(&mut cluster, &log), None, "it was cut for good");
+    assert_eq!(truncation_warning(&mut cluster, &log), None, "it was cut for good");
     assert_eq!(cluster.get_quorum(0, "/key").ok().at("/node/value"), "20");
 }
 
 /// Without its end, nothing proves that the last batch was ever complete.
 #[test]
-fn a_last_batch_without_its_end_is_cut_and_reported() {
-    let (mut cluster, log) = killed();
-    cut(&log, written(&log) - 3);
+fn incomplete_last_wal_batch_is_truncated_and_reported() {
+    let (mut cluster, log) = killed_member();
+    truncate(&log, written_len(&log) - 3);
     cluster.start(0);
     cluster.await_ready();
-    said_of_cut(&mut cluster, &log).expect("the cut is reported");
+    truncation_warning(&mut cluster, &log).expect("the cut is reported");
     let value = cluster.get_quorum(0, "/key").ok().at("/node/value");
     assert!(value == "18" || value == "19", "all before it is there: {value}");
     cluster.put(0, "/key", "20");
 }
 
 /// Checks that a start on changed files is refused, and changes nothing.
-fn refused_untouched(cluster: &Cluster, start: &str) -> Ended {
+fn assert_start_refused(cluster: &Cluster, start: &str) -> ProcessExit {
     let dir = cluster.data_dir(0);
-    let before = contents(&dir);
-    let ended = run(cluster.command(0));
-    assert!(message(&ended).starts_with(start), "{start} in {ended:?}");
-    assert!(contents(&dir) == before, "a refused start has changed the files: {ended:?}");
-    ended
+    let before = dir_contents(&dir);
+    let exit = run(cluster.command(0));
+    assert!(message(&exit).starts_with(start), "{start} in {exit:?}");
+    assert!(dir_contents(&dir) == before, "a refused start has changed the files: {exit:?}");
+    exit
 }
 
 #[test]
-fn damage_that_no_crash_can_do_is_refused() {
-    let (cluster, log) = killed();
+fn wal_corruption_before_the_tail_is_refused() {
+    let (cluster, log) = killed_member();
     let name = log.strip_prefix(cluster.data_dir(0)).expect("it is in there").display().to_string();
-    let whole = fs::read(&log).expect("the log is read");
+    let intact = fs::read(&log).expect("the log is read");
     // Damages the first batch and one in the middle, then the header and the magic number.
-    for at in [256 + 40, (256 + written(&log)) / 2] {
-        overwrite(&log, at, &[whole[at] ^ 1]);
-        let ended = refused_untouched(&cluster, &format!("{name}: the log is damaged at offset "));
-        assert!(ended.hints()[0].contains("durable"), "{ended:?}");
-        overwrite(&log, at, &[whole[at]]);
+    for at in [256 + 40, (256 + written_len(&log)) / 2] {
+        overwrite(&log, at, &[intact[at] ^ 1]);
+        let exit =
+            assert_start_refused(&cluster, &format!("{name}: the log is damaged at offset "));
+        assert!(exit.hints()[0].contains("durable"), "{exit:?}");
+        overwrite(&log, at, &[intact[at]]);
     }
-    overwrite(&log, 100, &[whole[100] ^ 1]);
-    refused_untouched(&cluster, &format!("{name}: the header of the segment is damaged"));
-    overwrite(&log, 100, &[whole[100]]);
+    overwrite(&log, 100, &[intact[100] ^ 1]);
+    assert_start_refused(&cluster, &format!("{name}: the header of the segment is damaged"));
+    overwrite(&log, 100, &[intact[100]]);
     overwrite(&log, 0, b"q");
-    refused_untouched(&cluster, &format!("{name}: the file is not a segment of the log"));
+    assert_start_refused(&cluster, &format!("{name}: the file is not a segment of the log"));
     overwrite(&log, 0, b"Q");
-    restart(cluster);
+    assert_restarts(cluster);
 }
 
 #[test]
-fn a_file_of_a_later_release_is_refused() {
-    let (cluster, log) = killed();
+fn wal_segment_of_a_later_release_is_refused() {
+    let (cluster, log) = killed_member();
     let name = log.strip_prefix(cluster.data_dir(0)).expect("it is in there").display().to_string();
     // The format version follows the magic number.
     overwrite(&log, 8, &2_u32.to_le_bytes());
-    let ended = refused_untouched(
+    let exit = assert_start_refused(
         &cluster,
         &format!("{name}: the segment has format version 2, which this release cannot read"),
     );
-    assert!(ended.hints()[0].contains("later release"), "{ended:?}");
+    assert!(exit.hints()[0].contains("later release"), "{exit:?}");
     overwrite(&log, 8, &1_u32.to_le_bytes());
-    restart(cluster);
+    assert_restarts(cluster);
 }
 
 /// With the original bytes, the member starts and has everything.
-fn restart(mut cluster: Cluster) {
+fn assert_restarts(mut cluster: Cluster) {
     cluster.start(0);
     cluster.await_ready();
     assert_eq!(cluster.get_quorum(0, "/key").ok().at("/node/value"), "19");
 }
 
 #[test]
-fn a_log_without_its_identity_is_refused() {
-    let (cluster, _) = killed();
+fn wal_without_an_identity_file_is_refused() {
+    let (cluster, _) = killed_member();
     let identity = cluster.data_dir(0).join("quorate/identity");
     let aside: TempDir = tempfile::tempdir().expect("a directory for the test");
     fs::copy(&identity, aside.path().join("identity")).expect("it is copied");
     fs::remove_file(&identity).expect("it is removed");
-    refused_untouched(&cluster, "the file quorate/identity in the data directory ");
+    assert_start_refused(&cluster, "the file quorate/identity in the data directory ");
     fs::copy(aside.path().join("identity"), &identity).expect("it is copied back");
-    restart(cluster);
+    assert_restarts(cluster);
 }

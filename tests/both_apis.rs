@@ -6,25 +6,25 @@ use std::process::Command;
 
 use serde_json::{Value, json};
 
-use crate::auth::{ROOT, ask, reset_root};
+use crate::auth::{ROOT, reset_root, v2_request};
 use crate::support::QUORATE;
-use crate::support::client::Answer;
+use crate::support::client::TestResponse;
 use crate::support::cluster::{Cluster, isolate};
-use crate::support::transcript::follow;
-use crate::support::wait::{PATIENCE, wait_until};
+use crate::support::transcript::spawn_reader;
+use crate::support::wait::{WAIT_TIMEOUT, wait_until};
 
-const WRONG: &str = "Basic cm9vdDpiYWQ="; // root:bad
+const WRONG_PASSWORD: &str = "Basic cm9vdDpiYWQ="; // root:bad
 
 /// Sends a request of the v3 API with this header `Authorization`, if it is not empty.
-fn post(cluster: &Cluster, member: usize, who: &str, path: &str, body: &Value) -> Answer {
-    let headers = (!who.is_empty()).then(|| ("Authorization".to_owned(), who.to_owned()));
+fn post(cluster: &Cluster, member: usize, auth: &str, path: &str, body: &Value) -> TestResponse {
+    let headers = (!auth.is_empty()).then(|| ("Authorization".to_owned(), auth.to_owned()));
     let headers: BTreeMap<_, _> = headers.into_iter().collect();
     let url = cluster.url(member, &format!("/v3/{path}"));
     cluster.client.request("POST", &url, &headers, Some(&body.to_string())).expect("answered")
 }
 
 /// A cluster whose v2 API has authentication on, with the user `root` and the default role `guest`.
-fn guarded(size: usize) -> Cluster {
+fn v2_auth_cluster(size: usize) -> Cluster {
     let cluster = Cluster::started(size);
     wait_until("the cluster serves both APIs", || {
         let version = cluster.client.get(&cluster.url(0, "/version")).expect("answered").body;
@@ -33,14 +33,14 @@ fn guarded(size: usize) -> Cluster {
     });
     let root = r#"{"user":"root","password":"pw"}"#;
     for (path, body) in [("/v2/auth/users/root", root), ("/v2/auth/enable", "")] {
-        let answer = ask(&cluster, 0, None, ("PUT", path, body));
-        assert!(matches!(answer.status, 200 | 201), "{answer:?}");
+        let response = v2_request(&cluster, 0, None, ("PUT", path, body));
+        assert!(matches!(response.status, 200 | 201), "{response:?}");
     }
     cluster
 }
 
 /// Has the v2 root turn on authentication of the v3 API. Its user `root` gets the password `new`.
-fn turn_on(cluster: &Cluster) {
+fn enable_v3_auth(cluster: &Cluster) {
     for (path, body) in [
         ("auth/user/add", json!({"name": "root", "password": "new"})),
         ("auth/user/grant", json!({"user": "root", "role": "root"})),
@@ -50,17 +50,17 @@ fn turn_on(cluster: &Cluster) {
     }
 }
 
-fn log_in(cluster: &Cluster, password: &str) -> Answer {
+fn log_in(cluster: &Cluster, password: &str) -> TestResponse {
     let body = json!({"name": "root", "password": password});
     post(cluster, 0, "", "auth/authenticate", &body)
 }
 
 #[test]
-fn an_upgrade_does_not_open_a_protected_cluster() {
-    let cluster = guarded(3);
+fn v2_auth_protects_the_v3_api_until_v3_auth_is_enabled() {
+    let cluster = v2_auth_cluster(3);
     let (read, put) = (json!({"key": "aw=="}), json!({"key": "aw==", "value": "YQ=="}));
     let (none, remove) = (json!({}), json!({"ID": "1"}));
-    let status = |member, who, path, body| post(&cluster, member, who, path, body).status;
+    let status = |member, auth, path, body| post(&cluster, member, auth, path, body).status;
     for member in 0..3 {
         wait_until("the member knows the users", || {
             status(member, "", "auth/user/list", &none) == 403
@@ -68,18 +68,21 @@ fn an_upgrade_does_not_open_a_protected_cluster() {
         assert_eq!(status(member, "", "kv/put", &put), 200, "guests may write all keys");
         assert_eq!(status(member, "", "auth/enable", &none), 403);
         assert_eq!(status(member, "", "cluster/member/remove", &remove), 403);
-        assert_eq!(status(member, WRONG, "kv/put", &put), 400);
+        assert_eq!(status(member, WRONG_PASSWORD, "kv/put", &put), 400);
         assert_eq!(status(member, ROOT, "auth/user/list", &none), 200);
     }
     let watch = json!({"create_request": read}).to_string();
     let watch = cluster.client.post_watch(&cluster.url(1, "/v3/watch"), &watch).expect("answered");
-    let (_, messages) = follow(watch);
-    let next = || messages.recv_timeout(PATIENCE).expect("a message").expect("no end");
+    let (_, messages) = spawn_reader(watch);
+    let next = || messages.recv_timeout(WAIT_TIMEOUT).expect("a message").expect("no end");
     assert!(next().contains("created"));
 
-    ask(&cluster, 2, Some(ROOT), ("DELETE", "/v2/auth/roles/guest", "")).ok();
-    let ended = next();
-    assert!(ended.contains("canceled") && ended.contains("auth is on for the v2 API"), "{ended}");
+    v2_request(&cluster, 2, Some(ROOT), ("DELETE", "/v2/auth/roles/guest", "")).ok();
+    let canceled = next();
+    assert!(
+        canceled.contains("canceled") && canceled.contains("auth is on for the v2 API"),
+        "{canceled}"
+    );
     for member in 0..3 {
         wait_until("guests are locked out", || status(member, "", "kv/range", &read) == 403);
         for (path, body) in [("kv/put", &put), ("lease/grant", &json!({"TTL": 60}))] {
@@ -91,7 +94,7 @@ fn an_upgrade_does_not_open_a_protected_cluster() {
         assert_eq!(status(member, "", "maintenance/status", &none), 200);
     }
 
-    turn_on(&cluster);
+    enable_v3_auth(&cluster);
     let token = log_in(&cluster, "new").ok().json()["token"].as_str().expect("a token").to_owned();
     for member in 0..3 {
         assert_eq!(status(member, &token, "kv/put", &put), 200);
@@ -102,20 +105,20 @@ fn an_upgrade_does_not_open_a_protected_cluster() {
 }
 
 #[test]
-fn backup_needs_the_root_of_both_apis_and_has_no_token() {
+fn backup_requires_root_of_both_apis_and_contains_no_token() {
     const V3_ROOT: &str = "Basic cm9vdDpuZXc="; // root:new
-    let cluster = guarded(1);
-    turn_on(&cluster);
-    let status = |who, path| {
-        let headers = BTreeMap::from([("Authorization".to_owned(), String::from(who))]);
-        let answer = cluster.client.request("GET", &cluster.url(0, path), &headers, None);
-        answer.expect("answered").status
+    let cluster = v2_auth_cluster(1);
+    enable_v3_auth(&cluster);
+    let status = |auth, path| {
+        let headers = BTreeMap::from([("Authorization".to_owned(), String::from(auth))]);
+        let response = cluster.client.request("GET", &cluster.url(0, path), &headers, None);
+        response.expect("answered").status
     };
-    for who in [ROOT, V3_ROOT] {
-        assert_eq!(status(who, "/quorate/status"), 200);
-        assert_eq!(status(who, "/quorate/backup"), 401);
+    for auth in [ROOT, V3_ROOT] {
+        assert_eq!(status(auth, "/quorate/status"), 200);
+        assert_eq!(status(auth, "/quorate/backup"), 401);
     }
-    assert_eq!(status(WRONG, "/quorate/status"), 401);
+    assert_eq!(status(WRONG_PASSWORD, "/quorate/status"), 401);
 
     let token = |password| log_in(&cluster, password).ok().at("/token");
     let (old, change) = (token("new"), json!({"name": "root", "password": "pw"}));
@@ -124,24 +127,24 @@ fn backup_needs_the_root_of_both_apis_and_has_no_token() {
     let mut backup = Command::new(QUORATE);
     isolate(&mut backup);
     let endpoint = cluster.url(0, "").replace("://", "://root:pw@");
-    let taken = backup.args(["backup", "-endpoints", &endpoint, "-to"]).arg(&file).output();
-    assert!(taken.as_ref().expect("it runs").status.success(), "{taken:?}");
+    let output = backup.args(["backup", "-endpoints", &endpoint, "-to"]).arg(&file).output();
+    assert!(output.as_ref().expect("it runs").status.success(), "{output:?}");
     let file = fs::read(file).expect("it was written");
     assert!(!String::from_utf8_lossy(&file).contains(live.as_str().expect("a token")));
 }
 
 #[test]
-fn a_lost_password_is_replaced_in_both_apis() {
-    let mut cluster = guarded(1);
-    turn_on(&cluster);
+fn reset_root_replaces_the_password_in_both_apis() {
+    let mut cluster = v2_auth_cluster(1);
+    enable_v3_auth(&cluster);
     log_in(&cluster, "new").ok();
-    let said = String::from_utf8(reset_root(&cluster, 0).stdout).expect("text");
-    let password = said.lines().next().and_then(|line| line.rsplit(' ').next());
+    let stdout = String::from_utf8(reset_root(&cluster, 0).stdout).expect("text");
+    let password = stdout.lines().next().and_then(|line| line.rsplit(' ').next());
     let password = password.expect("a password");
     cluster.kill(0);
     cluster.start(0);
     wait_until("it says so", || cluster.process(0).log().contains("root now has the password"));
     log_in(&cluster, password).ok();
     assert_eq!(log_in(&cluster, "new").status, 400);
-    assert_eq!(ask(&cluster, 0, Some(ROOT), ("GET", "/v2/auth/users", "")).status, 401);
+    assert_eq!(v2_request(&cluster, 0, Some(ROOT), ("GET", "/v2/auth/users", "")).status, 401);
 }

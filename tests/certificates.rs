@@ -11,13 +11,13 @@ use crate::support::cluster::Cluster;
 use crate::support::generated::assert_generated;
 use crate::support::refusal::{is_absent, run};
 use crate::support::wait::wait_until;
-use crate::support::{Missing, QUORATE, left_out};
+use crate::support::{QUORATE, SkipReason, report_skipped};
 
 /// How many recipes are tried at the same time. Each needs two members.
-const AT_ONCE: usize = 4;
+const CONCURRENCY: usize = 4;
 
 /// Whether a certificate works for a purpose. If not, the text that the refusal must contain.
-type Good = Result<(), &'static str>;
+type Expected = Result<(), &'static str>;
 
 /// Commands that create `own.pem` with the key `own.key`, and the authority `ca.pem` that has
 /// signed it.
@@ -27,27 +27,27 @@ struct Recipe {
     /// A script for the shell. `$HOST` is the address of the members.
     script: &'static str,
     /// Whether a member starts with it.
-    starts: Good,
-    members: Good,
-    clients: Good,
+    startup: Expected,
+    members: Expected,
+    clients: Expected,
 }
 
 const fn works(name: &'static str, script: &'static str) -> Recipe {
-    Recipe { name, script, starts: Ok(()), members: Ok(()), clients: Ok(()) }
+    Recipe { name, script, startup: Ok(()), members: Ok(()), clients: Ok(()) }
 }
 
 const fn refused(name: &'static str, script: &'static str, option: &'static str) -> Recipe {
-    Recipe { starts: Err(option), ..works(name, script) }
+    Recipe { startup: Err(option), ..works(name, script) }
 }
 
 /// A certificate that works for clients, but not among members.
-const fn for_clients(name: &'static str, script: &'static str, option: &'static str) -> Recipe {
+const fn clients_only(name: &'static str, script: &'static str, option: &'static str) -> Recipe {
     Recipe { members: Err(option), ..works(name, script) }
 }
 
 /// Functions for the scripts: `authority` creates an authority, `request` the request `own.csr`,
 /// and `sign` signs that with `ca.pem`.
-const BEFORE: &str = r#"
+const SCRIPT_PRELUDE: &str = r#"
     authority() { openssl req -x509 -newkey rsa:2048 -nodes -days 365 -subj "/CN=$1 authority" \
         -keyout "$1.key" -out "$1.pem"; }
     request() { openssl req -newkey rsa:2048 -nodes -subj /CN=infra -keyout own.key -out own.csr; }
@@ -67,7 +67,7 @@ const RECIPES: &[Recipe] = &[
         "own authority, `openssl x509 -req -extfile`",
         "authority ca; request; extended subjectAltName=IP:$HOST",
     ),
-    for_clients(
+    clients_only(
         "own authority, `openssl x509 -req` without `-extfile` (version 1)",
         "authority ca; request; sign",
         "-addext subjectAltName=IP:",
@@ -102,7 +102,7 @@ const RECIPES: &[Recipe] = &[
     ),
     Recipe {
         clients: Err("extendedKeyUsage=serverAuth,clientAuth"),
-        ..for_clients(
+        ..clients_only(
             "cfssl, profile `server`; easy-rsa, `build-server-full`",
             r#"authority ca; request
                extended subjectAltName=IP:$HOST extendedKeyUsage=serverAuth"#,
@@ -144,19 +144,19 @@ const RECIPES: &[Recipe] = &[
         "authority ca; request; cp own.csr own.pem",
         "openssl x509 -req -in",
     ),
-    for_clients(
+    clients_only(
         "a common name without subjectAltName",
         "itself -newkey rsa:2048",
         "-addext subjectAltName=IP:",
     ),
-    for_clients(
+    clients_only(
         "an address as a DNS name",
         "itself -newkey rsa:2048 -addext subjectAltName=DNS:$HOST",
         "-addext subjectAltName=IP:",
     ),
     Recipe {
         clients: Err("openssl x509 -req -sha256"),
-        ..for_clients(
+        ..clients_only(
             "signed with SHA-1",
             r#"authority ca; request; echo subjectAltName=IP:$HOST > own.ext
                sign -extfile own.ext -sha1"#,
@@ -188,24 +188,24 @@ const RECIPES: &[Recipe] = &[
 
 #[test]
 #[ignore = "slow: runs in the gate"]
-fn certificates_as_people_make_them_work_or_are_refused_with_the_option_that_mends_them() {
+fn common_certificate_recipes_work_or_are_refused_with_a_fix() {
     if Command::new("openssl").arg("version").output().is_err() {
-        left_out("certificates made by openssl", Missing::Program("openssl".to_owned()));
+        report_skipped("certificates made by openssl", SkipReason::Program("openssl".to_owned()));
         return;
     }
-    for recipes in RECIPES.chunks(AT_ONCE) {
+    for recipes in RECIPES.chunks(CONCURRENCY) {
         thread::scope(|scope| {
             for recipe in recipes {
-                scope.spawn(|| try_out(recipe));
+                scope.spawn(|| check_recipe(recipe));
             }
         });
     }
 }
 
 #[test]
-fn the_table_of_certificates_is_the_one_in_the_code() {
+fn generated_certificate_table_is_up_to_date() {
     let mut text = String::from("| made with | members | clients | remedy |\n|---|---|---|---|\n");
-    for Recipe { name, starts, members, clients, .. } in RECIPES {
+    for Recipe { name, startup: starts, members, clients, .. } in RECIPES {
         let cells = match (starts, members, clients) {
             (Err(remedy), ..) => format!("refused at the start | | `{remedy}`"),
             (_, Err(remedy), Err(_)) => format!("no | no | `{remedy}`"),
@@ -217,24 +217,24 @@ fn the_table_of_certificates_is_the_one_in_the_code() {
     assert_generated("generated/certificates.md", "certificates", &text);
 }
 
-fn try_out(recipe: &Recipe) {
+fn check_recipe(recipe: &Recipe) {
     let name = recipe.name;
     let mut cluster = Cluster::new(2);
-    make(recipe, cluster.dir(), cluster.host());
-    if let Err(option) = recipe.starts {
+    run_recipe(recipe, cluster.dir(), cluster.host());
+    if let Err(option) = recipe.startup {
         let data = cluster.dir().join("refused");
         let mut command = Command::new(QUORATE);
         command.arg("-data-dir").arg(&data).args(["-listen-client-urls", "https://127.0.0.1:0"]);
         command.args(["-advertise-client-urls", "https://127.0.0.1:2379"]);
         command.args(flags(cluster.dir(), ""));
-        let ended = run(command);
-        assert_eq!(ended.status, Some(1), "{name}: {ended:?}");
-        assert_says(name, &ended.output, option);
+        let exit = run(command);
+        assert_eq!(exit.status, Some(1), "{name}: {exit:?}");
+        assert_suggests(name, &exit.output, option);
         assert!(is_absent(&data), "{name}: something was made");
         return;
     }
     let secure = cluster.url(0, "").replace("http:", "https:").replace("2379", "4001");
-    let list = cluster.list().replace("http:", "https:");
+    let list = cluster.initial_cluster().replace("http:", "https:");
     for member in 0..2 {
         let peer_url = cluster.peer_url(member).replace("http:", "https:");
         let mut command = cluster.command(member);
@@ -245,19 +245,19 @@ fn try_out(recipe: &Recipe) {
             let urls = format!("{},{secure}", cluster.url(0, ""));
             command.args(["-listen-client-urls", &urls]);
         }
-        cluster.start_as(member, command);
+        cluster.start_with(member, command);
     }
-    let place = secure.trim_start_matches("https://");
+    let addr = secure.trim_start_matches("https://");
     match recipe.clients {
         Ok(()) => wait_until(&format!("{name}: a client is served"), || {
-            ask(cluster.dir(), place).contains("etcdserver")
+            get_version(cluster.dir(), addr).contains("etcdserver")
         }),
         Err(option) => {
             wait_until(&format!("{name}: a client is refused"), || {
-                assert!(!ask(cluster.dir(), place).contains("etcdserver"), "{name}");
+                assert!(!get_version(cluster.dir(), addr).contains("etcdserver"), "{name}");
                 cluster.process(0).log().contains("refused here")
             });
-            assert_says(name, &cluster.process(0).log(), option);
+            assert_suggests(name, &cluster.process(0).log(), option);
         }
     }
     match recipe.members {
@@ -270,18 +270,18 @@ fn try_out(recipe: &Recipe) {
             wait_until(&format!("{name}: a member is refused"), || {
                 cluster.process(0).log().contains("refused here")
             });
-            assert_says(name, &cluster.process(0).log(), option);
+            assert_suggests(name, &cluster.process(0).log(), option);
         }
     }
 }
 
 /// Runs the commands of a recipe.
-fn make(recipe: &Recipe, dir: &Path, host: &str) {
+fn run_recipe(recipe: &Recipe, dir: &Path, host: &str) {
     let mut command = Command::new("sh");
-    command.args(["-e", "-c", &format!("{BEFORE}{}", recipe.script)]);
+    command.args(["-e", "-c", &format!("{SCRIPT_PRELUDE}{}", recipe.script)]);
     let output = command.current_dir(dir).env("HOST", host).output().expect("a shell");
-    let said = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "{}: {said}", recipe.name);
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "{}: {stderr}", recipe.name);
 }
 
 /// The flags of one port that requires client certificates.
@@ -296,12 +296,12 @@ fn flags(dir: &Path, side: &str) -> [String; 4] {
 }
 
 /// The answer to a client that shows the certificate. openssl sends any certificate.
-fn ask(dir: &Path, place: &str) -> String {
+fn get_version(dir: &Path, addr: &str) -> String {
     let mut client = Command::new("openssl");
-    client.args(["s_client", "-quiet", "-connect", place, "-CAfile", "ca.pem"]);
+    client.args(["s_client", "-quiet", "-connect", addr, "-CAfile", "ca.pem"]);
     client.args(["-cert", "own.pem", "-cert_chain", "own.pem", "-key", "own.key"]);
-    let of_clients = dir.join("client");
-    client.current_dir(if of_clients.is_dir() { &of_clients } else { dir });
+    let client_dir = dir.join("client");
+    client.current_dir(if client_dir.is_dir() { &client_dir } else { dir });
     client.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null());
     let mut client = client.spawn().expect("openssl runs");
     let request = b"GET /version HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n";
@@ -312,7 +312,7 @@ fn ask(dir: &Path, place: &str) -> String {
 }
 
 #[track_caller]
-fn assert_says(name: &str, text: &str, option: &str) {
+fn assert_suggests(name: &str, text: &str, option: &str) {
     assert!(text.contains(option), "{name}: {text:?} does not say {option:?}");
     for word in ["UnsupportedCert", "DnsName(", "BadEncoding", "InvalidCert", "UnknownIssuer"] {
         assert!(!text.contains(word), "{name}: {text:?} has the library's word {word}");

@@ -7,8 +7,8 @@ use std::path::Path;
 use std::process::Command;
 
 use crate::support::QUORATE;
-use crate::support::cluster::{Cluster, contents, isolate};
-use crate::support::refusal::{Ended, run};
+use crate::support::cluster::{Cluster, dir_contents, isolate};
+use crate::support::refusal::{ProcessExit, run};
 use tempfile::TempDir;
 
 /// The command in its own working directory, where a member without `-data-dir` would keep its
@@ -22,15 +22,15 @@ fn quorate(args: &[&str], environment: &[(&str, &str)]) -> (Command, TempDir) {
 }
 
 /// Runs a command that must be refused, and checks that it leaves nothing.
-fn refused(args: &[&str], environment: &[(&str, &str)]) -> Ended {
+fn run_refused(args: &[&str], environment: &[(&str, &str)]) -> ProcessExit {
     let (command, dir) = quorate(args, environment);
     let log = tempfile::tempdir().expect("a directory for the output");
     let mut process = crate::support::process::Process::start(command, &log.path().join("output"));
-    let ended = Ended { status: process.wait().code(), output: process.log() };
-    let left = fs::read_dir(dir.path()).expect("a directory can be listed").count();
-    assert_eq!(left, 0, "{args:?} left something");
-    assert!(!ended.hints().is_empty(), "{args:?}: {ended:?}");
-    ended
+    let exit = ProcessExit { status: process.wait().code(), output: process.log() };
+    let leftovers = fs::read_dir(dir.path()).expect("a directory can be listed").count();
+    assert_eq!(leftovers, 0, "{args:?} left something");
+    assert!(!exit.hints().is_empty(), "{args:?}: {exit:?}");
+    exit
 }
 
 const LIST: &str = "infra0=http://10.0.1.10:2380";
@@ -38,7 +38,7 @@ const ADVERTISED: [&str; 4] =
     ["-name", "infra0", "-initial-advertise-peer-urls", "http://10.0.1.10:2380"];
 
 #[test]
-fn what_is_wrong_is_refused_without_a_trace() {
+fn invalid_flags_are_refused_without_creating_files() {
     let table: [(&[&str], i32, &str); 19] = [
         (&["-nosuchflag"], 2, "flag provided but not defined: -nosuchflag"),
         (&["---name", "x"], 2, "bad flag syntax: ---name"),
@@ -123,12 +123,12 @@ fn what_is_wrong_is_refused_without_a_trace() {
         ),
     ];
     for (args, status, line) in table {
-        refused(args, &[]).assert_refused(status, line);
+        run_refused(args, &[]).assert_refused(status, line);
     }
 }
 
 #[test]
-fn what_is_wrong_in_the_environment_is_refused_too() {
+fn invalid_environment_variables_are_refused() {
     let table: [(&[(&str, &str)], &str); 3] = [
         (
             &[("ETCD_INITIAL_CLUSTER_STATE", "foo")],
@@ -145,27 +145,27 @@ fn what_is_wrong_in_the_environment_is_refused_too() {
         ),
     ];
     for (environment, line) in table {
-        refused(&[], environment).assert_refused(1, line);
+        run_refused(&[], environment).assert_refused(1, line);
     }
     let args = [&ADVERTISED[..], &["-discovery", "http://127.0.0.1:1/token"]].concat();
-    let ended = refused(&args, &[("ETCD_INITIAL_CLUSTER", LIST)]);
-    assert!(ended.hints()[0].contains("ETCD_INITIAL_CLUSTER is infra0="), "{ended:?}");
+    let exit = run_refused(&args, &[("ETCD_INITIAL_CLUSTER", LIST)]);
+    assert!(exit.hints()[0].contains("ETCD_INITIAL_CLUSTER is infra0="), "{exit:?}");
 }
 
 /// Commands without a log print their notices, even if they are refused.
 #[test]
-fn what_a_command_ignores_is_printed() {
+fn subcommands_warn_about_unknown_environment_variables() {
     for command in ["backup", "restore", "reset-root"] {
         let (process, _dir) = quorate(&[command], &[("ETCD_NONSENSE", "1")]);
-        let ended = run(process);
+        let exit = run(process);
         let line = "quorate: warning: unknown variables in the environment: ETCD_NONSENSE";
-        assert_eq!(ended.output.lines().next(), Some(line), "{command}: {ended:?}");
+        assert_eq!(exit.output.lines().next(), Some(line), "{command}: {exit:?}");
     }
 }
 
 #[test]
-fn what_only_prints_makes_nothing() {
-    for (args, shown) in [
+fn informational_commands_create_no_files() {
+    for (args, expected) in [
         (&["-help"][..], "Clustering flags:"),
         (&["--version"], "etcd API 3.4.45"),
         (&["man"], ".TH quorate"),
@@ -176,7 +176,7 @@ fn what_only_prints_makes_nothing() {
         let (mut command, dir) = quorate(args, &[]);
         let output = command.output().expect("it runs");
         assert!(output.status.success(), "{args:?}: {output:?}");
-        assert!(String::from_utf8_lossy(&output.stdout).contains(shown), "{args:?}");
+        assert!(String::from_utf8_lossy(&output.stdout).contains(expected), "{args:?}");
         assert!(output.stderr.is_empty(), "{args:?}: {output:?}");
         assert_eq!(fs::read_dir(dir.path()).expect("listed").count(), 0);
     }
@@ -184,14 +184,14 @@ fn what_only_prints_makes_nothing() {
 
 /// Invalid settings are printed too, and then refused.
 #[test]
-fn printed_settings_are_judged() {
-    let ended = refused(&["-print-config", "-election-timeout", "400"], &[]);
-    assert_eq!(ended.status, Some(1));
-    assert!(ended.output.contains("election-timeout = \"400\" (flag)"), "{ended:?}");
-    assert!(ended.output.contains("should be at least as 5 times"), "{ended:?}");
-    let ended = refused(&["-print-config", "-initial-cluster-state", "%%%"], &[]);
-    assert_eq!(ended.status, Some(2));
-    assert!(ended.hints().iter().any(|hint| hint.contains("has data ignores")), "{ended:?}");
+fn print_config_validates_the_settings() {
+    let exit = run_refused(&["-print-config", "-election-timeout", "400"], &[]);
+    assert_eq!(exit.status, Some(1));
+    assert!(exit.output.contains("election-timeout = \"400\" (flag)"), "{exit:?}");
+    assert!(exit.output.contains("should be at least as 5 times"), "{exit:?}");
+    let exit = run_refused(&["-print-config", "-initial-cluster-state", "%%%"], &[]);
+    assert_eq!(exit.status, Some(2));
+    assert!(exit.hints().iter().any(|hint| hint.contains("has data ignores")), "{exit:?}");
 }
 
 /// A refused start leaves a member's data as it was, and the member can start afterwards.
@@ -200,7 +200,7 @@ fn refused_flags_do_not_touch_data() {
     let mut cluster = Cluster::started(1);
     cluster.put(0, "/kept", "yes");
     cluster.kill(0);
-    let before = contents(&cluster.data_dir(0));
+    let before = dir_contents(&cluster.data_dir(0));
     for args in [
         &["-nosuchflag"][..],
         &["-election-timeout", "x"],
@@ -209,9 +209,9 @@ fn refused_flags_do_not_touch_data() {
     ] {
         let mut command = cluster.command(0);
         command.args(args);
-        let ended = run(command);
-        assert!(matches!(ended.status, Some(1 | 2)), "{args:?}: {ended:?}");
-        assert!(contents(&cluster.data_dir(0)) == before, "{args:?} touched the data");
+        let exit = run(command);
+        assert!(matches!(exit.status, Some(1 | 2)), "{args:?}: {exit:?}");
+        assert!(dir_contents(&cluster.data_dir(0)) == before, "{args:?} touched the data");
     }
     cluster.start(0);
     cluster.await_ready();
@@ -221,7 +221,7 @@ fn refused_flags_do_not_touch_data() {
 /// All flags of the first start, malformed, wrong or with dead addresses. Each gets one line in the
 /// log, and no other server is asked.
 #[test]
-fn a_member_with_data_starts_whatever_the_flags_of_the_first_start_say() {
+fn member_with_data_ignores_bootstrap_flags() {
     let mut cluster = Cluster::started(1);
     cluster.put(0, "/kept", "yes");
     let service = TcpListener::bind("127.0.0.1:0").expect("a port is free");
@@ -256,7 +256,7 @@ fn a_member_with_data_starts_whatever_the_flags_of_the_first_start_say() {
         for (flag, value) in &flags {
             command.arg(format!("-{flag}={value}"));
         }
-        cluster.start_as(0, command);
+        cluster.start_with(0, command);
         cluster.await_ready();
         assert_eq!(cluster.get_quorum(0, "/kept").ok().at("/node/value"), "yes");
         let log = cluster.process(0).log();
@@ -279,7 +279,7 @@ fn a_member_with_data_starts_whatever_the_flags_of_the_first_start_say() {
 
 /// The name is published again at each start. IDs do not depend on it.
 #[test]
-fn a_member_may_be_renamed() {
+fn member_can_be_renamed_at_restart() {
     let mut cluster = Cluster::started(1);
     let member = |cluster: &Cluster| {
         cluster.client.get(&cluster.url(0, "/v2/members")).expect("answered").at("/members/0")
@@ -289,20 +289,20 @@ fn a_member_may_be_renamed() {
     cluster.kill(0);
     let mut command = cluster.command(0);
     command.args(["-name", "othername"]);
-    cluster.start_as(0, command);
+    cluster.start_with(0, command);
     cluster.await_ready();
     let after = member(&cluster);
     assert_eq!((&after["name"], &after["id"]), (&"othername".into(), &before["id"]));
 }
 
 #[test]
-fn a_member_stays_one_whatever_proxy_says() {
+fn member_with_data_ignores_the_proxy_flag() {
     let mut cluster = Cluster::started(1);
     cluster.put(0, "/kept", "yes");
     cluster.kill(0);
     let mut command = cluster.command(0);
     command.args(["-proxy", "on"]);
-    cluster.start_as(0, command);
+    cluster.start_with(0, command);
     cluster.await_ready();
     assert_eq!(cluster.get_quorum(0, "/kept").ok().at("/node/value"), "yes");
     assert_eq!(cluster.process(0).log().matches("-proxy is ignored: ").count(), 1);
@@ -311,15 +311,15 @@ fn a_member_stays_one_whatever_proxy_says() {
 /// Settings can also come from the environment. The guide's variables are still set at later
 /// starts.
 #[test]
-fn the_environment_says_what_flags_say() {
+fn environment_variables_apply_unless_a_flag_overrides_them() {
     let mut cluster = Cluster::new(1);
     let mut command = cluster.command(0);
     command
-        .env("ETCD_INITIAL_CLUSTER", cluster.list())
+        .env("ETCD_INITIAL_CLUSTER", cluster.initial_cluster())
         .env("ETCD_INITIAL_CLUSTER_STATE", "new")
         .env("ETCD_NAME", "another")
         .env("ETCD_NO_SUCH_VARIABLE", "1");
-    cluster.start_as(0, command);
+    cluster.start_with(0, command);
     cluster.await_ready();
     let log = cluster.process(0).log();
     assert_eq!(log.matches("ETCD_NAME is ignored: the flag -name is given").count(), 1, "{log}");
@@ -327,15 +327,15 @@ fn the_environment_says_what_flags_say() {
     cluster.kill(0);
     let mut command = cluster.command(0);
     command.env("ETCD_INITIAL_CLUSTER", "%%%").env("ETCD_INITIAL_CLUSTER_STATE", "%%%");
-    cluster.start_as(0, command);
+    cluster.start_with(0, command);
     cluster.await_ready();
 }
 
 /// The four flags of the guide's table that still have a meaning.
 #[test]
-fn the_flags_of_0_4_make_the_same_member() {
+fn etcd_0_4_flags_create_the_same_member() {
     let cluster = Cluster::new(1);
-    let ids = |cluster: &Cluster| {
+    let first_member = |cluster: &Cluster| {
         let members = cluster.client.get(&cluster.url(0, "/v2/members")).expect("answered").ok();
         members.at("/members/0")
     };
@@ -347,11 +347,11 @@ fn the_flags_of_0_4_make_the_same_member() {
     old.args(["-peer-addr", &peer, "-addr", &client]);
     old.args(["-peer-bind-addr", &peer, "-bind-addr", &client, "-snapshot", "-v=true"]);
     let mut cluster = cluster;
-    cluster.start_as(0, old);
+    cluster.start_with(0, old);
     cluster.await_ready();
     let log = cluster.process(0).log();
     assert!(log.contains("flag \"-snapshot\" is no longer supported - ignoring."), "{log}");
-    let member = ids(&cluster);
+    let member = first_member(&cluster);
     assert_eq!(member["peerURLs"][0], cluster.peer_url(0));
     assert_eq!(member["clientURLs"][0], cluster.url(0, ""));
     // With the flags of 2.0 it is the same member.
@@ -359,18 +359,18 @@ fn the_flags_of_0_4_make_the_same_member() {
     fs::remove_dir_all(cluster.data_dir(0)).expect("the directory is removed");
     cluster.start(0);
     cluster.await_ready();
-    assert_eq!(ids(&cluster), member);
+    assert_eq!(first_member(&cluster), member);
 }
 
 /// No member may start empty by mistake if etcd has left data under the same name.
 #[test]
-fn the_data_of_etcd_beside_has_to_be_chosen_or_not() {
+fn default_data_dir_is_refused_next_to_etcd_data() {
     let cluster = Cluster::new(1);
-    let here = cluster.dir().join("here");
-    let theirs = here.join("infra0.etcd/member/wal/0.wal");
-    fs::create_dir_all(theirs.parent().expect("a directory")).expect("is made");
-    fs::write(&theirs, "precious").expect("a file is written");
-    let before = contents(&here);
+    let cwd = cluster.dir().join("here");
+    let etcd_wal = cwd.join("infra0.etcd/member/wal/0.wal");
+    fs::create_dir_all(etcd_wal.parent().expect("a directory")).expect("is made");
+    fs::write(&etcd_wal, "precious").expect("a file is written");
+    let before = dir_contents(&cwd);
     let start = |data_dir: Option<&Path>| {
         let mut command = Command::new(QUORATE);
         isolate(&mut command);
@@ -381,20 +381,23 @@ fn the_data_of_etcd_beside_has_to_be_chosen_or_not() {
         if let Some(dir) = data_dir {
             command.arg("-data-dir").arg(dir);
         }
-        command.current_dir(&here);
+        command.current_dir(&cwd);
         crate::support::process::Process::start(command, &cluster.dir().join("log"))
     };
     let mut refused = start(None);
-    let ended = Ended { status: refused.wait().code(), output: refused.log() };
-    ended.assert_refused(
+    let exit = ProcessExit { status: refused.wait().code(), output: refused.log() };
+    exit.assert_refused(
         1,
         "-data-dir is not set: the default infra0.quorate is empty, but there is etcd data in \
          infra0.etcd",
     );
-    assert!(ended.hints()[0].contains("-data-dir infra0.quorate"), "{ended:?}");
-    assert!(contents(&here) == before, "a refused start left something");
+    assert!(exit.hints()[0].contains("-data-dir infra0.quorate"), "{exit:?}");
+    assert!(dir_contents(&cwd) == before, "a refused start left something");
     let _chosen = start(Some(Path::new("infra0.quorate")));
     crate::support::wait::wait_until("it answers", || {
-        cluster.client.get(&cluster.url(0, "/v2/keys/")).is_ok_and(|answer| answer.status == 200)
+        cluster
+            .client
+            .get(&cluster.url(0, "/v2/keys/"))
+            .is_ok_and(|response| response.status == 200)
     });
 }

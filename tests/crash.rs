@@ -6,35 +6,35 @@ use std::time::Duration;
 use crate::support::cluster::Cluster;
 use crate::support::lag::{CLIENTS, fill_log};
 use crate::support::wait::{wait_for, wait_until};
-use crate::support::writer::{ACKED, Writer};
+use crate::support::writer::{ACKED_DIR, BackgroundWriter};
 
 #[test]
 #[ignore = "slow: runs in the gate"]
-fn writes_go_on_while_a_minority_is_killed() {
+fn writes_continue_while_a_minority_is_killed() {
     let mut cluster = Cluster::started(5);
-    let writer = Writer::start(&cluster.client_urls());
+    let writer = BackgroundWriter::start(&cluster.client_urls());
     for pair in [[0, 1], [2, 3], [4, 0]] {
         for member in pair {
             cluster.kill(member);
         }
-        let left = cluster.running();
-        cluster.put(left[0], "/without", &format!("{}and{}", pair[0], pair[1]));
+        let alive = cluster.running();
+        cluster.put(alive[0], "/without", &format!("{}and{}", pair[0], pair[1]));
         cluster.start_all();
         cluster.await_ready();
     }
     let acknowledged = writer.stop();
     assert!(acknowledged.len() > 10, "the writer wrote: {}", acknowledged.len());
-    acknowledged.assert_kept(&cluster.await_equal(ACKED));
-    assert_eq!(cluster.await_equal("/without").at("/node/value"), "4and0");
+    acknowledged.assert_stored(&cluster.await_converged(ACKED_DIR));
+    assert_eq!(cluster.await_converged("/without").at("/node/value"), "4and0");
 }
 
 #[test]
-fn a_whole_cluster_is_killed_and_started_again() {
+fn acknowledged_writes_survive_killing_the_whole_cluster() {
     let mut cluster = Cluster::started(3);
     for round in 0..3 {
-        let writer = Writer::start(&cluster.client_urls());
+        let writer = BackgroundWriter::start(&cluster.client_urls());
         wait_until("there are writes", || {
-            cluster.get_local(round, &format!("{ACKED}/last0")).status == 200
+            cluster.get_local(round, &format!("{ACKED_DIR}/last0")).status == 200
         });
         // In the first round the members are killed during writes. In the others, the last entry of
         // the log is an acknowledged one.
@@ -52,10 +52,10 @@ fn a_whole_cluster_is_killed_and_started_again() {
             cluster.start(member);
         }
         cluster.await_ready();
-        acknowledged.assert_kept(&cluster.await_equal(ACKED));
-        assert_eq!(cluster.await_equal("/round").at("/node/value"), round.to_string());
+        acknowledged.assert_stored(&cluster.await_converged(ACKED_DIR));
+        assert_eq!(cluster.await_converged("/round").at("/node/value"), round.to_string());
         let cleared =
-            cluster.client.delete(&cluster.url(0, &format!("/v2/keys{ACKED}?recursive=true")));
+            cluster.client.delete(&cluster.url(0, &format!("/v2/keys{ACKED_DIR}?recursive=true")));
         cleared.expect("answered").ok();
     }
 }
@@ -63,21 +63,21 @@ fn a_whole_cluster_is_killed_and_started_again() {
 /// A first start can be killed at any point: the same command then starts again.
 #[test]
 #[ignore = "slow: runs in the gate"]
-fn a_first_start_is_killed_at_any_point() {
-    for pause in (0..90).step_by(7).map(Duration::from_millis) {
+fn bootstrap_recovers_from_a_kill_at_any_point() {
+    for delay in (0..90).step_by(7).map(Duration::from_millis) {
         let mut cluster = Cluster::new(3);
         cluster.start_all();
-        sleep(pause);
+        sleep(delay);
         cluster.kill_all();
         cluster.start_all();
         cluster.await_ready();
         cluster.put(0, "/after", "yes");
-        assert_eq!(cluster.await_equal("/after").at("/node/value"), "yes");
+        assert_eq!(cluster.await_converged("/after").at("/node/value"), "yes");
     }
 }
 
 #[test]
-fn one_member_keeps_keys_and_indexes() {
+fn single_member_keeps_keys_and_indexes_across_restarts() {
     let mut cluster = Cluster::started(1);
     cluster.put(0, "/a", "1");
     cluster.put(0, "/b", "2");
@@ -100,41 +100,41 @@ fn one_member_keeps_keys_and_indexes() {
 }
 
 #[test]
-fn a_leader_that_is_asked_to_stop_hands_over() {
+fn leader_transfers_leadership_on_sigterm() {
     let mut cluster = Cluster::started(3);
     let leader = cluster.leader();
     cluster.put(leader, "/a", "1");
     let log = cluster.process(leader).log_file();
     assert_eq!(cluster.terminate(leader).code(), Some(0));
-    let said = std::fs::read_to_string(log).expect("the log is read");
-    assert!(said.contains("transferring leadership to"), "{said}");
-    let left = cluster.running();
-    assert_eq!(cluster.put(left[0], "/a", "2").at("/prevNode/value"), "1");
+    let text = std::fs::read_to_string(log).expect("the log is read");
+    assert!(text.contains("transferring leadership to"), "{text}");
+    let alive = cluster.running();
+    assert_eq!(cluster.put(alive[0], "/a", "2").at("/prevNode/value"), "1");
     cluster.start(leader);
     cluster.await_ready();
-    assert_eq!(cluster.await_equal("/a").at("/node/value"), "2");
+    assert_eq!(cluster.await_converged("/a").at("/node/value"), "2");
 }
 
 /// Later starts ignore the flags of the first start, even a malformed list.
 #[test]
-fn the_list_is_not_read_again() {
+fn restart_ignores_the_initial_cluster_flags() {
     let mut cluster = Cluster::started(3);
     cluster.put(0, "/kept", "yes");
-    let other = cluster.list().replace("infra0", "stranger");
-    for (member, lists) in [
+    let other = cluster.initial_cluster().replace("infra0", "stranger");
+    for (member, flags) in [
         (0, &[][..]),
         (1, &["-initial-cluster", "%%%", "-initial-cluster-state", "existing"][..]),
         (2, &["-initial-cluster", &other, "-initial-cluster-token", "another"][..]),
     ] {
         cluster.kill(member);
         let mut command = cluster.command(member);
-        command.args(lists);
-        cluster.start_as(member, command);
+        command.args(flags);
+        cluster.start_with(member, command);
         cluster.await_member(member);
         let log = cluster.process(member).log();
-        for flag in lists.iter().step_by(2) {
-            let said = log.matches(&format!("{flag} is ignored")).count();
-            assert_eq!(said, 1, "{flag} in {log}");
+        for flag in flags.iter().step_by(2) {
+            let warnings = log.matches(&format!("{flag} is ignored")).count();
+            assert_eq!(warnings, 1, "{flag} in {log}");
         }
         assert_eq!(cluster.get_quorum(member, "/kept").ok().at("/node/value"), "yes");
     }
@@ -147,7 +147,7 @@ fn the_list_is_not_read_again() {
 /// snapshot.
 #[test]
 #[ignore = "slow: runs in the gate"]
-fn a_member_behind_the_compaction_point_gets_a_snapshot() {
+fn member_behind_the_compaction_point_gets_a_snapshot() {
     let mut cluster = Cluster::new(3).with_flags(&["-snapshot-count", "100"]);
     cluster.start_all();
     cluster.await_ready();
@@ -165,7 +165,7 @@ fn a_member_behind_the_compaction_point_gets_a_snapshot() {
     wait_for("the snapshot is installed", || {
         cluster.process(2).log().contains("installed a snapshot").then_some(())
     });
-    let all = cluster.await_equal("/");
+    let all = cluster.await_converged("/");
     assert!(all.index() >= before);
     for (key, value) in [("/before", "it went"), ("/while", "it was away")] {
         assert_eq!(cluster.get_quorum(2, key).ok().at("/node/value"), value);
@@ -175,13 +175,13 @@ fn a_member_behind_the_compaction_point_gets_a_snapshot() {
     cluster.kill(2);
     cluster.start(2);
     cluster.await_ready();
-    let again = cluster.await_equal("/");
+    let restarted = cluster.await_converged("/");
     assert_eq!(cluster.get_quorum(2, "/after").ok().at("/node/value"), "it came");
-    assert_eq!(again.at("/node/nodes").as_array().map(Vec::len), Some(CLIENTS + 3));
+    assert_eq!(restarted.at("/node/nodes").as_array().map(Vec::len), Some(CLIENTS + 3));
 }
 
 #[test]
-fn a_member_starts_from_a_snapshot_that_was_written_in_pieces() {
+fn member_restarts_from_a_snapshot_written_in_chunks() {
     let mut cluster = Cluster::new(1).with_flags(&["-snapshot-count", "50"]);
     cluster.start_all();
     cluster.await_ready();
@@ -194,10 +194,10 @@ fn a_member_starts_from_a_snapshot_that_was_written_in_pieces() {
         line.strip_prefix("etcd_snap_fsync_duration_seconds_count ")?.parse::<u32>().ok()
     };
     assert!(metrics.lines().find_map(count) > Some(4), "each piece is synced: {metrics}");
-    let before = cluster.await_equal("/");
+    let before = cluster.await_converged("/");
     cluster.kill(0);
     cluster.start(0);
     cluster.await_ready();
-    assert!(cluster.await_equal("/").body == before.body);
+    assert!(cluster.await_converged("/").body == before.body);
     assert!(!cluster.process(0).log().contains("missing or damaged"));
 }

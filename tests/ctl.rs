@@ -1,6 +1,6 @@
 //! `quorate ctl` says what `etcdctl` says with the v2 API, and exits with the same status.
 //!
-//! `docs/client.md` names the differences that [`Outcome::without_differences`] leaves out.
+//! `docs/client.md` names the differences that [`CtlOutcome::without_differences`] leaves out.
 
 use std::fs::{self, File};
 use std::path::Path;
@@ -8,10 +8,10 @@ use std::process::{Command, Stdio};
 
 use serde_json::Value;
 
-use crate::support::certificates::Authority;
+use crate::support::certificates::TestCa;
 use crate::support::client::Client;
 use crate::support::cluster::{Cluster, isolate};
-use crate::support::dns::NameServer;
+use crate::support::dns::MockDnsServer;
 use crate::support::etcd;
 use crate::support::process::Process;
 use crate::support::wait::wait_until;
@@ -22,56 +22,56 @@ const SESSION: &str = include_str!("data/etcdctl-v2.txt");
 
 /// What a command has printed, and its exit status.
 #[derive(Debug, PartialEq, Eq)]
-struct Outcome {
+struct CtlOutcome {
     line: String,
     status: Option<i32>,
-    said: String,
-    errors: String,
+    stdout: String,
+    stderr: String,
 }
 
-impl Outcome {
+impl CtlOutcome {
     /// Runs one line of a session with a program that talks to `cluster`.
-    fn of(mut command: Command, cluster: &Cluster, line: &str) -> Self {
+    fn run(mut command: Command, cluster: &Cluster, line: &str) -> Self {
         let members = cluster.client.get(&cluster.url(0, "/v2/members"));
         let id = members.map(|members| members.at("/members/0/id")).unwrap_or_default();
         let id = id.as_str().unwrap_or("no ID").to_owned();
         let names = [("ID", id), ("PEER", cluster.peer_url(0)), ("CLIENT", cluster.url(0, ""))];
-        let (words, input) = line.split_once(" < ").unwrap_or((line, ""));
-        let words = words.split(' ').map(|word| {
+        let (args, input) = line.split_once(" < ").unwrap_or((line, ""));
+        let args = args.split(' ').map(|word| {
             let word = word.replace('~', " ");
             names.iter().find(|(name, _)| *name == word).map_or(word, |(_, value)| value.clone())
         });
         let file = cluster.dir().join("input");
         fs::write(&file, input.replace('~', " ")).expect("a file is written");
         let input = File::open(&file).expect("a file is read");
-        let output = command.args(words).stdin(Stdio::from(input)).output().expect("it runs");
-        let [said, errors] = [output.stdout, output.stderr].map(|bytes| {
+        let output = command.args(args).stdin(Stdio::from(input)).output().expect("it runs");
+        let [stdout, stderr] = [output.stdout, output.stderr].map(|bytes| {
             let text = String::from_utf8_lossy(&bytes).into_owned();
             names.iter().fold(text, |text, (name, value)| text.replace(value, name))
         });
-        Self { line: line.to_owned(), status: output.status.code(), said, errors }
+        Self { line: line.to_owned(), status: output.status.code(), stdout, stderr }
     }
 
     /// Leaves out what `docs/client.md` says about the differences.
     fn without_differences(mut self) -> Self {
         let rename = |text: &str| text.replace("etcdctl", "quorate ctl");
-        if self.said.contains("GLOBAL OPTIONS:") {
+        if self.stdout.contains("GLOBAL OPTIONS:") {
             // There are more commands and flags.
-            self.said = self.said.lines().next().unwrap_or_default().to_owned();
+            self.stdout = self.stdout.lines().next().unwrap_or_default().to_owned();
         }
-        self.said = masked(&rename(&self.said));
+        self.stdout = mask_expirations(&rename(&self.stdout));
         let complaints = ["stty: ", "For more details, "];
-        let lines = self.errors.lines().filter(|line| {
+        let lines = self.stderr.lines().filter(|line| {
             !line.is_empty() && !complaints.iter().any(|complaint| line.starts_with(complaint))
         });
-        let errors = rename(&lines.collect::<Vec<_>>().join("\n"));
-        self.errors = errors.replace("unexpected status code 401", "Insufficient credentials");
+        let stderr = rename(&lines.collect::<Vec<_>>().join("\n"));
+        self.stderr = stderr.replace("unexpected status code 401", "Insufficient credentials");
         self
     }
 }
 
 /// The text without the moments at which keys expire.
-fn masked(text: &str) -> String {
+fn mask_expirations(text: &str) -> String {
     let mut parts = text.split("\"expiration\":\"");
     let first = parts.next().unwrap_or_default().to_owned();
     parts.fold(first, |text, part| {
@@ -99,40 +99,41 @@ fn for_cluster(mut command: Command, cluster: &Cluster) -> Command {
     command
 }
 
-fn ready(size: usize) -> Cluster {
+fn ready_cluster(size: usize) -> Cluster {
     let cluster = Cluster::started(size);
     wait_until("the cluster has a version, and serves both APIs", || {
         let put = cluster.client.post_json(&cluster.url(0, "/v3/kv/put"), r#"{"key":"eA=="}"#);
-        put.is_ok_and(|answer| answer.status == 200)
+        put.is_ok_and(|response| response.status == 200)
     });
     cluster
 }
 
 /// Runs a command that succeeds, and returns its output.
-fn said(cluster: &Cluster, line: &str) -> String {
-    let Outcome { status, said, errors, .. } = Outcome::of(ctl(cluster), cluster, line);
-    assert_eq!(status, Some(0), "{line}: {said}{errors}");
-    said
+fn ctl_ok(cluster: &Cluster, line: &str) -> String {
+    let CtlOutcome { status, stdout, stderr, .. } = CtlOutcome::run(ctl(cluster), cluster, line);
+    assert_eq!(status, Some(0), "{line}: {stdout}{stderr}");
+    stdout
 }
 
 #[test]
-fn the_client_says_what_etcdctl_says() {
-    let Some(program) = etcd::client_for("quorate ctl beside etcdctl") else { return };
-    let (theirs, ours) = (ready(1), ready(1));
-    let mut different = Vec::new();
+fn ctl_output_matches_etcdctl() {
+    let Some(program) = etcd::client_or_skip("quorate ctl beside etcdctl") else { return };
+    let (theirs, ours) = (ready_cluster(1), ready_cluster(1));
+    let mut differences = Vec::new();
     for line in SESSION.lines().filter(|line| !line.is_empty()) {
-        let wanted = Outcome::of(etcdctl(&program, &theirs), &theirs, line).without_differences();
-        let got = Outcome::of(ctl(&ours), &ours, line).without_differences();
-        if got != wanted {
-            different.push(format!("wanted {wanted:#?}\ngot {got:#?}"));
+        let expected =
+            CtlOutcome::run(etcdctl(&program, &theirs), &theirs, line).without_differences();
+        let actual = CtlOutcome::run(ctl(&ours), &ours, line).without_differences();
+        if actual != expected {
+            differences.push(format!("wanted {expected:#?}\ngot {actual:#?}"));
         }
     }
-    assert!(different.is_empty(), "{}", different.join("\n"));
+    assert!(differences.is_empty(), "{}", differences.join("\n"));
 }
 
 #[test]
-fn without_a_server_both_say_the_same() {
-    let Some(program) = etcd::client_for("quorate ctl without a server") else { return };
+fn ctl_errors_match_etcdctl_without_a_server() {
+    let Some(program) = etcd::client_or_skip("quorate ctl without a server") else { return };
     let cluster = Cluster::new(1);
     for line in [
         "get /foo",
@@ -142,29 +143,29 @@ fn without_a_server_both_say_the_same() {
         "member list",
         "user list",
     ] {
-        let of = |mut command: Command| {
+        let run = |mut command: Command| {
             let output = command.args(line.split(' ')).output().expect("it runs");
-            let [said, errors] = [output.stdout, output.stderr]
+            let [stdout, stderr] = [output.stdout, output.stderr]
                 .map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
-            (output.status.code(), said, errors)
+            (output.status.code(), stdout, stderr)
         };
-        assert_eq!(of(ctl(&cluster)), of(etcdctl(&program, &cluster)), "{line}");
+        assert_eq!(run(ctl(&cluster)), run(etcdctl(&program, &cluster)), "{line}");
     }
 }
 
 #[test]
-fn the_next_endpoint_is_asked_if_one_is_down() {
-    let mut cluster = ready(3);
-    said(&cluster, "set /kept 1");
+fn ctl_fails_over_to_the_next_endpoint() {
+    let mut cluster = ready_cluster(3);
+    ctl_ok(&cluster, "set /kept 1");
     cluster.kill(0);
-    assert_eq!(said(&cluster, "get --quorum /kept"), "1\n");
-    assert_eq!(said(&cluster, "--no-sync rm /kept"), "PrevNode.Value: 1\n");
+    assert_eq!(ctl_ok(&cluster, "get --quorum /kept"), "1\n");
+    assert_eq!(ctl_ok(&cluster, "--no-sync rm /kept"), "PrevNode.Value: 1\n");
 }
 
 #[test]
-fn the_same_words_reach_the_keys_of_the_v3_api() {
-    let cluster = ready(1);
-    for (line, wanted) in [
+fn ctl_key_commands_work_on_the_v3_api() {
+    let cluster = ready_cluster(1);
+    for (line, expected) in [
         ("put /a/b 1", "1\n"),
         ("set /a/c 2 --ttl 500", "2\n"),
         ("set /ab 3", "3\n"),
@@ -178,70 +179,70 @@ fn the_same_words_reach_the_keys_of_the_v3_api() {
         ("rm --recursive /a", ""),
         ("ls /", "/ab\n"),
     ] {
-        assert_eq!(said(&cluster, &format!("--api 3 {line}")), wanted, "{line}");
+        assert_eq!(ctl_ok(&cluster, &format!("--api 3 {line}")), expected, "{line}");
     }
-    for (line, wanted) in [
+    for (line, expected) in [
         ("get /a/b", "Error:  100: Key not found (/a/b) ["),
         ("mk /ab 1", "Error:  105: Key already exists (/ab) ["),
         ("update /none 1", "Error:  100: Key not found (/none) ["),
         ("set /ab 1 --swap-with-value 2", "Error:  101: Compare failed ([2 != 3]) ["),
         ("mkdir /d", "Error:  the v3 API has no directories"),
     ] {
-        let outcome = Outcome::of(ctl(&cluster), &cluster, &format!("--api 3 {line}"));
+        let outcome = CtlOutcome::run(ctl(&cluster), &cluster, &format!("--api 3 {line}"));
         assert_eq!(outcome.status, Some(4), "{outcome:?}");
-        assert!(outcome.errors.starts_with(wanted), "{outcome:?}");
+        assert!(outcome.stderr.starts_with(expected), "{outcome:?}");
     }
-    assert_eq!(said(&cluster, "ls"), "", "the keys of the v2 API are apart");
+    assert_eq!(ctl_ok(&cluster, "ls"), "", "the keys of the v2 API are apart");
 }
 
 #[test]
-fn a_subtree_moves_from_cluster_to_cluster_and_from_api_to_api() {
-    let (one, other) = (ready(1), ready(1));
+fn export_and_import_copy_a_subtree_across_clusters_and_apis() {
+    let (one, other) = (ready_cluster(1), ready_cluster(1));
     for number in 0..50 {
         one.put(0, &format!("/app/{}/{number}", number % 3), &format!("value {number}\n\u{1}"));
     }
-    said(&one, "set /app/soon x --ttl 500");
-    said(&one, "mkdir /app/empty");
+    ctl_ok(&one, "set /app/soon x --ttl 500");
+    ctl_ok(&one, "mkdir /app/empty");
     let file = one.dir().join("app.json").display().to_string();
     assert_eq!(
-        said(&one, &format!("export /app --to {file}")),
+        ctl_ok(&one, &format!("export /app --to {file}")),
         format!("51 keys were written to {file}\n")
     );
-    assert_eq!(said(&other, &format!("import {file}")), "51 keys were imported\n");
-    assert_eq!(said(&other, "export /app"), said(&one, "export /app"));
-    let again = said(&other, &format!("import {file} --new"));
-    assert_eq!(again, "0 keys were imported, and 51 existed already\n");
-    assert_eq!(said(&other, &format!("import {file} --into /copy")), "51 keys were imported\n");
+    assert_eq!(ctl_ok(&other, &format!("import {file}")), "51 keys were imported\n");
+    assert_eq!(ctl_ok(&other, "export /app"), ctl_ok(&one, "export /app"));
+    let repeated = ctl_ok(&other, &format!("import {file} --new"));
+    assert_eq!(repeated, "0 keys were imported, and 51 existed already\n");
+    assert_eq!(ctl_ok(&other, &format!("import {file} --into /copy")), "51 keys were imported\n");
     assert_eq!(other.get_local(0, "/copy/1/7").at("/node/value"), "value 7\n\u{1}");
-    assert_eq!(said(&other, &format!("--api 3 import {file}")), "51 keys were imported\n");
-    assert_eq!(said(&other, "--api 3 get /app/1/7"), "value 7\n\u{1}\n");
-    let left = said(&other, "--api 3 -o extended get /app/soon");
-    assert!(left.contains("\nTTL: 4"), "{left}");
+    assert_eq!(ctl_ok(&other, &format!("--api 3 import {file}")), "51 keys were imported\n");
+    assert_eq!(ctl_ok(&other, "--api 3 get /app/1/7"), "value 7\n\u{1}\n");
+    let extended = ctl_ok(&other, "--api 3 -o extended get /app/soon");
+    assert!(extended.contains("\nTTL: 4"), "{extended}");
 }
 
 #[test]
-fn a_program_runs_at_each_change() {
-    let cluster = ready(1);
+fn exec_watch_runs_a_command_on_each_change() {
+    let cluster = ready_cluster(1);
     let log = cluster.dir().join("seen");
     let mut command = ctl(&cluster);
     command.args(["exec-watch", "--recursive", "/", "--", "sh", "-c"]);
     command.arg("echo $ETCD_WATCH_ACTION $ETCD_WATCH_KEY $ETCD_WATCH_VALUE");
     let mut process = Process::start(command, &log);
     wait_until("the change is seen", || {
-        assert!(process.runs(), "{}", process.log());
+        assert!(process.is_running(), "{}", process.log());
         cluster.put(0, "/a", "new");
         process.log().contains("set /a new\n")
     });
 }
 
 #[test]
-fn status_says_what_is_wrong_even_without_a_quorum() {
-    let mut cluster = ready(3);
+fn status_reports_problems_even_without_a_quorum() {
+    let mut cluster = ready_cluster(3);
     let status = |cluster: &Cluster| {
-        let Outcome { status, said, errors, .. } =
-            Outcome::of(ctl(cluster), cluster, "status --json");
+        let CtlOutcome { status, stdout, stderr, .. } =
+            CtlOutcome::run(ctl(cluster), cluster, "status --json");
         let report: Value =
-            serde_json::from_str(&said).unwrap_or_else(|_| panic!("{said}{errors}"));
+            serde_json::from_str(&stdout).unwrap_or_else(|_| panic!("{stdout}{stderr}"));
         (status, report)
     };
     wait_until("the cluster is well", || status(&cluster).0 == Some(0));
@@ -251,8 +252,8 @@ fn status_says_what_is_wrong_even_without_a_quorum() {
     for member in members {
         assert!(member["diskMs"].as_f64() > Some(0.0), "{member}");
         assert!(member["condition"]["disks"][0]["free"].as_u64() > Some(0), "{member}");
-        let leads = member["id"] == leader;
-        assert_eq!(member["role"], if leads { "leader" } else { "follower" });
+        let is_leader = member["id"] == leader;
+        assert_eq!(member["role"], if is_leader { "leader" } else { "follower" });
     }
     assert!(!report["election"]["reason"].as_str().unwrap_or_default().is_empty(), "{report}");
     cluster.kill(0);
@@ -272,41 +273,41 @@ fn status_says_what_is_wrong_even_without_a_quorum() {
             && first["severity"] == "error"
             && remedy.starts_with("start infra0 and infra1")
     });
-    let shown = Outcome::of(ctl(&cluster), &cluster, "status").said;
-    assert!(shown.starts_with("The cluster does not work: 1 of 3 members answer."), "{shown}");
+    let text = CtlOutcome::run(ctl(&cluster), &cluster, "status").stdout;
+    assert!(text.starts_with("The cluster does not work: 1 of 3 members answer."), "{text}");
     cluster.kill(2);
     let (code, report) = status(&cluster);
     assert_eq!((code, &report["members"]), (Some(5), &Value::Array(vec![])));
 }
 
 #[test]
-fn the_client_speaks_tls_and_sees_how_long_certificates_last() {
+fn ctl_uses_tls_and_reports_certificate_expiry() {
     let mut cluster = Cluster::new(1).with_tls();
     cluster.start_all();
     cluster.await_ready();
     let file = |name: &str| cluster.dir().join(name).display().to_string();
-    let (certificate, key, authorities) = (file("member.pem"), file("member.key"), file("ca.pem"));
-    let flags = format!("--cert-file {certificate} --key-file {key} --ca-file {authorities}");
-    assert_eq!(said(&cluster, &format!("{flags} set /a 1")), "1\n");
-    let report = said(&cluster, &format!("{flags} status --json"));
+    let (certificate, key, ca_file) = (file("member.pem"), file("member.key"), file("ca.pem"));
+    let flags = format!("--cert-file {certificate} --key-file {key} --ca-file {ca_file}");
+    assert_eq!(ctl_ok(&cluster, &format!("{flags} set /a 1")), "1\n");
+    let report = ctl_ok(&cluster, &format!("{flags} status --json"));
     let report: Value = serde_json::from_str(&report).expect("JSON");
     let certificates = report["members"][0]["condition"]["certificates"].as_array();
     assert_eq!(certificates.map(Vec::len), Some(2), "{report}");
-    let stranger = Authority::new("another");
-    stranger.write(&cluster.dir().join("other.pem"));
+    let other_ca = TestCa::new("another");
+    other_ca.write(&cluster.dir().join("other.pem"));
     let other = file("other.pem");
-    let refused = Outcome::of(ctl(&cluster), &cluster, &format!("--ca-file {other} get /a"));
+    let refused = CtlOutcome::run(ctl(&cluster), &cluster, &format!("--ca-file {other} get /a"));
     assert_eq!(refused.status, Some(2), "{refused:?}");
 }
 
 #[test]
 fn shells_complete_keys_and_members() {
-    let cluster = ready(1);
+    let cluster = ready_cluster(1);
     cluster.put(0, "/app/color", "blue");
     cluster.put(0, "/apple", "red");
     let id = cluster.client.get(&cluster.url(0, "/v2/members")).expect("answered");
     let id = id.at("/members/0/id").as_str().expect("an ID").to_owned();
-    for (line, wanted) in [
+    for (line, expected) in [
         ("quorate ctl exe", "exec-watch\n"),
         ("quorate ctl get /a", "/app/\n/apple\n"),
         ("quorate ctl get /app/", "/app/color\n"),
@@ -316,7 +317,7 @@ fn shells_complete_keys_and_members() {
     ] {
         let mut command = ctl(&cluster);
         let output = command.args(["complete", "--", line]).output().expect("it runs");
-        assert_eq!(String::from_utf8_lossy(&output.stdout), wanted, "{line}");
+        assert_eq!(String::from_utf8_lossy(&output.stdout), expected, "{line}");
     }
     let script = "PATH=$DIR:$PATH; eval \"$(quorate completions bash)\"
         COMP_LINE='quorate ctl get /app/'; COMP_POINT=${#COMP_LINE}
@@ -331,52 +332,52 @@ fn shells_complete_keys_and_members() {
 
 /// As with `etcdctl`, the certificates are for the domain then.
 #[test]
-fn members_are_found_by_their_domain() {
-    let test = "members_are_found_by_their_domain";
-    if !sandbox::inside(module_path!(), test, &["--net", "--mount"], &["ip", "mount"]) {
+fn ctl_discovers_endpoints_from_srv_records() {
+    let test = "ctl_discovers_endpoints_from_srv_records";
+    if !sandbox::enter(module_path!(), test, &["--net", "--mount"], &["ip", "mount"]) {
         return;
     }
     let script = "ip link set lo up; mount -t tmpfs none /mnt
         echo nameserver 127.0.0.1 >/mnt/resolv.conf; mount --bind /mnt/resolv.conf /etc/resolv.conf";
     sandbox::run(Command::new("sh").args(["-ec", script])).expect("a machine of its own");
-    let server = NameServer::at("127.0.0.1:53");
+    let server = MockDnsServer::start_at("127.0.0.1:53");
     let cluster = Cluster::new(1);
-    server.host("infra0.example.com", &[cluster.host()]);
-    let authority = Authority::new("members and clients");
-    authority.write(&cluster.dir().join("ca.pem"));
-    authority.issue(&["example.com", cluster.host()]).write(cluster.dir(), "member");
+    server.set_host("infra0.example.com", &[cluster.host()]);
+    let ca = TestCa::new("members and clients");
+    ca.write(&cluster.dir().join("ca.pem"));
+    ca.issue(&["example.com", cluster.host()]).write(cluster.dir(), "member");
     let file = |name: &str| cluster.dir().join(name).display().to_string();
-    let (certificate, key, authorities) = (file("member.pem"), file("member.key"), file("ca.pem"));
+    let (certificate, key, ca_file) = (file("member.pem"), file("member.key"), file("ca.pem"));
     let flags = ["", "peer-"].map(|side| {
         [
             format!("-{side}cert-file={certificate}"),
             format!("-{side}key-file={key}"),
-            format!("-{side}trusted-ca-file={authorities}"),
+            format!("-{side}trusted-ca-file={ca_file}"),
         ]
     });
     let flags: Vec<&str> = flags.as_flattened().iter().map(String::as_str).collect();
-    let client = Client::secure(&authority, None);
-    let mut cluster = cluster.with_flags(&flags).speaking_tls(client);
+    let client = Client::with_tls(&ca, None);
+    let mut cluster = cluster.with_flags(&flags).with_https(client);
     cluster.start_all();
     cluster.await_ready();
     cluster.put(0, "/a", "found");
-    let programs = [Some(Path::new(QUORATE).to_owned()), etcd::client_for("etcdctl with SRV")];
+    let programs = [Some(Path::new(QUORATE).to_owned()), etcd::client_or_skip("etcdctl with SRV")];
     for (service, found) in [("_etcd-client", false), ("_etcd-client-ssl", true)] {
-        server.services(&format!("{service}._tcp.example.com"), &[("infra0.example.com", 2379)]);
+        server.set_srv(&format!("{service}._tcp.example.com"), &[("infra0.example.com", 2379)]);
         for program in programs.iter().flatten() {
             let mut command = Command::new(program);
             isolate(&mut command);
             if program == Path::new(QUORATE) {
                 command.arg("ctl");
             }
-            command.env("ETCDCTL_API", "2").args(["--ca-file", &authorities]);
+            command.env("ETCDCTL_API", "2").args(["--ca-file", &ca_file]);
             let output = command.args(["--discovery-srv", "example.com", "get", "/a"]).output();
             let output = output.expect("it runs");
-            let said = String::from_utf8_lossy(&output.stdout);
-            let errors = String::from_utf8_lossy(&output.stderr);
-            assert_eq!(said, if found { "found\n" } else { "" }, "{program:?}: {errors}");
+            let stdout = String::from_utf8_lossy(&output.stdout);
+            let stderr = String::from_utf8_lossy(&output.stderr);
+            assert_eq!(stdout, if found { "found\n" } else { "" }, "{program:?}: {stderr}");
             let insecure = "ignoring discovered insecure endpoint \"http://infra0.example.com";
-            assert!(errors.contains(insecure), "{program:?}: {errors}");
+            assert!(stderr.contains(insecure), "{program:?}: {stderr}");
         }
     }
 }

@@ -6,37 +6,37 @@ use std::net::TcpListener;
 use std::path::PathBuf;
 use std::thread;
 
-use crate::support::cluster::{Cluster, contents, name};
+use crate::support::cluster::{Cluster, dir_contents, name};
 use crate::support::etcd;
-use crate::support::refusal::{Ended, run};
-use crate::support::token::{registered, service, through, token};
+use crate::support::refusal::{ProcessExit, run};
+use crate::support::token::{create_token, discovery_command, registrations, start_service};
 use crate::support::wait::wait_until;
 
-/// Waits until a member has logged `words`.
-fn await_said(cluster: &mut Cluster, member: usize, words: &str) {
-    wait_until(&format!("{member} says {words}"), || {
-        assert!(cluster.process(member).runs(), "member {member} ended");
-        cluster.process(member).log().contains(words)
+/// Waits until a member has logged `message`.
+fn await_log(cluster: &mut Cluster, member: usize, message: &str) {
+    wait_until(&format!("{member} says {message}"), || {
+        assert!(cluster.process(member).is_running(), "member {member} ended");
+        cluster.process(member).log().contains(message)
     });
 }
 
 /// Starts members one after the other; each waits for the rest.
 fn join_all(cluster: &mut Cluster, url: &str) {
     for member in 0..cluster.size() {
-        let command = through(cluster, member, url);
-        cluster.start_as(member, command);
+        let command = discovery_command(cluster, member, url);
+        cluster.start_with(member, command);
         let missing = cluster.size() - member - 1;
         if missing > 0 {
-            let words = format!("found {} peer(s), waiting for {missing} more", member + 1);
-            await_said(cluster, member, &words);
+            let message = format!("found {} peer(s), waiting for {missing} more", member + 1);
+            await_log(cluster, member, &message);
         }
     }
     cluster.await_ready();
 }
 
 fn member_names(cluster: &Cluster, member: usize) -> Vec<String> {
-    let answer = cluster.client.get(&cluster.url(member, "/v2/members")).expect("an answer").ok();
-    let members = answer.at("/members");
+    let response = cluster.client.get(&cluster.url(member, "/v2/members")).expect("an answer").ok();
+    let members = response.at("/members");
     let mut names: Vec<_> = members
         .as_array()
         .expect("a list")
@@ -48,21 +48,21 @@ fn member_names(cluster: &Cluster, member: usize) -> Vec<String> {
 }
 
 #[test]
-fn members_find_each_other_through_a_token() {
-    let service = service();
-    let url = token(&service, "6c007a14875d53d9bf0ef5a6fc0257c817f0fb83", "3");
+fn cluster_forms_through_a_discovery_token() {
+    let service = start_service();
+    let url = create_token(&service, "6c007a14875d53d9bf0ef5a6fc0257c817f0fb83", "3");
     let mut cluster = Cluster::new(3);
     join_all(&mut cluster, &url);
     assert_eq!(member_names(&cluster, 2), ["infra0", "infra1", "infra2"]);
     cluster.put(1, "/a", "1");
     assert_eq!(cluster.get_quorum(2, "/a").at("/node/value"), "1");
-    assert_eq!(registered(&service, &url).len(), 3);
+    assert_eq!(registrations(&service, &url).len(), 3);
 
     // With data, a member ignores the token. The service may even be gone.
     drop(service);
     cluster.kill(0);
-    let command = through(&cluster, 0, &url);
-    cluster.start_as(0, command);
+    let command = discovery_command(&cluster, 0, &url);
+    cluster.start_with(0, command);
     cluster.await_member(0);
     let warning = format!(
         "discovery token ignored since a cluster has already been initialized. Valid log found at \
@@ -74,15 +74,15 @@ fn members_find_each_other_through_a_token() {
 
 #[test]
 #[ignore = "slow: runs in the gate"]
-fn a_url_with_another_text_makes_another_cluster() {
-    let service = service();
+fn different_discovery_urls_give_different_cluster_ids() {
+    let service = start_service();
     let ids: Vec<String> = ["/", ""]
         .map(|end| {
-            let url = token(&service, &format!("t{}", end.len()), "1") + end;
+            let url = create_token(&service, &format!("t{}", end.len()), "1") + end;
             let mut cluster = Cluster::new(1);
             join_all(&mut cluster, &url);
-            let answer = cluster.get_local(0, "/");
-            answer.header("X-Etcd-Cluster-ID").unwrap().to_owned()
+            let response = cluster.get_local(0, "/");
+            response.header("X-Etcd-Cluster-ID").unwrap().to_owned()
         })
         .into();
     assert_ne!(ids[0], ids[1]);
@@ -90,90 +90,90 @@ fn a_url_with_another_text_makes_another_cluster() {
 
 #[test]
 #[ignore = "slow: runs in the gate"]
-fn a_member_that_is_killed_while_it_waits_goes_on_where_it_was() {
-    let service = service();
-    let url = token(&service, "again", "2");
+fn member_killed_while_waiting_resumes_discovery() {
+    let service = start_service();
+    let url = create_token(&service, "again", "2");
     let mut cluster = Cluster::new(2);
     for _ in 0..2 {
-        let command = through(&cluster, 0, &url);
-        cluster.start_as(0, command);
-        await_said(&mut cluster, 0, "found 1 peer(s), waiting for 1 more");
+        let command = discovery_command(&cluster, 0, &url);
+        cluster.start_with(0, command);
+        await_log(&mut cluster, 0, "found 1 peer(s), waiting for 1 more");
         cluster.kill(0);
     }
-    assert_eq!(registered(&service, &url).len(), 1);
-    let command = through(&cluster, 0, &url);
-    cluster.start_as(0, command);
-    let command = through(&cluster, 1, &url);
-    cluster.start_as(1, command);
+    assert_eq!(registrations(&service, &url).len(), 1);
+    let command = discovery_command(&cluster, 0, &url);
+    cluster.start_with(0, command);
+    let command = discovery_command(&cluster, 1, &url);
+    cluster.start_with(1, command);
     cluster.await_ready();
-    assert_eq!(registered(&service, &url).len(), 2);
+    assert_eq!(registrations(&service, &url).len(), 2);
 }
 
 #[test]
-fn a_service_that_is_away_is_waited_for() {
-    let mut service = service();
-    let url = token(&service, "away", "1");
+fn member_waits_for_an_unavailable_discovery_service() {
+    let mut service = start_service();
+    let url = create_token(&service, "away", "1");
     service.kill(0);
     let mut cluster = Cluster::new(1);
-    let command = through(&cluster, 0, &url);
-    cluster.start_as(0, command);
-    await_said(&mut cluster, 0, "discovery: waiting for the service");
-    assert_eq!(contents(&cluster.data_dir(0)), [], "nothing is touched before");
+    let command = discovery_command(&cluster, 0, &url);
+    cluster.start_with(0, command);
+    await_log(&mut cluster, 0, "discovery: waiting for the service");
+    assert_eq!(dir_contents(&cluster.data_dir(0)), [], "nothing is touched before");
     service.start(0);
     cluster.await_ready();
 }
 
 #[test]
-fn more_members_than_the_size_are_too_many() {
-    let service = service();
-    let url = token(&service, "full", "1");
+fn extra_member_is_refused_when_the_cluster_is_full() {
+    let service = start_service();
+    let url = create_token(&service, "full", "1");
     let mut cluster = Cluster::new(2);
-    let command = through(&cluster, 0, &url);
-    cluster.start_as(0, command);
+    let command = discovery_command(&cluster, 0, &url);
+    cluster.start_with(0, command);
     cluster.await_ready();
-    let mut command = through(&cluster, 1, &url);
+    let mut command = discovery_command(&cluster, 1, &url);
     command.args(["-discovery-fallback", "exit"]);
-    let ended = run(command);
-    ended.assert_refused(1, "discovery: cluster is full");
-    assert!(ended.hints()[0].contains(&format!("infra0={}", cluster.peer_url(0))), "{ended:?}");
-    assert_eq!(contents(&cluster.data_dir(1)), []);
-    assert_eq!(registered(&service, &url).len(), 1);
+    let exit = run(command);
+    exit.assert_refused(1, "discovery: cluster is full");
+    assert!(exit.hints()[0].contains(&format!("infra0={}", cluster.peer_url(0))), "{exit:?}");
+    assert_eq!(dir_contents(&cluster.data_dir(1)), []);
+    assert_eq!(registrations(&service, &url).len(), 1);
 }
 
 /// Runs a member that must be refused.
-fn refused(cluster: &Cluster, member: usize, url: &str) -> Ended {
-    run(through(cluster, member, url))
+fn run_refused(cluster: &Cluster, member: usize, url: &str) -> ProcessExit {
+    run(discovery_command(cluster, member, url))
 }
 
 #[test]
-fn tokens_without_a_sound_size_are_refused() {
-    let service = service();
+fn token_without_a_valid_size_is_refused() {
+    let service = start_service();
     let cluster = Cluster::new(1);
     for size in ["0", "-1", "abc", "", "3.5", " 3"] {
-        let url = token(&service, "size", size);
-        refused(&cluster, 0, &url).assert_refused(1, "discovery: size key is bad");
+        let url = create_token(&service, "size", size);
+        run_refused(&cluster, 0, &url).assert_refused(1, "discovery: size key is bad");
     }
     let never = service.url(0, "/v2/keys/discovery/never");
     let line =
         |url: &str| format!("the cluster doesn't have a size configuration value in {url}/_config");
-    let ended = refused(&cluster, 0, &never);
-    ended.assert_refused(1, &line(&never));
-    assert!(ended.hints()[0].contains("does not know this token"), "{ended:?}");
+    let exit = run_refused(&cluster, 0, &never);
+    exit.assert_refused(1, &line(&never));
+    assert!(exit.hints()[0].contains("does not know this token"), "{exit:?}");
     let nosize = service.url(0, "/v2/keys/discovery/nosize");
     service.client.put(&nosize, "dir=true").expect("an answer").ok();
-    let ended = refused(&cluster, 0, &nosize);
-    ended.assert_refused(1, &line(&nosize));
-    assert!(ended.hints()[1].contains("/_config/size -d value=3"), "{ended:?}");
+    let exit = run_refused(&cluster, 0, &nosize);
+    exit.assert_refused(1, &line(&nosize));
+    assert!(exit.hints()[1].contains("/_config/size -d value=3"), "{exit:?}");
     for path in ["", "/", "/version", "/v2/members"] {
-        refused(&cluster, 0, &service.url(0, path))
+        run_refused(&cluster, 0, &service.url(0, path))
             .assert_refused(1, "discovery: bad discovery endpoint");
     }
-    assert_eq!(contents(&cluster.data_dir(0)), []);
+    assert_eq!(dir_contents(&cluster.data_dir(0)), []);
 }
 
 #[test]
-fn registrations_of_others_are_told_from_ones_own() {
-    let service = service();
+fn conflicting_or_invalid_registrations_are_refused() {
+    let service = start_service();
     let cluster = Cluster::new(2);
     let own = format!("infra0={}", cluster.peer_url(0));
     let register = |url: &str, key: &str, value: &str| {
@@ -184,164 +184,161 @@ fn registrations_of_others_are_told_from_ones_own() {
             .ok();
     };
     // The same name with another URL, the same URL under another key, and nonsense.
-    let url = token(&service, "dupname", "3");
+    let url = create_token(&service, "dupname", "3");
     register(&url, "1234", "infra0=http://other:2380");
-    let ended = refused(&cluster, 0, &url);
-    ended.assert_refused(
+    let exit = run_refused(&cluster, 0, &url);
+    exit.assert_refused(
         1,
         &format!("member with duplicated name has registered with discovery service token({url})."),
     );
-    let url = token(&service, "dupurl", "3");
+    let url = create_token(&service, "dupurl", "3");
     register(&url, "1234", &format!("other={}", cluster.peer_url(0)));
-    let ended = refused(&cluster, 0, &url);
-    ended.assert_refused(
+    let exit = run_refused(&cluster, 0, &url);
+    exit.assert_refused(
         1,
         &format!("discovery cluster other={},{own} has duplicate url", cluster.peer_url(0)),
     );
-    let url = token(&service, "junk", "3");
+    let url = create_token(&service, "junk", "3");
     register(&url, "1234", "foo");
-    refused(&cluster, 0, &url).assert_refused(1, "discovery: invalid URL");
-    assert_eq!(contents(&cluster.data_dir(0)), [], "none of them has touched anything");
+    run_refused(&cluster, 0, &url).assert_refused(1, "discovery: invalid URL");
+    assert_eq!(dir_contents(&cluster.data_dir(0)), [], "none of them has touched anything");
     for url in ["dupname", "dupurl", "junk"] {
         let url = service.url(0, &format!("/v2/keys/discovery/{url}"));
-        assert_eq!(registered(&service, &url).len(), 1, "nothing was registered");
+        assert_eq!(registrations(&service, &url).len(), 1, "nothing was registered");
     }
 }
 
 #[test]
-fn a_member_that_has_lost_its_directory_is_refused_and_stays_so() {
-    let service = service();
-    let url = token(&service, "lost", "2");
+fn registered_member_is_refused_after_losing_its_data_dir() {
+    let service = start_service();
+    let url = create_token(&service, "lost", "2");
     let mut cluster = Cluster::new(2);
-    let command = through(&cluster, 0, &url);
-    cluster.start_as(0, command);
-    await_said(&mut cluster, 0, "found 1 peer(s), waiting for 1 more");
+    let command = discovery_command(&cluster, 0, &url);
+    cluster.start_with(0, command);
+    await_log(&mut cluster, 0, "found 1 peer(s), waiting for 1 more");
     cluster.kill(0);
     std::fs::remove_dir_all(cluster.data_dir(0)).unwrap();
     let line = format!(
         "member \"infra0\" has previously registered with discovery service token ({url})."
     );
     for _ in 0..2 {
-        refused(&cluster, 0, &url).assert_refused(1, &line);
+        run_refused(&cluster, 0, &url).assert_refused(1, &line);
     }
     // Under another name the ID is taken.
-    let mut command = through(&cluster, 0, &url);
+    let mut command = discovery_command(&cluster, 0, &url);
     command.args(["-name", "renamed"]);
-    let ended = run(command);
-    assert!(ended.output.contains("is registered by another member with"), "{ended:?}");
-    assert_eq!(ended.status, Some(1));
-    assert!(ended.hints()[0].contains(&name(0)), "{ended:?}");
+    let exit = run(command);
+    assert!(exit.output.contains("is registered by another member with"), "{exit:?}");
+    assert_eq!(exit.status, Some(1));
+    assert!(exit.hints()[0].contains(&name(0)), "{exit:?}");
 }
 
 #[test]
 #[ignore = "slow: runs in the gate"]
-fn the_flags_may_not_change_once_it_has_registered() {
-    let service = service();
-    let url = token(&service, "changed", "2");
+fn member_cannot_change_its_peer_urls_after_registering() {
+    let service = start_service();
+    let url = create_token(&service, "changed", "2");
     let mut cluster = Cluster::new(2);
-    let command = through(&cluster, 0, &url);
-    cluster.start_as(0, command);
-    await_said(&mut cluster, 0, "found 1 peer(s), waiting for 1 more");
+    let command = discovery_command(&cluster, 0, &url);
+    cluster.start_with(0, command);
+    await_log(&mut cluster, 0, "found 1 peer(s), waiting for 1 more");
     cluster.kill(0);
-    let mut command = through(&cluster, 0, &url);
+    let mut command = discovery_command(&cluster, 0, &url);
     command.args(["-initial-advertise-peer-urls", &cluster.peer_url(1)]);
-    let ended = run(command);
-    assert!(
-        ended.output.contains("this data directory has registered another member"),
-        "{ended:?}"
-    );
+    let exit = run(command);
+    assert!(exit.output.contains("this data directory has registered another member"), "{exit:?}");
     // With a new token, the flags may change.
-    let url = token(&service, "fresh", "1");
-    let command = through(&cluster, 0, &url);
-    cluster.start_as(0, command);
+    let url = create_token(&service, "fresh", "1");
+    let command = discovery_command(&cluster, 0, &url);
+    cluster.start_with(0, command);
     cluster.await_ready();
 }
 
 #[test]
-fn the_service_is_reached_through_an_http_proxy() {
-    let service = service();
-    let url = token(&service, "viaproxy", "1");
+fn discovery_works_through_an_http_proxy() {
+    let service = start_service();
+    let url = create_token(&service, "viaproxy", "1");
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let proxy = listener.local_addr().unwrap();
     let target = service.url(0, "");
-    let seen = thread::spawn(move || {
-        let mut seen = Vec::new();
+    let requests = thread::spawn(move || {
+        let mut requests = Vec::new();
         for stream in listener.incoming().take(5) {
-            seen.push(pass_on(stream.unwrap(), &target));
+            requests.push(forward_request(stream.unwrap(), &target));
         }
-        seen
+        requests
     });
     let mut cluster = Cluster::new(1);
     let mut command = cluster.command(0);
     command.env("ETCD_DISCOVERY", &url).env("ETCD_DISCOVERY_PROXY", format!("u:p@{proxy}"));
-    cluster.start_as(0, command);
+    cluster.start_with(0, command);
     cluster.await_ready();
-    let seen = seen.join().unwrap();
-    let lines: Vec<&str> = seen.iter().map(|head| head.lines().next().unwrap()).collect();
-    let key = registered(&service, &url);
+    let requests = requests.join().unwrap();
+    let lines: Vec<&str> = requests.iter().map(|head| head.lines().next().unwrap()).collect();
+    let key = registrations(&service, &url);
     assert_eq!(key.len(), 1);
     let size = format!("GET {url}/_config/size?quorum=true HTTP/1.1");
     let list = format!("GET {url}?quorum=true&recursive=false&sorted=true HTTP/1.1");
     assert_eq!([lines[0], lines[1], lines[3], lines[4]], [&size, &list, &size, &list]);
     assert!(lines[2].starts_with(&format!("PUT {url}/")), "{lines:?}");
     assert!(lines[2].ends_with("?prevExist=false HTTP/1.1"), "{lines:?}");
-    for head in seen {
+    for head in requests {
         assert!(head.contains("proxy-authorization: Basic dTpw\r\n"), "{head}");
     }
     let mut command = cluster.command(0);
     let elsewhere = tempfile::tempdir().unwrap();
     command.arg("-data-dir").arg(elsewhere.path());
     command.args(["-discovery", &url, "-discovery-proxy", ":%zz"]);
-    let ended = run(command);
-    ended.assert_refused(1, "invalid proxy address \":%zz\": URL has no host: http://:%zz");
+    let exit = run(command);
+    exit.assert_refused(1, "invalid proxy address \":%zz\": URL has no host: http://:%zz");
 }
 
 /// An HTTP proxy for one request, which it returns.
-fn pass_on(mut client: std::net::TcpStream, target: &str) -> String {
+fn forward_request(mut client: std::net::TcpStream, target: &str) -> String {
     let mut request = vec![0; 8192];
     let len = client.read(&mut request).expect("the exchange goes on");
     let request = String::from_utf8(request[..len].to_vec()).expect("the exchange goes on");
-    let place = target.strip_prefix("http://").expect("the exchange goes on");
-    let mut server = std::net::TcpStream::connect(place).expect("the exchange goes on");
+    let address = target.strip_prefix("http://").expect("the exchange goes on");
+    let mut server = std::net::TcpStream::connect(address).expect("the exchange goes on");
     server.write_all(request.replacen(target, "", 1).as_bytes()).expect("the exchange goes on");
     std::io::copy(&mut server, &mut client).expect("the exchange goes on");
     request
 }
 
 #[test]
-fn members_of_etcd_find_each_other_through_a_token_here() {
-    let Some(etcd) = etcd::server_for("etcd's members through a token") else { return };
-    let service = service();
-    let url = token(&service, "theirs", "3");
+fn etcd_cluster_forms_through_a_token_stored_in_quorate() {
+    let Some(etcd) = etcd::server_or_skip("etcd's members through a token") else { return };
+    let service = start_service();
+    let url = create_token(&service, "theirs", "3");
     let mut cluster = Cluster::new(4);
     for member in 0..3 {
-        let mut command = cluster.command_of(&etcd, member);
+        let mut command = cluster.command_for(&etcd, member);
         command.args(["-enable-v2", "-discovery", &url]);
-        cluster.start_as(member, command);
+        cluster.start_with(member, command);
     }
     cluster.await_ready();
-    assert_eq!(registered(&service, &url).len(), 3);
-    for (program, words) in [
+    assert_eq!(registrations(&service, &url).len(), 3);
+    for (program, message) in [
         (&etcd, "discovery: cluster is full"),
         (&PathBuf::from(crate::support::QUORATE), "quorate: discovery: cluster is full"),
     ] {
-        let mut command = cluster.command_of(program, 3);
+        let mut command = cluster.command_for(program, 3);
         command.args(["-discovery", &url, "-discovery-fallback", "exit"]);
-        let ended = run(command);
-        assert_eq!(ended.status, Some(1), "{ended:?}");
-        assert!(ended.output.contains(words), "{ended:?}");
+        let exit = run(command);
+        assert_eq!(exit.status, Some(1), "{exit:?}");
+        assert!(exit.output.contains(message), "{exit:?}");
         let _ = std::fs::remove_dir_all(cluster.data_dir(3));
     }
 }
 
 #[test]
 #[ignore = "slow: runs in the gate"]
-fn members_find_each_other_through_a_token_of_etcd() {
-    let Some(etcd) = etcd::server_for("members through a token of etcd") else { return };
+fn cluster_forms_through_a_token_stored_in_etcd() {
+    let Some(etcd) = etcd::server_or_skip("members through a token of etcd") else { return };
     let mut service = Cluster::new(1).with_etcd(&etcd, &[0]);
     service.start_all();
     service.await_ready();
-    let url = token(&service, "ours", "3");
+    let url = create_token(&service, "ours", "3");
     let mut cluster = Cluster::new(3);
     join_all(&mut cluster, &url);
     assert_eq!(member_names(&cluster, 0), ["infra0", "infra1", "infra2"]);

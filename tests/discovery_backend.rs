@@ -3,34 +3,34 @@
 use std::process::Command;
 use std::thread;
 
-use crate::support::certificates::Authority;
+use crate::support::certificates::TestCa;
 use crate::support::client::Client;
 use crate::support::cluster::Cluster;
 use crate::support::refusal::run;
-use crate::support::service::Service;
-use crate::support::token::{registered_at, through};
+use crate::support::service::DiscoveryProcess;
+use crate::support::token::{discovery_command, registrations_at};
 use crate::support::wait::{wait_for, wait_until};
 use crate::support::{QUORATE, etcd};
 
 /// Forms a cluster of three members with a token of the service. Returns the URL of the token.
-fn form(service: &Service) -> String {
-    let url = service.token("?size=3");
+fn form_cluster(service: &DiscoveryProcess) -> String {
+    let url = service.new_token("?size=3");
     let mut cluster = Cluster::new(3);
     for member in 0..3 {
-        let command = through(&cluster, member, &url);
-        cluster.start_as(member, command);
+        let command = discovery_command(&cluster, member, &url);
+        cluster.start_with(member, command);
     }
     cluster.await_ready();
-    assert_eq!(registered_at(&service.client, &url).len(), 3);
+    assert_eq!(registrations_at(&service.client, &url).len(), 3);
     url
 }
 
 #[test]
-fn a_cluster_keeps_the_tokens_and_may_lose_a_member() {
+fn discovery_backend_tolerates_the_loss_of_one_member() {
     let mut store = Cluster::started(3);
     let endpoints = store.client_urls().join(",");
-    let mut service = Service::in_front_of(&endpoints, &[]);
-    let url = service.token("?size=2");
+    let mut service = DiscoveryProcess::with_backend(&endpoints, &[]);
+    let url = service.new_token("?size=2");
     let member = format!("{url}/1?prevExist=false");
     let poll = {
         let (client, url) = (service.client.clone(), url.clone());
@@ -49,105 +49,112 @@ fn a_cluster_keeps_the_tokens_and_may_lose_a_member() {
     for (path, status) in [("/1", 405), ("/_config/size?prevExist=false", 405)] {
         assert_eq!(put(&format!("{url}{path}")), status, "{path}");
     }
-    form(&service);
+    form_cluster(&service);
     // The service keeps nothing itself.
     service.kill();
     service.start();
-    assert_eq!(registered_at(&service.client, &url), ["a=http://a:1"]);
+    assert_eq!(registrations_at(&service.client, &url), ["a=http://a:1"]);
     store.kill(1);
-    let silent = service.client.get(&url).expect("an answer");
-    assert!(matches!(silent.status, 500 | 503), "{silent:?}");
+    let no_quorum = service.client.get(&url).expect("an answer");
+    assert!(matches!(no_quorum.status, 500 | 503), "{no_quorum:?}");
     assert_eq!(service.get("/health").status, 503);
 }
 
 #[test]
 #[ignore = "slow: runs in the gate"]
-fn etcd_keeps_the_tokens() {
-    let Some(etcd) = etcd::server_for("tokens in etcd") else { return };
+fn discovery_service_stores_tokens_in_etcd() {
+    let Some(etcd) = etcd::server_or_skip("tokens in etcd") else { return };
     let mut store = Cluster::new(1).with_etcd(&etcd, &[0]);
     store.start_all();
     store.await_ready();
-    form(&Service::in_front_of(&store.url(0, ""), &[]));
+    form_cluster(&DiscoveryProcess::with_backend(&store.url(0, ""), &[]));
 }
 
 #[test]
 #[ignore = "slow: runs in the gate"]
-fn a_cluster_may_want_to_know_who_asks() {
+fn discovery_service_authenticates_to_its_backend() {
     let store = Cluster::started(1);
     let user = store.url(0, "/v2/auth/users/root");
     store.client.put_json(&user, r#"{"user":"root","password":"p@ss"}"#).expect("an answer").ok();
-    let on = store.client.put(&store.url(0, "/v2/auth/enable"), "").expect("an answer");
-    assert_eq!(on.status, 200);
+    let enabled = store.client.put(&store.url(0, "/v2/auth/enable"), "").expect("an answer");
+    assert_eq!(enabled.status, 200);
     let guest = store.url(0, "/v2/auth/roles/guest");
     let all = r#"{"role":"guest","revoke":{"kv":{"read":["/*"],"write":["/*"]}}}"#;
     let root = [("Authorization".to_owned(), "Basic cm9vdDpwQHNz".to_owned())].into();
     store.client.request("PUT", &guest, &root, Some(all)).expect("an answer").ok();
 
-    let place = store.url(0, "");
-    let host = place.trim_start_matches("http://");
-    let service = Service::in_front_of(&format!("http://root:p%40ss@{host}"), &[]);
-    form(&service);
+    let endpoint = store.url(0, "");
+    let host = endpoint.trim_start_matches("http://");
+    let service = DiscoveryProcess::with_backend(&format!("http://root:p%40ss@{host}"), &[]);
+    form_cluster(&service);
     let log = service.log();
-    assert!(log.contains(&place) && !log.contains("p%40ss"), "{log}");
-    let stranger = Service::unwell(&place);
-    let refused = stranger.get("/new");
+    assert!(log.contains(&endpoint) && !log.contains("p%40ss"), "{log}");
+    let anonymous = DiscoveryProcess::unhealthy(&endpoint);
+    let refused = anonymous.get("/new");
     assert_eq!(refused.status, 503, "{refused:?}");
-    assert!(stranger.log().contains("refused access"), "{}", stranger.log());
+    assert!(anonymous.log().contains("refused access"), "{}", anonymous.log());
 }
 
 #[test]
 #[ignore = "slow: runs in the gate"]
-fn a_token_that_expires_in_a_cluster_ends_its_polls_with_an_error() {
+fn token_expiry_in_the_backend_fails_long_polls() {
     let store = Cluster::started(1);
-    let service = Service::in_front_of(&store.url(0, ""), &["-token-ttl", "3"]);
-    let url = service.token("?size=2");
-    let ended = service.client.get(&format!("{url}?wait=true&recursive=true")).expect("an end");
-    assert_eq!((ended.status, ended.at("/errorCode")), (400, 401.into()));
+    let service = DiscoveryProcess::with_backend(&store.url(0, ""), &["-token-ttl", "3"]);
+    let url = service.new_token("?size=2");
+    let poll = service.client.get(&format!("{url}?wait=true&recursive=true")).expect("an end");
+    assert_eq!((poll.status, poll.at("/errorCode")), (400, 401.into()));
     let gone = service.client.get(&url).expect("an answer");
     assert_eq!((gone.status, gone.at("/errorCode")), (404, 100.into()));
     let token = url.rsplit('/').next().expect("a token");
     wait_until("it is swept away", || {
-        let kept = store.url(0, &format!("/v2/keys/_etcd/registry/{token}"));
-        store.client.get(&kept).is_ok_and(|answer| answer.status == 404)
+        let key_url = store.url(0, &format!("/v2/keys/_etcd/registry/{token}"));
+        store.client.get(&key_url).is_ok_and(|response| response.status == 404)
     });
 }
 
 #[test]
 #[ignore = "slow: runs in the gate"]
-fn a_cluster_is_reached_by_https() {
-    let authority = Authority::new("store");
-    let mut store = Cluster::new(1).speaking_tls(Client::secure(&authority, None));
+fn discovery_service_reaches_its_backend_over_https() {
+    let authority = TestCa::new("store");
+    let mut store = Cluster::new(1).with_https(Client::with_tls(&authority, None));
     authority.issue(&[store.host()]).write(store.dir(), "own");
     let file = |name: &str| store.dir().join(name).to_str().expect("a path in UTF-8").to_owned();
-    let (own, key, ca) = (file("own.pem"), file("own.key"), file("ca.pem"));
+    let (cert, key, ca) = (file("own.pem"), file("own.key"), file("ca.pem"));
     authority.write(ca.as_ref());
     let mut command = store.command(0);
-    command.args(["-initial-cluster", &store.list(), "-cert-file", &own, "-key-file", &key]);
-    command.args(["-peer-cert-file", &own, "-peer-key-file", &key]);
-    store.start_as(0, command);
+    command.args([
+        "-initial-cluster",
+        &store.initial_cluster(),
+        "-cert-file",
+        &cert,
+        "-key-file",
+        &key,
+    ]);
+    command.args(["-peer-cert-file", &cert, "-peer-key-file", &key]);
+    store.start_with(0, command);
     store.await_ready();
-    form(&Service::in_front_of(&store.url(0, ""), &["-endpoints-ca-file", &ca]));
-    let stranger = Service::unwell(&store.url(0, ""));
-    assert_eq!(stranger.get("/health").status, 503);
-    let words = wait_for("it says why", || {
-        let log = stranger.log();
+    form_cluster(&DiscoveryProcess::with_backend(&store.url(0, ""), &["-endpoints-ca-file", &ca]));
+    let without_ca = DiscoveryProcess::unhealthy(&store.url(0, ""));
+    assert_eq!(without_ca.get("/health").status, 503);
+    let message = wait_for("it says why", || {
+        let log = without_ca.log();
         log.contains("authority").then_some(log)
     });
-    assert!(words.contains("-discovery-ca-file"), "{words}");
+    assert!(message.contains("-discovery-ca-file"), "{message}");
 }
 
 #[test]
-fn what_is_wrong_with_the_endpoints_is_told() {
+fn invalid_discovery_endpoints_are_refused() {
     let command = |flags: &[&str]| {
         let mut command = Command::new(QUORATE);
         command.arg("discovery").args(flags);
         command
     };
-    let ended = run(command(&["-endpoints", "localhost:2379"]));
-    ended.assert_refused(
+    let exit = run(command(&["-endpoints", "localhost:2379"]));
+    exit.assert_refused(
         2,
         "invalid value for flag -endpoints: URL scheme must be http or https: localhost:2379",
     );
-    let ended = run(command(&["-endpoints", "http://localhost:2379", "-data-dir", "/tmp/x"]));
-    ended.assert_refused(1, "Set only one of flags -endpoints and -data-dir.");
+    let exit = run(command(&["-endpoints", "http://localhost:2379", "-data-dir", "/tmp/x"]));
+    exit.assert_refused(1, "Set only one of flags -endpoints and -data-dir.");
 }

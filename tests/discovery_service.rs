@@ -12,30 +12,30 @@ use crate::support::client::Client;
 use crate::support::cluster::Cluster;
 use crate::support::etcd;
 use crate::support::refusal::run;
-use crate::support::service::Service;
-use crate::support::token::{registered_at, through};
+use crate::support::service::DiscoveryProcess;
+use crate::support::token::{discovery_command, registrations_at};
 use crate::support::wait::{wait_for, wait_until};
 
 /// Sends a request that no client library would send. Returns the status.
-fn raw(service: &Service, request: &str) -> u16 {
-    let place = service.base.trim_start_matches("http://");
-    let mut stream = TcpStream::connect(place).expect("the service listens");
-    let request = format!("{request}\r\nHost: {place}\r\nConnection: close\r\n\r\n");
+fn raw_status(service: &DiscoveryProcess, request: &str) -> u16 {
+    let address = service.base.trim_start_matches("http://");
+    let mut stream = TcpStream::connect(address).expect("the service listens");
+    let request = format!("{request}\r\nHost: {address}\r\nConnection: close\r\n\r\n");
     stream.write_all(request.as_bytes()).expect("it is sent");
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).expect("it is answered");
-    answer.split(' ').nth(1).and_then(|status| status.parse().ok()).expect("a status")
+    let mut response = String::new();
+    stream.read_to_string(&mut response).expect("it is answered");
+    response.split(' ').nth(1).and_then(|status| status.parse().ok()).expect("a status")
 }
 
 #[test]
-fn the_new_endpoint_makes_urls_that_clusters_form_by() {
-    let mut service = Service::started(&[]);
-    let url = service.token("?size=3");
+fn cluster_forms_with_a_url_from_the_new_endpoint() {
+    let mut service = DiscoveryProcess::started(&[]);
+    let url = service.new_token("?size=3");
     let (base, token) = url.rsplit_once('/').expect("a URL");
     assert_eq!((base, token.len()), (service.base.as_str(), 40));
-    assert_ne!(service.token("?size=3"), url);
-    assert_eq!(service.client.get(&service.token("")).expect("an answer").status, 200);
-    let default = service.token("");
+    assert_ne!(service.new_token("?size=3"), url);
+    assert_eq!(service.client.get(&service.new_token("")).expect("an answer").status, 200);
+    let default = service.new_token("");
     let size = service.client.get(&format!("{default}/_config/size")).expect("an answer").ok();
     assert_eq!(size.at("/node/value"), "3", "the default of the guide");
     for bad in ["0", "-1", "abc", ""] {
@@ -44,16 +44,16 @@ fn the_new_endpoint_makes_urls_that_clusters_form_by() {
 
     let mut cluster = Cluster::new(3);
     for member in 0..2 {
-        let command = through(&cluster, member, &url);
-        cluster.start_as(member, command);
+        let command = discovery_command(&cluster, member, &url);
+        cluster.start_with(member, command);
     }
-    wait_until("two have registered", || registered_at(&service.client, &url).len() == 2);
+    wait_until("two have registered", || registrations_at(&service.client, &url).len() == 2);
     // The registrations survive a restart of the service.
     service.kill();
     service.start();
-    assert_eq!(registered_at(&service.client, &url).len(), 2);
-    let command = through(&cluster, 2, &url);
-    cluster.start_as(2, command);
+    assert_eq!(registrations_at(&service.client, &url).len(), 2);
+    let command = discovery_command(&cluster, 2, &url);
+    cluster.start_with(2, command);
     cluster.await_ready();
     let mut fourth = Command::new(Path::new(QUORATE));
     fourth.args(["-name", "more", "-data-dir"]).arg(service.dir().join("more"));
@@ -68,24 +68,24 @@ fn the_new_endpoint_makes_urls_that_clusters_form_by() {
 
 #[test]
 #[ignore = "slow: runs in the gate"]
-fn members_of_etcd_form_by_its_urls() {
-    let Some(etcd) = etcd::server_for("etcd's members through the service") else { return };
-    let service = Service::started(&[]);
-    let url = service.token("?size=3");
+fn etcd_cluster_forms_through_the_discovery_service() {
+    let Some(etcd) = etcd::server_or_skip("etcd's members through the service") else { return };
+    let service = DiscoveryProcess::started(&[]);
+    let url = service.new_token("?size=3");
     let mut cluster = Cluster::new(3);
     for member in 0..3 {
-        let mut command = cluster.command_of(&etcd, member);
+        let mut command = cluster.command_for(&etcd, member);
         command.args(["-enable-v2", "-discovery", &url]);
-        cluster.start_as(member, command);
+        cluster.start_with(member, command);
     }
     cluster.await_ready();
-    assert_eq!(registered_at(&service.client, &url).len(), 3);
+    assert_eq!(registrations_at(&service.client, &url).len(), 3);
 }
 
 #[test]
-fn whatever_is_not_the_protocol_is_refused() {
-    let service = Service::started(&[]);
-    let url = service.token("?size=2");
+fn requests_outside_the_discovery_protocol_are_refused() {
+    let service = DiscoveryProcess::started(&[]);
+    let url = service.new_token("?size=2");
     let path = url.strip_prefix(&service.base).expect("a path");
     let good = "value=a%3Dhttp%3A%2F%2Fa%3A1";
     let put = |rest: &str, form: &str| {
@@ -124,21 +124,21 @@ fn whatever_is_not_the_protocol_is_refused() {
         ("GET /v2/members HTTP/1.1".to_owned(), 404),
         ("PUT /v2/keys/a HTTP/1.1".to_owned(), 405),
     ] {
-        assert_eq!(raw(&service, &request), status, "{request}");
+        assert_eq!(raw_status(&service, &request), status, "{request}");
     }
-    assert_eq!(registered_at(&service.client, &url), ["a=http://a:1"]);
+    assert_eq!(registrations_at(&service.client, &url), ["a=http://a:1"]);
 }
 
 #[test]
-fn the_page_for_browsers_shows_who_is_missing_and_runs_nothing() {
-    let service = Service::started(&["-public-url", "https://disc.example/"]);
-    let url = service.token("?size=3");
+fn token_page_counts_missing_members_and_escapes_html() {
+    let service = DiscoveryProcess::started(&["-public-url", "https://disc.example/"]);
+    let url = service.new_token("?size=3");
     let path = url.strip_prefix("https://disc.example").expect("the URL is the public one");
     let member = service.url(&format!("{path}/1?prevExist=false"));
     let form = "value=%3Cscript%3Ealert(1)%3C%2Fscript%3E%3Dhttp%3A%2F%2Fa%3A1";
     assert_eq!(service.client.put(&member, form).expect("an answer").status, 201);
-    let place = service.base.trim_start_matches("http://");
-    let mut stream = TcpStream::connect(place).expect("the service listens");
+    let address = service.base.trim_start_matches("http://");
+    let mut stream = TcpStream::connect(address).expect("the service listens");
     let request = format!(
         "GET {path} HTTP/1.1\r\nHost: evil\r\nAccept: text/html\r\nConnection: close\r\n\r\n"
     );
@@ -156,17 +156,17 @@ fn the_page_for_browsers_shows_who_is_missing_and_runs_nothing() {
 
 #[test]
 #[ignore = "slow: runs in the gate"]
-fn one_address_cannot_have_everything() {
-    let service = Service::started(&[]);
-    let url = service.token("");
-    let made = (0..120).filter(|_| service.get("/new").status == 200).count();
-    assert_eq!(made, 99, "a hundred an hour");
+fn tokens_and_long_polls_are_limited_per_address() {
+    let service = DiscoveryProcess::started(&[]);
+    let url = service.new_token("");
+    let created = (0..120).filter(|_| service.get("/new").status == 200).count();
+    assert_eq!(created, 99, "a hundred an hour");
     assert_eq!(service.get("/new").status, 429);
-    let place = service.base.trim_start_matches("http://").to_owned();
+    let address = service.base.trim_start_matches("http://").to_owned();
     let path = url.strip_prefix(&service.base).expect("a path").to_owned();
     let mut polls: Vec<TcpStream> = (0..220)
         .map(|_| {
-            let mut stream = TcpStream::connect(&place).expect("the service listens");
+            let mut stream = TcpStream::connect(&address).expect("the service listens");
             let request =
                 format!("GET {path}?wait=true&recursive=true HTTP/1.1\r\nHost: a\r\n\r\n");
             stream.write_all(request.as_bytes()).expect("it is sent");
@@ -177,8 +177,8 @@ fn one_address_cannot_have_everything() {
     let mut refused = 0;
     wait_until("those beyond the limit are refused", || {
         polls.retain_mut(|stream| {
-            let mut answer = [0; 12];
-            let is_refused = stream.read(&mut answer).is_ok() && answer == *b"HTTP/1.1 429";
+            let mut response = [0; 12];
+            let is_refused = stream.read(&mut response).is_ok() && response == *b"HTTP/1.1 429";
             refused += usize::from(is_refused);
             !is_refused
         });
@@ -190,15 +190,15 @@ fn one_address_cannot_have_everything() {
     let refused = service.client.get(&format!("{url}?wait=true")).expect("an answer");
     assert_eq!(refused.status, 429);
     drop(polls);
-    let impatient = Client::with_patience(Duration::from_secs(1));
-    wait_until("there is room again", || impatient.get(&format!("{url}?wait=true")).is_err());
+    let short_timeout = Client::with_timeout(Duration::from_secs(1));
+    wait_until("there is room again", || short_timeout.get(&format!("{url}?wait=true")).is_err());
 }
 
 #[test]
 #[ignore = "slow: runs in the gate"]
-fn a_token_that_expires_ends_its_polls_with_an_error_and_tells_no_event() {
-    let service = Service::started(&["-token-ttl", "3"]);
-    let url = service.token("?size=2");
+fn token_expiry_fails_long_polls_without_an_event() {
+    let service = DiscoveryProcess::started(&["-token-ttl", "3"]);
+    let url = service.new_token("?size=2");
     let poll = {
         let url = url.clone();
         thread::spawn(move || {
@@ -206,10 +206,10 @@ fn a_token_that_expires_ends_its_polls_with_an_error_and_tells_no_event() {
             client.get(&format!("{url}?wait=true&recursive=true")).expect("an end")
         })
     };
-    let ended = poll.join().expect("the poll");
-    assert_eq!((ended.status, ended.at("/errorCode")), (400, 401.into()));
+    let expired = poll.join().expect("the poll");
+    assert_eq!((expired.status, expired.at("/errorCode")), (400, 401.into()));
     let gone = wait_for("it is gone", || {
-        service.client.get(&url).ok().filter(|answer| answer.status == 404)
+        service.client.get(&url).ok().filter(|response| response.status == 404)
     });
     assert_eq!(gone.at("/errorCode"), 100);
     let member = format!("{url}/1?prevExist=false");

@@ -10,53 +10,53 @@ use std::hash::BuildHasher as _;
 use std::thread;
 use std::time::Duration;
 
-use support::chance::{Chance, number};
 use support::cluster::Cluster;
-use support::token::{registered, service, through, token};
+use support::rng::{SplitMix64, env_number};
+use support::token::{create_token, discovery_command, registrations, start_service};
 
-const JOINS: u64 = 5;
+const DEFAULT_JOINS: u64 = 5;
 
 /// The choices of this run.
-fn chance() -> Chance {
-    let seed = number("QUORATE_SOAK_SEED").unwrap_or_else(|| RandomState::new().hash_one(0));
+fn seeded_rng() -> SplitMix64 {
+    let seed = env_number("QUORATE_SOAK_SEED").unwrap_or_else(|| RandomState::new().hash_one(0));
     println!("QUORATE_SOAK_SEED={seed}");
-    Chance(seed)
+    SplitMix64(seed)
 }
 
 /// A random time below `below` milliseconds.
-fn millis(chance: &mut Chance, below: usize) -> Duration {
-    Duration::from_millis(chance.below(below) as u64)
+fn random_delay(rng: &mut SplitMix64, below: usize) -> Duration {
+    Duration::from_millis(rng.below(below) as u64)
 }
 
 #[test]
-fn members_killed_at_any_moment_of_joining_form_one_cluster() {
-    let mut chance = chance();
-    let service = service();
-    for join in 0..number("QUORATE_SOAK_JOINS").unwrap_or(JOINS) {
-        let url = token(&service, &format!("soak{join}"), "3");
+fn members_killed_during_discovery_form_one_cluster() {
+    let mut rng = seeded_rng();
+    let service = start_service();
+    for join in 0..env_number("QUORATE_SOAK_JOINS").unwrap_or(DEFAULT_JOINS) {
+        let url = create_token(&service, &format!("soak{join}"), "3");
         let mut cluster = Cluster::new(3);
-        for _ in 0..chance.below(12) {
-            let member = chance.below(3);
-            if cluster.runs(member) {
+        for _ in 0..rng.below(12) {
+            let member = rng.below(3);
+            if cluster.is_running(member) {
                 cluster.kill(member);
             } else {
-                let command = through(&cluster, member, &url);
-                cluster.start_as(member, command);
+                let command = discovery_command(&cluster, member, &url);
+                cluster.start_with(member, command);
             }
-            thread::sleep(millis(&mut chance, 120));
+            thread::sleep(random_delay(&mut rng, 120));
         }
         for member in 0..3 {
-            if !cluster.runs(member) {
-                let command = through(&cluster, member, &url);
-                cluster.start_as(member, command);
+            if !cluster.is_running(member) {
+                let command = discovery_command(&cluster, member, &url);
+                cluster.start_with(member, command);
             }
         }
         cluster.await_ready();
         let id = |member| {
-            let answer = cluster.get_quorum(member, "/");
-            answer.header("X-Etcd-Cluster-ID").expect("a cluster").to_owned()
+            let response = cluster.get_quorum(member, "/");
+            response.header("X-Etcd-Cluster-ID").expect("a cluster").to_owned()
         };
         assert!(id(0) == id(1) && id(1) == id(2), "two clusters from {url}");
-        assert_eq!(registered(&service, &url).len(), 3);
+        assert_eq!(registrations(&service, &url).len(), 3);
     }
 }

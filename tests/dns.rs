@@ -3,10 +3,10 @@
 
 use std::process::Command;
 
-use crate::support::certificates::Authority;
+use crate::support::certificates::TestCa;
 use crate::support::client::Client;
 use crate::support::cluster::{self, Cluster, name};
-use crate::support::dns::NameServer;
+use crate::support::dns::MockDnsServer;
 use crate::support::identity::recorded;
 use crate::support::process::Process;
 use crate::support::refusal::{is_absent, run};
@@ -14,8 +14,8 @@ use crate::support::wait::{wait_for, wait_until};
 use crate::support::{QUORATE, sandbox};
 
 const SIZE: usize = 3;
-const PLAIN: &str = "_etcd-server._tcp.example.com";
-const SSL: &str = "_etcd-server-ssl._tcp.example.com";
+const PLAIN_SRV: &str = "_etcd-server._tcp.example.com";
+const SSL_SRV: &str = "_etcd-server-ssl._tcp.example.com";
 
 fn host(member: usize) -> String {
     format!("{}.example.com", name(member))
@@ -28,39 +28,39 @@ fn port(cluster: &Cluster, member: usize) -> u16 {
 }
 
 /// A name server with a record for each of these members under `service`.
-fn zone(cluster: &Cluster, service: &str, members: &[usize]) -> NameServer {
-    let server = NameServer::start();
+fn zone(cluster: &Cluster, service: &str, members: &[usize]) -> MockDnsServer {
+    let server = MockDnsServer::start();
     publish(&server, cluster, service, members);
     server
 }
 
 /// Replaces the records with those of these members.
-fn publish(server: &NameServer, cluster: &Cluster, service: &str, members: &[usize]) {
+fn publish(server: &MockDnsServer, cluster: &Cluster, service: &str, members: &[usize]) {
     let hosts: Vec<(String, u16)> =
         members.iter().map(|member| (host(*member), port(cluster, *member))).collect();
     let records: Vec<(&str, u16)> = hosts.iter().map(|(host, port)| (&**host, *port)).collect();
-    server.services(service, &records);
+    server.set_srv(service, &records);
     for (host, _) in &hosts {
-        server.host(host, &[cluster.host().trim_matches(['[', ']'])]);
+        server.set_host(host, &[cluster.host().trim_matches(['[', ']'])]);
     }
 }
 
-fn command(cluster: &Cluster, server: &NameServer, member: usize) -> Command {
+fn command(cluster: &Cluster, server: &MockDnsServer, member: usize) -> Command {
     let mut command = cluster.command(member);
     command.args(["-discovery-srv", "example.com", "-discovery-srv-resolver", &server.address()]);
     command
 }
 
-fn start(cluster: &mut Cluster, server: &NameServer, member: usize) {
+fn start(cluster: &mut Cluster, server: &MockDnsServer, member: usize) {
     let command = command(cluster, server, member);
-    cluster.start_as(member, command);
+    cluster.start_with(member, command);
 }
 
-fn await_log(cluster: &mut Cluster, member: usize, part: &str) {
+fn await_log(cluster: &mut Cluster, member: usize, message: &str) {
     let process = cluster.process(member);
-    wait_until(&format!("member {member} says {part:?}"), || {
-        assert!(process.runs(), "member {member} ended");
-        process.log().contains(part)
+    wait_until(&format!("member {member} says {message:?}"), || {
+        assert!(process.is_running(), "member {member} ended");
+        process.log().contains(message)
     });
 }
 
@@ -76,9 +76,9 @@ fn assert_serves(cluster: &mut Cluster) {
     let url = cluster.url(0, "/v2/members");
     let size = cluster.size();
     wait_for("all members are known by the names they have", || {
-        let answer = cluster.client.get(&url).ok()?;
+        let response = cluster.client.get(&url).ok()?;
         let mut names: Vec<String> = (0..size)
-            .filter_map(|at| Some(answer.at(&format!("/members/{at}/name")).as_str()?.to_owned()))
+            .filter_map(|at| Some(response.at(&format!("/members/{at}/name")).as_str()?.to_owned()))
             .collect();
         names.sort();
         (names == (0..size).map(name).collect::<Vec<_>>()).then_some(())
@@ -89,51 +89,51 @@ fn assert_serves(cluster: &mut Cluster) {
 #[ignore = "slow: runs in the gate"]
 fn members_that_advertise_addresses_and_names_form_one_cluster() {
     let mut cluster = Cluster::new(SIZE);
-    let server = zone(&cluster, PLAIN, &[0, 1, 2]);
+    let server = zone(&cluster, PLAIN_SRV, &[0, 1, 2]);
     for member in 0..SIZE {
         let mut command = command(&cluster, &server, member);
         if member == 1 {
             let url = format!("http://{}:{}", host(member), port(&cluster, member));
             command.args(["-initial-advertise-peer-urls", &url, "-listen-peer-urls", &url]);
         }
-        cluster.start_as(member, command);
+        cluster.start_with(member, command);
     }
     assert_serves(&mut cluster);
 
     // With data, a member does not ask DNS for the list, even if the records have changed.
-    server.services(PLAIN, &[("nobody.example.com", 1)]);
+    server.set_srv(PLAIN_SRV, &[("nobody.example.com", 1)]);
     cluster.kill_all();
-    let before = server.asked().iter().filter(|asked| asked.starts_with('_')).count();
+    let before = server.queries().iter().filter(|query| query.starts_with('_')).count();
     for member in 0..SIZE {
         start(&mut cluster, &server, member);
     }
     assert_serves(&mut cluster);
     await_log(&mut cluster, 0, "-discovery-srv is ignored: the data directory");
-    let after = server.asked().iter().filter(|asked| asked.starts_with('_')).count();
+    let after = server.queries().iter().filter(|query| query.starts_with('_')).count();
     assert_eq!(before, after, "SRV records were asked for again");
 }
 
 /// All machines use the same flags: those that form the cluster, one that is added later, and all
 /// of them at later starts.
 #[test]
-fn auto_joins_the_cluster_of_the_records() {
+fn auto_state_forms_and_joins_a_cluster_from_srv_records() {
     let mut cluster = Cluster::new(SIZE);
-    let server = zone(&cluster, PLAIN, &[0, 1]);
+    let server = zone(&cluster, PLAIN_SRV, &[0, 1]);
     let auto = |cluster: &mut Cluster, member: usize| {
         let mut command = command(cluster, &server, member);
         command.args(["-initial-cluster-state", "auto"]);
-        cluster.start_as(member, command);
+        cluster.start_with(member, command);
     };
     for member in [0, 1] {
         auto(&mut cluster, member);
     }
     cluster.await_ready();
     cluster.put(0, "/before", "it came");
-    publish(&server, &cluster, PLAIN, &[0, 1, 2]);
+    publish(&server, &cluster, PLAIN_SRV, &[0, 1, 2]);
     auto(&mut cluster, 2);
     assert_eq!(cluster.process(2).wait().code(), Some(1), "nobody has added it");
     assert!(cluster.process(2).log().contains("add this member to the cluster"));
-    cluster.forget(2);
+    cluster.mark_exited(2);
 
     let url = format!("http://{}:{}", host(2), port(&cluster, 2));
     let body = format!("{{\"peerURLs\":[\"{url}\"]}}");
@@ -141,7 +141,7 @@ fn auto_joins_the_cluster_of_the_records() {
     assert_eq!(added.expect("answered").status, 201);
     auto(&mut cluster, 2);
     cluster.await_ready();
-    assert_eq!(cluster.await_equal("/before").at("/node/value"), "it came");
+    assert_eq!(cluster.await_converged("/before").at("/node/value"), "it came");
     cluster.kill_all();
     for member in 0..SIZE {
         auto(&mut cluster, member);
@@ -151,134 +151,140 @@ fn auto_joins_the_cluster_of_the_records() {
 
 #[test]
 #[ignore = "slow: runs in the gate"]
-fn records_that_are_late_are_waited_for() {
+fn member_waits_for_late_srv_records() {
     let mut cluster = Cluster::new(SIZE);
-    let server = NameServer::start();
+    let server = MockDnsServer::start();
     start(&mut cluster, &server, 0);
-    await_log(&mut cluster, 0, &format!("{PLAIN}: no SRV record"));
+    await_log(&mut cluster, 0, &format!("{PLAIN_SRV}: no SRV record"));
 
     // First the records list only other members, then one target does not resolve.
-    publish(&server, &cluster, PLAIN, &[1, 2]);
+    publish(&server, &cluster, PLAIN_SRV, &[1, 2]);
     await_log(&mut cluster, 0, "not this member: the host of");
-    publish(&server, &cluster, PLAIN, &[0, 1, 2]);
-    server.host(&host(2), &[]);
+    publish(&server, &cluster, PLAIN_SRV, &[0, 1, 2]);
+    server.set_host(&host(2), &[]);
     start(&mut cluster, &server, 1);
     await_log(&mut cluster, 1, &format!("{}:2400 → not resolved: no such name", host(2)));
-    publish(&server, &cluster, PLAIN, &[0, 1, 2]);
+    publish(&server, &cluster, PLAIN_SRV, &[0, 1, 2]);
     start(&mut cluster, &server, 2);
     assert_serves(&mut cluster);
 }
 
 #[test]
 #[ignore = "slow: runs in the gate"]
-fn records_that_reach_some_resolvers_late_are_taken_over_before_anything_is_formed() {
+fn cluster_forms_only_after_all_resolvers_agree() {
     let mut cluster = Cluster::new(SIZE);
-    let (late, whole) = (zone(&cluster, PLAIN, &[0, 1]), zone(&cluster, PLAIN, &[0, 1, 2]));
+    let (late, full) = (zone(&cluster, PLAIN_SRV, &[0, 1]), zone(&cluster, PLAIN_SRV, &[0, 1, 2]));
     start(&mut cluster, &late, 0);
-    start(&mut cluster, &whole, 1);
+    start(&mut cluster, &full, 1);
     await_log(&mut cluster, 0, "its member list or token differs");
-    publish(&late, &cluster, PLAIN, &[0, 1, 2]);
-    start(&mut cluster, &whole, 2);
+    publish(&late, &cluster, PLAIN_SRV, &[0, 1, 2]);
+    start(&mut cluster, &full, 2);
     assert_serves(&mut cluster);
 }
 
 #[test]
-fn resolvers_that_go_on_to_differ_are_shown() {
+fn differing_resolvers_are_reported_after_the_timeout() {
     let mut cluster = Cluster::new(SIZE);
-    let (late, whole) = (zone(&cluster, PLAIN, &[0, 1]), zone(&cluster, PLAIN, &[0, 1, 2]));
-    start(&mut cluster, &whole, 1);
+    let (late, full) = (zone(&cluster, PLAIN_SRV, &[0, 1]), zone(&cluster, PLAIN_SRV, &[0, 1, 2]));
+    start(&mut cluster, &full, 1);
     let mut command = command(&cluster, &late, 0);
     command.args(["-discovery-srv-timeout", "1000"]);
-    let ended = run(command);
-    ended.assert_refused(
+    let exit = run(command);
+    exit.assert_refused(
         1,
         "error setting up initial cluster: members have different lists from DNS under example.com \
          after 1s",
     );
-    let (own, theirs) = (ended.hints()[0], ended.hints()[1]);
-    assert!(own.starts_with("infra0 (this member) has ") && !own.contains(&host(2)), "{ended:#?}");
+    let (local, remote) = (exit.hints()[0], exit.hints()[1]);
     assert!(
-        theirs.contains("its member list or token differs") && theirs.contains(&host(2)),
-        "{ended:#?}"
+        local.starts_with("infra0 (this member) has ") && !local.contains(&host(2)),
+        "{exit:#?}"
+    );
+    assert!(
+        remote.contains("its member list or token differs") && remote.contains(&host(2)),
+        "{exit:#?}"
     );
 }
 
 #[test]
-fn a_failing_name_server_is_no_reason_to_do_without_tls() {
+fn failed_tls_srv_lookup_does_not_fall_back_to_plaintext() {
     let mut cluster = Cluster::new(1);
-    let server = zone(&cluster, PLAIN, &[0]);
-    server.fail(SSL, true);
+    let server = zone(&cluster, PLAIN_SRV, &[0]);
+    server.set_failing(SSL_SRV, true);
     start(&mut cluster, &server, 0);
-    await_log(&mut cluster, 0, &format!("{SSL}: lookup failed"));
-    assert!(!server.asked().iter().any(|asked| asked == PLAIN));
-    server.fail(SSL, false);
+    await_log(&mut cluster, 0, &format!("{SSL_SRV}: lookup failed"));
+    assert!(!server.queries().iter().any(|query| query == PLAIN_SRV));
+    server.set_failing(SSL_SRV, false);
     assert_serves(&mut cluster);
 }
 
 #[test]
-fn a_list_that_does_not_become_whole_is_refused_with_its_table() {
+fn incomplete_srv_records_are_refused_with_the_lookup_results() {
     let cluster = Cluster::new(2);
-    let server = zone(&cluster, PLAIN, &[0, 1]);
-    server.host(&host(1), &[]);
-    let refused = |server: &NameServer, lines: &[&str]| {
+    let server = zone(&cluster, PLAIN_SRV, &[0, 1]);
+    server.set_host(&host(1), &[]);
+    let refused = |server: &MockDnsServer, lines: &[&str]| {
         let mut command = command(&cluster, server, 0);
         command.args(["-discovery-srv-timeout", "300"]);
-        let ended = run(command);
-        ended.assert_refused(
+        let exit = run(command);
+        exit.assert_refused(
             1,
             "error setting up initial cluster: no list of members in DNS under example.com after \
              300ms",
         );
         for line in lines {
-            assert!(ended.hints().iter().any(|hint| hint == line), "no {line:?} in {ended:#?}");
+            assert!(exit.hints().iter().any(|hint| hint == line), "no {line:?} in {exit:#?}");
         }
         assert!(is_absent(&cluster.data_dir(0)));
     };
-    let own = cluster.host();
+    let ip = cluster.host();
     refused(
         &server,
         &[
-            &format!("{}:2380 → {own}: this member", host(0)),
+            &format!("{}:2380 → {ip}: this member", host(0)),
             &format!("{}:2390 → not resolved: no such name", host(1)),
         ],
     );
-    publish(&server, &cluster, PLAIN, &[1]);
+    publish(&server, &cluster, PLAIN_SRV, &[1]);
     let elsewhere =
         format!("not this member: the host of {}, but another port", cluster.peer_url(0));
-    refused(&server, &[&format!("{}:2390 → {own}: {elsewhere}", host(1))]);
-    let nothing = NameServer::start();
-    refused(&nothing, &[&format!("{SSL}: no SRV record"), &format!("{PLAIN}: no SRV record")]);
+    refused(&server, &[&format!("{}:2390 → {ip}: {elsewhere}", host(1))]);
+    let empty_zone = MockDnsServer::start();
+    refused(
+        &empty_zone,
+        &[&format!("{SSL_SRV}: no SRV record"), &format!("{PLAIN_SRV}: no SRV record")],
+    );
 }
 
 #[test]
-fn a_member_that_advertises_http_does_not_fit_records_for_tls() {
+fn member_advertising_http_is_refused_with_tls_srv_records() {
     let cluster = Cluster::new(1);
-    let server = zone(&cluster, SSL, &[0]);
-    let ended = run(command(&cluster, &server, 0));
-    ended.assert_refused(
+    let server = zone(&cluster, SSL_SRV, &[0]);
+    let exit = run(command(&cluster, &server, 0));
+    exit.assert_refused(
         1,
         "error setting up initial cluster: infra0 has different advertised URLs in the cluster and \
          advertised peer URLs list",
     );
     let line =
         format!("{}:2380 → {}: this member, but the record is for https", host(0), cluster.host());
-    assert!(ended.hints().contains(&line.as_str()), "{ended:#?}");
+    assert!(exit.hints().contains(&line.as_str()), "{exit:#?}");
 }
 
 /// Three members with certificates on both ports find each other by the records for TLS. The
 /// records without TLS beside them are ignored.
 #[test]
-fn a_cluster_over_tls_forms_from_the_records_of_tls_alone() {
-    let authority = Authority::new("members and clients");
-    let own = authority.issue(&["client"]);
-    let mut cluster = Cluster::new(SIZE).speaking_tls(Client::secure(&authority, Some(&own)));
-    let server = zone(&cluster, SSL, &[0, 1, 2]);
-    server.services(PLAIN, &[("nobody.example.com", 1)]);
+fn tls_cluster_forms_from_tls_srv_records_only() {
+    let ca = TestCa::new("members and clients");
+    let cert = ca.issue(&["client"]);
+    let mut cluster = Cluster::new(SIZE).with_https(Client::with_tls(&ca, Some(&cert)));
+    let server = zone(&cluster, SSL_SRV, &[0, 1, 2]);
+    server.set_srv(PLAIN_SRV, &[("nobody.example.com", 1)]);
     let dir = cluster.dir().to_owned();
-    authority.write(&dir.join("ca.pem"));
+    ca.write(&dir.join("ca.pem"));
     for member in 0..SIZE {
         // Members connect to the names in the records, clients to the address.
-        let issued = authority.issue(&[&host(member), cluster.host()]);
+        let issued = ca.issue(&[&host(member), cluster.host()]);
         issued.write(&dir, &name(member));
         let mut command = command(&cluster, &server, member);
         for side in ["", "peer-"] {
@@ -291,26 +297,26 @@ fn a_cluster_over_tls_forms_from_the_records_of_tls_alone() {
                 .arg(dir.join("ca.pem"))
                 .arg(format!("-{side}client-cert-auth"));
         }
-        cluster.start_as(member, command);
+        cluster.start_with(member, command);
     }
     assert_serves(&mut cluster);
 }
 
 #[test]
 #[ignore = "slow: runs in the gate"]
-fn ipv6_alone_is_enough_for_a_list_for_records_and_for_discovery() {
-    let name = "ipv6_alone_is_enough_for_a_list_for_records_and_for_discovery";
-    if !sandbox::inside(module_path!(), name, &["--net"], &["ip"]) {
+fn static_srv_and_token_bootstrap_work_with_ipv6_only() {
+    let name = "static_srv_and_token_bootstrap_work_with_ipv6_only";
+    if !sandbox::enter(module_path!(), name, &["--net"], &["ip"]) {
         return;
     }
     // The test's name server has the only IPv4 address.
     sandbox::run(Command::new("ip").args(["link", "set", "lo", "up"])).expect("a loopback");
-    let mut cluster = Cluster::new(SIZE).at("[::1]");
+    let mut cluster = Cluster::new(SIZE).with_host("[::1]");
     cluster.start_all();
     cluster.await_ready();
     drop(cluster);
-    let mut cluster = Cluster::new(SIZE).at("[::1]");
-    let server = zone(&cluster, PLAIN, &[0, 1, 2]);
+    let mut cluster = Cluster::new(SIZE).with_host("[::1]");
+    let server = zone(&cluster, PLAIN_SRV, &[0, 1, 2]);
     for member in 0..SIZE {
         start(&mut cluster, &server, member);
     }
@@ -334,8 +340,8 @@ fn ipv6_alone_is_enough_for_a_list_for_records_and_for_discovery() {
         })
         .collect();
     wait_until("the cluster takes a write", || {
-        let answer = cluster.client.put("http://[::1]:3379/v2/keys/message", "value=Hello");
-        answer.is_ok_and(|answer| answer.status < 300)
+        let response = cluster.client.put("http://[::1]:3379/v2/keys/message", "value=Hello");
+        response.is_ok_and(|response| response.status < 300)
     });
     drop(members);
 }
@@ -344,10 +350,10 @@ fn ipv6_alone_is_enough_for_a_list_for_records_and_for_discovery() {
 /// name server.
 #[test]
 #[ignore = "slow: runs in the gate"]
-fn the_guides_commands_with_its_own_records() {
-    let test = "the_guides_commands_with_its_own_records";
+fn guide_dns_commands_form_a_cluster_with_dnsmasq() {
+    let test = "guide_dns_commands_form_a_cluster_with_dnsmasq";
     let tools = ["ip", "nsenter", "mount", "dnsmasq"];
-    if !sandbox::inside(module_path!(), test, &["--net", "--mount"], &tools) {
+    if !sandbox::enter(module_path!(), test, &["--net", "--mount"], &tools) {
         return;
     }
     sandbox::make_machines(SIZE);
@@ -372,7 +378,7 @@ fn the_guides_commands_with_its_own_records() {
         "--local=/example.com/",
     ]);
     for member in 0..SIZE {
-        dnsmasq.arg(format!("--srv-host={PLAIN},{},2380", host(member)));
+        dnsmasq.arg(format!("--srv-host={PLAIN_SRV},{},2380", host(member)));
         dnsmasq.arg(format!("--host-record={},10.0.1.1{member}", host(member)));
     }
     let _dnsmasq = Process::start(dnsmasq, &dir.path().join("dnsmasq.log"));
@@ -402,8 +408,8 @@ fn the_guides_commands_with_its_own_records() {
         let client = Client::new();
         let keys = |member: usize| format!("http://10.0.1.1{member}:2379/v2/keys/message");
         let written = wait_for("the cluster takes a write", || {
-            let answer = client.put(&keys(0), "value=Hello world").ok()?;
-            (answer.status < 300).then_some(answer)
+            let response = client.put(&keys(0), "value=Hello world").ok()?;
+            (response.status < 300).then_some(response)
         });
         let cluster = written.header("X-Etcd-Cluster-ID");
         assert_eq!(cluster, Some(expected.cluster.as_str()), "whichever way they advertise");

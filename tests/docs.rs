@@ -20,110 +20,114 @@ use crate::support::generated::{defined_tests, root};
 use crate::support::process::{Process, Signal};
 use crate::support::{QUORATE, sandbox};
 
-/// Beginnings of commands that keep running, unless they contain one of [`PRINTING`].
-const SERVERS: &[&str] =
+/// Beginnings of commands that keep running, unless they contain one of [`PRINT_FLAGS`].
+const SERVER_COMMANDS: &[&str] =
     &["etcd -", "quorate -", "quorate dev", "quorate discovery", "quorate join"];
-const PRINTING: &[&str] = &["-help", "-print-config"];
+const PRINT_FLAGS: &[&str] = &["-help", "-print-config"];
 
 /// Seconds after which any other command is stopped, and the test fails with its name.
-const LIMIT: &str = "60";
+const TIMEOUT_SECS: &str = "60";
 
 /// Lets curl retry: a member that has just started does not answer yet.
-const CURL: &str =
+const CURLRC: &str =
     "silent\nshow-error\nfail-with-body\nretry=30\nretry-delay=1\nretry-connrefused\n";
 
-macro_rules! followed {
+macro_rules! page_tests {
     ($($(#[$more:meta])* $test:ident: $page:literal,)*) => {
-        const FOLLOWED: &[&str] = &[$($page),*];
+        const TESTED_PAGES: &[&str] = &[$($page),*];
         $(#[test]
         $(#[$more])*
         fn $test() {
-            follow(stringify!($test), $page);
+            run_page(stringify!($test), $page);
         })*
     };
 }
 
-followed! {
-    the_readme_works: "README.md",
-    bootstrap_works: "docs/bootstrap.md",
-    the_client_works: "docs/client.md",
-    keys_work: "docs/keys.md",
+page_tests! {
+    readme_commands_work: "README.md",
+    bootstrap_page_commands_work: "docs/bootstrap.md",
+    client_page_commands_work: "docs/client.md",
+    keys_page_commands_work: "docs/keys.md",
     #[ignore = "slow: runs in the gate"]
-    discovery_works: "docs/discovery.md",
+    discovery_page_commands_work: "docs/discovery.md",
     #[ignore = "slow: runs in the gate"]
-    migration_works: "docs/migration.md",
+    migration_page_commands_work: "docs/migration.md",
     #[ignore = "slow: runs in the gate"]
-    operations_work: "docs/operations.md",
+    operations_page_commands_work: "docs/operations.md",
     #[ignore = "slow: runs in the gate"]
-    security_works: "docs/security.md",
+    security_page_commands_work: "docs/security.md",
 }
 
-fn follow(test: &str, page: &str) {
+fn run_page(test: &str, page: &str) {
     let steps = steps(&read(page));
     let mut tools = vec!["ip", "mount"];
     tools.extend(["curl", "etcd", "openssl"].iter().filter(|tool| {
-        steps
-            .iter()
-            .any(|step| matches!(step, Step::Type(shown) if shown.command.starts_with(*tool)))
+        steps.iter().any(
+            |step| matches!(step, PageStep::Run(example) if example.command.starts_with(*tool)),
+        )
     }));
-    if sandbox::inside(module_path!(), test, &["--net", "--mount"], &tools) {
-        let mut reader = Reader::new();
+    if sandbox::enter(module_path!(), test, &["--net", "--mount"], &tools) {
+        let mut runner = PageRunner::new();
         for step in &steps {
             match step {
-                Step::Type(shown) => reader.types(shown),
-                Step::Stop => reader.stops(),
+                PageStep::Run(example) => runner.run(example),
+                PageStep::Stop => runner.stop_servers(),
             }
         }
-        reader.stops();
+        runner.stop_servers();
     }
 }
 
-enum Step {
-    Type(Shown),
+enum PageStep {
+    Run(Example),
     Stop,
 }
 
 /// A command, and what the page shows of its output.
 #[derive(Clone, Default)]
-struct Shown {
+struct Example {
     command: String,
     output: String,
 }
 
-fn steps(page: &str) -> Vec<Step> {
-    let (mut steps, mut block, mut is_excused) = (Vec::new(), Vec::new(), false);
+fn steps(page: &str) -> Vec<PageStep> {
+    let (mut steps, mut block, mut is_skipped) = (Vec::new(), Vec::new(), false);
     let mut lines = page.lines();
     while let Some(line) = lines.next() {
         let comment = line.strip_prefix("<!-- ").and_then(|line| line.strip_suffix(" -->"));
         if ["```console", "```sh"].contains(&line) {
             let text: Vec<&str> = lines.by_ref().take_while(|line| *line != "```").collect();
-            block = if is_excused { Vec::new() } else { commands(&text.join("\n")) };
-            steps.extend(block.iter().cloned().map(Step::Type));
+            block = if is_skipped { Vec::new() } else { commands(&text.join("\n")) };
+            steps.extend(block.iter().cloned().map(PageStep::Run));
         }
         match comment.map(|comment| comment.split_once(": ").unwrap_or((comment, ""))) {
             Some(("run", command)) => {
-                steps.push(Step::Type(Shown { command: command.to_owned(), ..Shown::default() }));
+                steps.push(PageStep::Run(Example {
+                    command: command.to_owned(),
+                    ..Example::default()
+                }));
             }
             Some(("same on", machines)) => {
-                let again =
-                    machines.split(' ').flat_map(|machine| block.iter().map(|s| s.on(machine)));
-                steps.extend(again.map(Step::Type));
+                let repeated = machines
+                    .split(' ')
+                    .flat_map(|machine| block.iter().map(|s| s.for_machine(machine)));
+                steps.extend(repeated.map(PageStep::Run));
             }
-            Some(("stop", _)) => steps.push(Step::Stop),
+            Some(("stop", _)) => steps.push(PageStep::Stop),
             _ => {}
         }
-        is_excused = comment.is_some_and(|comment| comment.starts_with("not run: "));
+        is_skipped = comment.is_some_and(|comment| comment.starts_with("not run: "));
     }
     steps
 }
 
 /// A command begins with `$ `, and goes on while its lines end in a backslash.
-fn commands(block: &str) -> Vec<Shown> {
-    let mut commands: Vec<Shown> = Vec::new();
+fn commands(block: &str) -> Vec<Example> {
+    let mut commands: Vec<Example> = Vec::new();
     for line in block.replace("\\\n", "").lines() {
         match (line.strip_prefix("$ "), commands.last_mut()) {
             (Some(command), _) => {
-                commands.push(Shown { command: command.to_owned(), ..Shown::default() });
+                commands.push(Example { command: command.to_owned(), ..Example::default() });
             }
             (None, Some(last)) => last.output.push_str(&format!("{line}\n")),
             (None, None) => panic!("a block begins with a command, and not with {line:?}"),
@@ -132,10 +136,10 @@ fn commands(block: &str) -> Vec<Shown> {
     commands
 }
 
-impl Shown {
+impl Example {
     /// The command for another machine. `infra0` and that machine swap places, also in the member
     /// list, whose order does not matter.
-    fn on(&self, machine: &str) -> Self {
+    fn for_machine(&self, machine: &str) -> Self {
         let address = machine.replace("infra", "10.0.1.1");
         let swap = |text: &str, one: &str, other: &str| {
             text.split(one).map(|part| part.replace(other, one)).collect::<Vec<_>>().join(other)
@@ -146,29 +150,29 @@ impl Shown {
 }
 
 /// `…` in the shown output matches anything.
-fn is_printed(shown: &str, printed: &str) -> bool {
-    match shown.split_once('…') {
-        None => shown == printed,
-        Some((begin, rest)) => printed.strip_prefix(begin).is_some_and(|printed| {
+fn matches_output(pattern: &str, printed: &str) -> bool {
+    match pattern.split_once('…') {
+        None => pattern == printed,
+        Some((prefix, rest)) => printed.strip_prefix(prefix).is_some_and(|printed| {
             rest.is_empty()
-                || printed.char_indices().any(|(at, _)| is_printed(rest, &printed[at..]))
+                || printed.char_indices().any(|(at, _)| matches_output(rest, &printed[at..]))
         }),
     }
 }
 
-fn goes_on(command: &str) -> bool {
-    SERVERS.iter().any(|server| command.starts_with(server))
-        && !PRINTING.iter().any(|flag| command.contains(flag))
+fn is_server(command: &str) -> bool {
+    SERVER_COMMANDS.iter().any(|server| command.starts_with(server))
+        && !PRINT_FLAGS.iter().any(|flag| command.contains(flag))
 }
 
 /// Runs the commands like a reader who types them.
-struct Reader {
+struct PageRunner {
     /// Dropped before the directory: a failing test still shows the logs.
     servers: Vec<Process>,
     dir: TempDir,
 }
 
-impl Reader {
+impl PageRunner {
     fn new() -> Self {
         let machines = "ip link set lo up
             for host in 5 10 11 12 13; do ip address add 10.0.1.$host dev lo; done
@@ -176,12 +180,12 @@ impl Reader {
         sandbox::run(Command::new("sh").args(["-ec", machines])).expect("addresses and disks");
         let dir = tempfile::tempdir().expect("a directory for the test");
         symlink(QUORATE, dir.path().join("quorate")).expect("a link is made");
-        fs::write(dir.path().join(".curlrc"), CURL).expect("a file is written");
+        fs::write(dir.path().join(".curlrc"), CURLRC).expect("a file is written");
         Self { servers: Vec::new(), dir }
     }
 
-    fn types(&mut self, shown: &Shown) {
-        let text = &shown.command;
+    fn run(&mut self, example: &Example) {
+        let text = &example.command;
         let dir = self.dir.path();
         let path = format!("{}:{}", dir.display(), std::env::var("PATH").expect("there is a path"));
         let run = |program: &str| {
@@ -190,7 +194,7 @@ impl Reader {
             command.current_dir(dir).env("PATH", &path).env("CURL_HOME", dir).stdin(Stdio::null());
             command
         };
-        if goes_on(text) {
+        if is_server(text) {
             let mut shell = run("sh");
             shell.args(["-c", &format!("exec {text}")]);
             let log = dir.join(format!("server{}.log", self.servers.len()));
@@ -198,19 +202,26 @@ impl Reader {
             return;
         }
         let mut shell = run("timeout");
-        shell.args(["--kill-after=5", LIMIT, "sh", "-ec", text]);
+        shell.args(["--kill-after=5", TIMEOUT_SECS, "sh", "-ec", text]);
         let output = shell.output().expect("there is a shell");
-        let [printed, errors] = [output.stdout, output.stderr]
+        let [printed, stderr] = [output.stdout, output.stderr]
             .map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
-        assert_ne!(output.status.code(), Some(124), "no end after {LIMIT} s: {text}\n{errors}");
-        assert!(output.status.success(), "{text}\n{printed}{errors}");
+        assert_ne!(
+            output.status.code(),
+            Some(124),
+            "no end after {TIMEOUT_SECS} s: {text}\n{stderr}"
+        );
+        assert!(output.status.success(), "{text}\n{printed}{stderr}");
         // Before this, curl prints the refusals that it has retried.
-        let output = format!("…{}", shown.output.trim());
-        assert!(is_printed(&output, printed.trim()), "{text} prints\n{printed}\nand not\n{output}");
+        let output = format!("…{}", example.output.trim());
+        assert!(
+            matches_output(&output, printed.trim()),
+            "{text} prints\n{printed}\nand not\n{output}"
+        );
     }
 
     /// Stops all servers. If one was refused earlier, its exit status shows that here.
-    fn stops(&mut self) {
+    fn stop_servers(&mut self) {
         for server in &self.servers {
             server.signal(Signal::TERM);
         }
@@ -222,7 +233,7 @@ impl Reader {
 }
 
 #[test]
-fn links_lead_somewhere_and_the_readme_to_every_page() {
+fn links_resolve_and_readme_links_to_every_page() {
     let pages = pages();
     for page in &pages {
         let path = root().join(page);
@@ -232,16 +243,16 @@ fn links_lead_somewhere_and_the_readme_to_every_page() {
             let to = if file.is_empty() { path.clone() } else { path.with_file_name(file) };
             let target = fs::read_to_string(&to).unwrap_or_else(|e| panic!("{page}: {link}: {e}"));
             let mut headings = target.lines().filter(|line| line.starts_with('#')).map(anchor_of);
-            let leads = anchor.is_empty() || headings.any(|heading| heading == anchor);
-            assert!(leads, "{page}: {link}: there is no such heading");
+            let resolves = anchor.is_empty() || headings.any(|heading| heading == anchor);
+            assert!(resolves, "{page}: {link}: there is no such heading");
         }
         let is_linked = page == "README.md" || page.contains("/generated/") || {
             let readme = read("README.md");
             links(&readme).any(|link| link == page)
         };
         assert!(is_linked, "README.md has no link to {page}");
-        let is_followed = steps(&text).is_empty() || FOLLOWED.contains(&page.as_str());
-        assert!(is_followed, "{page} shows commands, and no test follows it");
+        let is_tested = steps(&text).is_empty() || TESTED_PAGES.contains(&page.as_str());
+        assert!(is_tested, "{page} shows commands, and no test follows it");
     }
 }
 
@@ -254,13 +265,13 @@ fn links(page: &str) -> impl Iterator<Item = &str> {
 /// The anchor that GitHub gives to a heading.
 fn anchor_of(heading: &str) -> String {
     let text = heading.trim_start_matches(['#', ' ']).to_lowercase();
-    let kept = text.chars().filter(|c| c.is_alphanumeric() || " -_".contains(*c));
-    kept.map(|c| if c == ' ' { '-' } else { c }).collect()
+    let chars = text.chars().filter(|c| c.is_alphanumeric() || " -_".contains(*c));
+    chars.map(|c| if c == ' ' { '-' } else { c }).collect()
 }
 
 /// Build commands are not run, but the packages and tests in them must exist.
 #[test]
-fn packages_and_tests_that_the_pages_name_exist() {
+fn packages_and_tests_named_in_the_docs_exist() {
     let mut names = defined_tests();
     for dir in
         ["core", "fuzz/bodies", "shell/ctl", "shell/daemon", "shell/driver", "sim", "sim/planted"]

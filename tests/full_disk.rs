@@ -7,13 +7,13 @@ use std::io::Write as _;
 use std::path::Path;
 use std::process::Command;
 
-use crate::support::client::Answer;
+use crate::support::client::TestResponse;
 use crate::support::cluster::Cluster;
 use crate::support::wait::{wait_for, wait_until};
-use crate::support::{left_out, membership, sandbox};
+use crate::support::{membership, report_skipped, sandbox};
 
 /// About as much as one write may carry.
-const BIG: usize = 1 << 20;
+const VALUE_SIZE: usize = 1 << 20;
 
 fn sh(script: &str) -> Result<(), String> {
     sandbox::run(Command::new("sh").args(["-e", "-c", script]))
@@ -21,37 +21,37 @@ fn sh(script: &str) -> Result<(), String> {
 
 /// Writes big values one after the other until one is refused. Returns that answer, and the number
 /// of the last accepted value.
-fn write_until_refused(cluster: &Cluster) -> (Answer, usize) {
+fn write_until_refused(cluster: &Cluster) -> (TestResponse, usize) {
     let url = cluster.url(0, "/v2/keys/big");
     let mut last = 0;
     let refused = wait_for("a write is refused", || {
         let number = last + 1;
-        let answer = cluster.client.put(&url, &form(number)).expect("every write is answered");
-        if matches!(answer.status, 200 | 201) {
+        let response = cluster.client.put(&url, &form(number)).expect("every write is answered");
+        if matches!(response.status, 200 | 201) {
             last = number;
             None
         } else {
-            Some(answer)
+            Some(response)
         }
     });
     (refused, last)
 }
 
 fn form(number: usize) -> String {
-    format!("value={number:08}{}", "x".repeat(BIG))
+    format!("value={number:08}{}", "x".repeat(VALUE_SIZE))
 }
 
 /// The number in the big value.
-fn number(read: &Answer) -> usize {
+fn value_number(read: &TestResponse) -> usize {
     let value = read.at("/node/value");
     let value = value.as_str().unwrap_or_else(|| panic!("{}", read.status));
     value[..8].parse().expect("it begins with a number")
 }
 
 #[test]
-fn a_full_disk_refuses_writes_until_it_has_space() {
-    let name = "a_full_disk_refuses_writes_until_it_has_space";
-    if !sandbox::inside(module_path!(), name, &["--mount"], &["mount"]) {
+fn full_disk_refuses_writes_until_it_has_space() {
+    let name = "full_disk_refuses_writes_until_it_has_space";
+    if !sandbox::enter(module_path!(), name, &["--mount"], &["mount"]) {
         return;
     }
     let mut cluster = Cluster::new(1);
@@ -67,15 +67,15 @@ fn a_full_disk_refuses_writes_until_it_has_space() {
     assert_eq!(refused.status, 500);
     assert!(refused.body.contains("no space"), "{refused:?}");
     assert!(cluster.process(0).log().contains("the disk is full"), "the log says so");
-    assert_eq!(number(&cluster.get_local(0, "/big").ok()), last, "reads go on");
+    assert_eq!(value_number(&cluster.get_local(0, "/big").ok()), last, "reads go on");
 
     // A member can start even on a full disk: there is room for what a start has to write.
     cluster.kill(0);
     let filler = disk.join("filler");
-    fill(&filler);
+    fill_disk(&filler);
     cluster.start(0);
     cluster.await_ready();
-    assert_eq!(number(&cluster.get_local(0, "/big").ok()), last);
+    assert_eq!(value_number(&cluster.get_local(0, "/big").ok()), last);
     let (refused, more) = write_until_refused(&cluster);
     assert_eq!((refused.status, more), (500, 0), "{refused:?}");
     fs::remove_file(&filler).expect("it is removed");
@@ -83,38 +83,38 @@ fn a_full_disk_refuses_writes_until_it_has_space() {
     sh(&format!("mount -o remount,size=400m {}", disk.display())).expect("there is more space");
     wait_until("writes are taken again", || {
         let url = cluster.url(0, "/v2/keys/after");
-        cluster.client.put(&url, "value=1").is_ok_and(|answer| answer.status == 201)
+        cluster.client.put(&url, "value=1").is_ok_and(|response| response.status == 201)
     });
     wait_until("the log says so", || cluster.process(0).log().contains("has space again"));
-    assert_eq!(number(&cluster.get_quorum(0, "/big").ok()), last);
+    assert_eq!(value_number(&cluster.get_quorum(0, "/big").ok()), last);
 
     cluster.kill(0);
     cluster.start(0);
     cluster.await_ready();
-    assert_eq!(number(&cluster.get_quorum(0, "/big").ok()), last);
+    assert_eq!(value_number(&cluster.get_quorum(0, "/big").ok()), last);
     assert_eq!(cluster.get_quorum(0, "/after").ok().at("/node/value"), "1");
 }
 
 /// ext3 cannot reserve space, and btrfs writes to other places than those that it has reserved.
 #[test]
 #[ignore = "slow: runs in the gate"]
-fn a_full_disk_of_ext3_refuses_writes_until_it_has_space() {
-    full_image("a_full_disk_of_ext3_refuses_writes_until_it_has_space", "mkfs.ext3");
+fn full_ext3_disk_refuses_writes_until_it_has_space() {
+    check_full_filesystem("full_ext3_disk_refuses_writes_until_it_has_space", "mkfs.ext3");
 }
 
 #[test]
 #[ignore = "slow: runs in the gate"]
-fn a_full_disk_of_btrfs_refuses_writes_until_it_has_space() {
-    full_image("a_full_disk_of_btrfs_refuses_writes_until_it_has_space", "mkfs.btrfs");
+fn full_btrfs_disk_refuses_writes_until_it_has_space() {
+    check_full_filesystem("full_btrfs_disk_refuses_writes_until_it_has_space", "mkfs.btrfs");
 }
 
-fn full_image(name: &str, mkfs: &str) {
-    if !sandbox::inside(module_path!(), name, &["--mount"], &["mount", mkfs]) {
+fn check_full_filesystem(name: &str, mkfs: &str) {
+    if !sandbox::enter(module_path!(), name, &["--mount"], &["mount", mkfs]) {
         return;
     }
     // Requests may take 15 seconds then. btrfs needs seconds to find out that it is full.
-    let patient = ["-heartbeat-interval=500", "-election-timeout=5000"];
-    let mut cluster = Cluster::new(1).with_flags(&patient);
+    let long_timeouts = ["-heartbeat-interval=500", "-election-timeout=5000"];
+    let mut cluster = Cluster::new(1).with_flags(&long_timeouts);
     let disk = cluster.data_dir(0);
     fs::create_dir(&disk).expect("a directory is made");
     let mounted = sh(&format!(
@@ -124,8 +124,8 @@ fn full_image(name: &str, mkfs: &str) {
         disk.display(),
         cluster.dir().display()
     ));
-    if let Err(why) = mounted {
-        left_out(name, format!("an image cannot be mounted here: {why}"));
+    if let Err(error) = mounted {
+        report_skipped(name, format!("an image cannot be mounted here: {error}"));
         return;
     }
     cluster.start(0);
@@ -145,20 +145,20 @@ fn full_image(name: &str, mkfs: &str) {
     let (refused, last) = write_until_refused(&cluster);
     assert_eq!(refused.status, 500);
     assert!(refused.body.contains("no space"), "{refused:?}");
-    assert_eq!(number(&cluster.get_local(0, "/big").ok()), last, "reads go on");
+    assert_eq!(value_number(&cluster.get_local(0, "/big").ok()), last, "reads go on");
     cluster.kill(0);
     let rest = disk.join("rest");
-    fill(&rest);
+    fill_disk(&rest);
     cluster.start(0);
     cluster.await_ready();
-    assert_eq!(number(&cluster.get_local(0, "/big").ok()), last);
+    assert_eq!(value_number(&cluster.get_local(0, "/big").ok()), last);
     assert_eq!(write_until_refused(&cluster).0.status, 500);
 
     fs::remove_file(&rest).expect("there is more space");
     fs::remove_file(&filler).expect("there is more space");
     wait_until("writes are taken again", || {
         let url = cluster.url(0, "/v2/keys/after");
-        cluster.client.put(&url, "value=1").is_ok_and(|answer| answer.status == 201)
+        cluster.client.put(&url, "value=1").is_ok_and(|response| response.status == 201)
     });
     cluster.kill(0);
     cluster.start(0);
@@ -170,9 +170,9 @@ fn full_image(name: &str, mkfs: &str) {
 /// One full disk does not stop a cluster, not even if it is the leader's.
 #[test]
 #[ignore = "slow: runs in the gate"]
-fn a_leader_with_a_full_disk_hands_over() {
-    let name = "a_leader_with_a_full_disk_hands_over";
-    if !sandbox::inside(module_path!(), name, &["--mount"], &["mount"]) {
+fn leader_with_a_full_disk_transfers_leadership() {
+    let name = "leader_with_a_full_disk_transfers_leadership";
+    if !sandbox::enter(module_path!(), name, &["--mount"], &["mount"]) {
         return;
     }
     let mut cluster = Cluster::started(3);
@@ -193,26 +193,27 @@ fn a_leader_with_a_full_disk_hands_over() {
     for number in 1..=90 {
         wait_until("a write is taken", || {
             let url = cluster.url(other, "/v2/keys/big");
-            let answer = cluster.client.put(&url, &form(number)).expect("every write is answered");
-            matches!(answer.status, 200 | 201)
+            let response =
+                cluster.client.put(&url, &form(number)).expect("every write is answered");
+            matches!(response.status, 200 | 201)
         });
     }
     assert_ne!(cluster.leader(), full, "it has no room for entries");
-    assert_eq!(number(&cluster.get_quorum(other, "/big").ok()), 90);
-    assert!(number(&cluster.get_local(full, "/big").ok()) < 90, "its reads go on");
+    assert_eq!(value_number(&cluster.get_quorum(other, "/big").ok()), 90);
+    assert!(value_number(&cluster.get_local(full, "/big").ok()) < 90, "its reads go on");
 
     sh(&format!("mount -o remount,size=400m {}", disk.display())).expect("there is more space");
-    assert_eq!(number(&cluster.await_equal("/big")), 90, "it catches up");
+    assert_eq!(value_number(&cluster.await_converged("/big")), 90, "it catches up");
 }
 
 #[test]
 fn follower_with_a_full_disk_refuses_writes_and_linearizable_reads() {
     let name = "follower_with_a_full_disk_refuses_writes_and_linearizable_reads";
-    if !sandbox::inside(module_path!(), name, &["--mount"], &["mount"]) {
+    if !sandbox::enter(module_path!(), name, &["--mount"], &["mount"]) {
         return;
     }
     let full = 2;
-    let mut cluster = Cluster::new(3).listing(&[0, 1]);
+    let mut cluster = Cluster::new(3).with_initial(&[0, 1]);
     [0, 1].into_iter().for_each(|member| cluster.start(member));
     cluster.await_ready();
     let disk = cluster.data_dir(full);
@@ -220,7 +221,7 @@ fn follower_with_a_full_disk_refuses_writes_and_linearizable_reads() {
     sh(&format!("mount -t tmpfs -o size=80m,mode=700 none {}", disk.display())).expect("mounted");
     membership::add(&cluster, 0, full);
     membership::join(&mut cluster, full, &[0, 1, full]);
-    wait_until("it has a vote", || membership::learners(&cluster, 0) == 0);
+    wait_until("it has a vote", || membership::learner_count(&cluster, 0) == 0);
     for number in 1..=70 {
         cluster.client.put(&cluster.url(0, "/v2/keys/big"), &form(number)).expect("answered").ok();
     }
@@ -240,7 +241,7 @@ fn follower_with_a_full_disk_refuses_writes_and_linearizable_reads() {
         assert!(refused.body.contains("the disk of this member is full"), "{refused:?}");
     }
     assert_eq!(cluster.get_quorum(0, "/small").status, 404, "a refused write is not applied");
-    assert!(number(&cluster.get_local(full, "/big").ok()) < 70, "plain reads continue");
+    assert!(value_number(&cluster.get_local(full, "/big").ok()) < 70, "plain reads continue");
 
     sh(&format!("mount -o remount,size=400m {}", disk.display())).expect("there is more space");
     wait_until("it serves reads again", || call("range").status == 200);
@@ -250,9 +251,9 @@ fn follower_with_a_full_disk_refuses_writes_and_linearizable_reads() {
 
 /// A start on a disk that has no room for a log is refused, and succeeds once there is room.
 #[test]
-fn a_full_disk_at_the_first_start() {
-    let name = "a_full_disk_at_the_first_start";
-    if !sandbox::inside(module_path!(), name, &["--mount"], &["mount"]) {
+fn first_start_is_refused_until_the_disk_has_space() {
+    let name = "first_start_is_refused_until_the_disk_has_space";
+    if !sandbox::enter(module_path!(), name, &["--mount"], &["mount"]) {
         return;
     }
     let mut cluster = Cluster::new(1);
@@ -264,7 +265,7 @@ fn a_full_disk_at_the_first_start() {
     let log = cluster.process(0).log();
     assert!(log.contains("quorate: cannot use the data directory "), "{log}");
     assert!(log.contains("  hint: the disk is full"), "{log}");
-    cluster.forget(0);
+    cluster.mark_exited(0);
 
     sh(&format!("mount -o remount,size=400m {}", disk.display())).expect("there is more space");
     cluster.start(0);
@@ -276,9 +277,9 @@ fn a_full_disk_at_the_first_start() {
 /// fails, and the member's fdatasync returns the error.
 #[test]
 #[ignore = "slow: runs in the gate"]
-fn a_failed_fsync_ends_the_process() {
-    let name = "a_failed_fsync_ends_the_process";
-    if !sandbox::inside(
+fn member_exits_when_fsync_fails() {
+    let name = "member_exits_when_fsync_fails";
+    if !sandbox::enter(
         module_path!(),
         name,
         &["--mount"],
@@ -287,8 +288,8 @@ fn a_failed_fsync_ends_the_process() {
         return;
     }
     let mut cluster = Cluster::new(1);
-    let (below, disk) = (cluster.dir().join("below"), cluster.data_dir(0));
-    for dir in [&below, &disk] {
+    let (backing, disk) = (cluster.dir().join("below"), cluster.data_dir(0));
+    for dir in [&backing, &disk] {
         fs::create_dir(dir).expect("a directory is made");
     }
     let mounted = sh(&format!(
@@ -296,24 +297,24 @@ fn a_failed_fsync_ends_the_process() {
          truncate -s 400M {0}/image
          mkfs.ext4 -q -F {0}/image
          mount -o loop {0}/image {1}",
-        below.display(),
+        backing.display(),
         disk.display()
     ));
-    if let Err(why) = mounted {
-        left_out(name, format!("an image cannot be mounted here: {why}"));
+    if let Err(error) = mounted {
+        report_skipped(name, format!("an image cannot be mounted here: {error}"));
         return;
     }
     cluster.start(0);
     cluster.await_ready();
     cluster.put(0, "/kept", "yes");
-    fill(&below.join("filler"));
+    fill_disk(&backing.join("filler"));
 
-    let last = write_until_no_answer(&cluster);
+    let last = write_until_exit(&cluster);
     assert_eq!(cluster.process(0).wait().code(), Some(70));
     let log = cluster.process(0).log();
     assert!(log.contains("quorate: writing the log failed: "), "{log}");
     assert!(log.contains("  hint: "), "{log}");
-    cluster.forget(0);
+    cluster.mark_exited(0);
 
     // The image has lost what could not be written, and so has the member. All else is there.
     sh(&format!(
@@ -321,7 +322,7 @@ fn a_failed_fsync_ends_the_process() {
          rm {0}/filler
          mount -o remount,size=400m {0}
          mount -o loop {0}/image {1}",
-        below.display(),
+        backing.display(),
         disk.display()
     ))
     .expect("the disk is sound again");
@@ -329,13 +330,13 @@ fn a_failed_fsync_ends_the_process() {
     cluster.await_ready();
     assert_eq!(cluster.get_quorum(0, "/kept").ok().at("/node/value"), "yes");
     let read = cluster.get_quorum(0, "/big");
-    let found = if read.status == 404 { 0 } else { number(&read) };
+    let found = if read.status == 404 { 0 } else { value_number(&read) };
     assert!(found >= last, "{last} was acknowledged, {found} is there");
     assert!(found <= last + 1, "{found} was never written");
 }
 
 /// Fills a file system with one file.
-fn fill(path: &Path) {
+fn fill_disk(path: &Path) {
     let mut file = File::create(path).expect("a file is made");
     let block = vec![b'x'; 64 << 10];
     while file.write_all(&block).is_ok() {}
@@ -343,13 +344,13 @@ fn fill(path: &Path) {
 
 /// Writes big values one after the other until the member no longer answers. Returns the number of
 /// the last accepted value.
-fn write_until_no_answer(cluster: &Cluster) -> usize {
+fn write_until_exit(cluster: &Cluster) -> usize {
     let url = cluster.url(0, "/v2/keys/big");
     let mut last = 0;
     wait_for("the member is gone", || {
-        let answer = cluster.client.put(&url, &form(last + 1));
-        match answer {
-            Ok(answer) if matches!(answer.status, 200 | 201) => {
+        let response = cluster.client.put(&url, &form(last + 1));
+        match response {
+            Ok(response) if matches!(response.status, 200 | 201) => {
                 last += 1;
                 None
             }

@@ -10,26 +10,26 @@ const GUIDE: &str = include_str!("data/clustering-guide.txt");
 /// How each item of the guide is covered, in the guide's order. A line with `> ` has the item. The
 /// next line, with `= `, has the names of tests, or `open: ` and the missing feature, or `heading`
 /// if there is nothing to test.
-const HELD: &str = include_str!("data/guide-conformance.txt");
+const COVERAGE: &str = include_str!("data/guide-conformance.txt");
 
 #[test]
-fn every_sentence_of_the_guide_is_held_or_waits() {
+fn every_guide_sentence_has_a_test_or_an_open_feature() {
     let items = items(GUIDE);
-    let held = held(HELD);
+    let coverage = parse_coverage(COVERAGE);
     for (number, item) in items.iter().enumerate() {
-        let known = held.get(number).map(|(known, _)| *known);
+        let known = coverage.get(number).map(|(known, _)| *known);
         assert_eq!(known, Some(item.as_str()), "nothing says what holds this item of the guide");
     }
-    assert_eq!(held.len(), items.len(), "more is held than the guide says");
+    assert_eq!(coverage.len(), items.len(), "more is held than the guide says");
     let tests = defined_tests();
-    for (item, by) in &held {
-        check(item, by, &tests);
+    for (item, by) in &coverage {
+        assert_tests_exist(item, by, &tests);
     }
-    assert_generated("generated/guide.md", "guide", &render(&held));
+    assert_generated("generated/guide.md", "guide", &render(&coverage));
 }
 
 /// Checks that the tests that cover an item exist.
-pub(crate) fn check(item: &str, by: &str, tests: &BTreeSet<String>) {
+pub(crate) fn assert_tests_exist(item: &str, by: &str, tests: &BTreeSet<String>) {
     if by.strip_prefix("open: ").is_some_and(|feature| !feature.is_empty()) {
         return;
     }
@@ -43,7 +43,7 @@ pub(crate) fn check(item: &str, by: &str, tests: &BTreeSet<String>) {
 }
 
 /// Pairs of an item and what covers it.
-pub(crate) fn held(text: &str) -> Vec<(&str, &str)> {
+pub(crate) fn parse_coverage(text: &str) -> Vec<(&str, &str)> {
     let mut lines = text.lines();
     let mut pairs = Vec::new();
     while let Some(item) = lines.next() {
@@ -65,13 +65,13 @@ fn items(guide: &str) -> Vec<String> {
             continue;
         }
         if is_verbatim(line) {
-            let mut whole = line.to_owned();
-            while let Some(begun) = whole.strip_suffix('\\') {
-                whole = format!("{begun} {}", lines.next().unwrap_or_default());
+            let mut joined = line.to_owned();
+            while let Some(head) = joined.strip_suffix('\\') {
+                joined = format!("{head} {}", lines.next().unwrap_or_default());
             }
-            items.push(one_blank(&whole));
+            items.push(collapse_spaces(&joined));
         } else {
-            items.extend(sentences(line).into_iter().map(one_blank));
+            items.extend(sentences(line).into_iter().map(collapse_spaces));
         }
     }
     items
@@ -90,33 +90,33 @@ fn is_verbatim(line: &str) -> bool {
 /// A sentence ends where a capital letter follows.
 fn sentences(line: &str) -> Vec<&str> {
     let mut sentences = Vec::new();
-    let mut begin = 0;
+    let mut start = 0;
     for (at, mark) in line.match_indices(['.', ':']) {
         let rest = &line[at + mark.len()..];
         let next = rest.trim_start_matches(' ');
         if next.len() < rest.len() && next.starts_with(char::is_uppercase) {
-            sentences.push(&line[begin..=at]);
-            begin = line.len() - next.len();
+            sentences.push(&line[start..=at]);
+            start = line.len() - next.len();
         }
     }
-    sentences.push(&line[begin..]);
+    sentences.push(&line[start..]);
     sentences
 }
 
-fn one_blank(text: &str) -> String {
+fn collapse_spaces(text: &str) -> String {
     text.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
-fn render(held: &[(&str, &str)]) -> String {
-    let open = held.iter().filter(|(_, by)| by.starts_with("open: ")).count();
-    let headings = held.iter().filter(|(_, by)| *by == "heading").count();
+fn render(coverage: &[(&str, &str)]) -> String {
+    let open = coverage.iter().filter(|(_, by)| by.starts_with("open: ")).count();
+    let headings = coverage.iter().filter(|(_, by)| *by == "heading").count();
     let mut text = format!(
         "Of {} sentences, commands and outputs {} are held by tests, and {open} wait for a \
          feature.\n\n| the guide | held by |\n|---|---|\n",
-        held.len() - headings,
-        held.len() - headings - open,
+        coverage.len() - headings,
+        coverage.len() - headings - open,
     );
-    for (item, by) in held {
+    for (item, by) in coverage {
         let by = match *by {
             "heading" => String::new(),
             by if by.starts_with("open: ") => format!("*{by}*"),

@@ -5,28 +5,28 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
 use crate::support::QUORATE;
-use crate::support::client::Answer;
-use crate::support::cluster::{Cluster, contents, isolate};
-use crate::support::cut_off::kill_in_the_middle;
+use crate::support::client::TestResponse;
+use crate::support::cluster::{Cluster, dir_contents, isolate};
 use crate::support::etcd;
+use crate::support::interrupt::kill_while_staging;
 use crate::support::refusal::assert_refused;
 use crate::support::wait::wait_until;
 
 /// Keys that are written to real etcd members; enough for several snapshots.
 const KEYS: usize = 300;
 
-fn import_command(from: &Path, to: &Path, more: &[&str]) -> Command {
+fn import_command(from: &Path, to: &Path, flags: &[&str]) -> Command {
     let mut command = Command::new(QUORATE);
-    command.arg("import").arg("-from").arg(from).arg("-data-dir").arg(to).args(more);
+    command.arg("import").arg("-from").arg(from).arg("-data-dir").arg(to).args(flags);
     isolate(&mut command);
     command
 }
 
-fn import(from: &Path, to: &Path, more: &[&str]) -> Output {
-    import_command(from, to, more).output().expect("the program can be started")
+fn import(from: &Path, to: &Path, flags: &[&str]) -> Output {
+    import_command(from, to, flags).output().expect("the program can be started")
 }
 
-pub(crate) fn imported(from: &Path, to: &Path) -> String {
+pub(crate) fn import_ok(from: &Path, to: &Path) -> String {
     let output = import(from, to, &[]);
     assert!(output.status.success(), "{output:?}");
     let checked = import(from, to, &["-check"]);
@@ -34,17 +34,17 @@ pub(crate) fn imported(from: &Path, to: &Path) -> String {
     String::from_utf8(output.stdout).expect("words")
 }
 
-fn refused(from: &Path, to: &Path, more: &[&str], words: &str) {
-    assert_refused(&import(from, to, more), words);
+fn import_refused(from: &Path, to: &Path, flags: &[&str], message: &str) {
+    assert_refused(&import(from, to, flags), message);
 }
 
 /// The recorded data of a member of etcd, in the directory layout of its release.
-fn recorded(name: &str, dir: &Path, layout: [&str; 2]) -> PathBuf {
+fn copy_fixture(name: &str, dir: &Path, layout: [&str; 2]) -> PathBuf {
     let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../core/tests/data").join(name);
     for folder in layout {
         fs::create_dir_all(dir.join(folder)).expect("a directory can be made");
     }
-    for (path, content) in contents(&source) {
+    for (path, content) in dir_contents(&source) {
         let file = path.file_name().expect("a file has a name");
         match path.extension().and_then(|extension| extension.to_str()) {
             Some("wal") => fs::write(dir.join(layout[0]).join(file), content),
@@ -57,40 +57,40 @@ fn recorded(name: &str, dir: &Path, layout: [&str; 2]) -> PathBuf {
 }
 
 /// Starts a member of Quorate on a directory.
-pub(crate) fn start(cluster: &mut Cluster, member: usize, dir: &Path) {
+pub(crate) fn start_on_dir(cluster: &mut Cluster, member: usize, dir: &Path) {
     let mut command = cluster.command(member);
     command.arg("-data-dir").arg(dir);
-    cluster.start_as(member, command);
+    cluster.start_with(member, command);
 }
 
 #[test]
 #[ignore = "slow: runs in the gate"]
-fn a_recorded_member_goes_on_where_etcd_ended() {
+fn imported_fixture_resumes_at_the_last_etcd_index() {
     let (new, old) = (
         "26a80a9d98cd784b of cluster e267452e28e7a40e",
         "667880157b8812c8 of cluster dc50b8daae93b3e0",
     );
-    let below = ["member/wal", "member/snap"];
-    let top = ["wal", "snap"];
+    let nested = ["member/wal", "member/snap"];
+    let flat = ["wal", "snap"];
     // etcd 2.0 stored no version of the cluster, so all indexes are one lower. Its in-order keys
     // had no leading zeros. Like 2.3, Quorate adds them when it applies the entries of a log.
     for (name, layout, owner, last, queued) in [
-        ("etcd-3.4.23/plain", below, new, 22, "00000000000000000007"),
-        ("etcd-3.4.23/snapped", below, new, 22, "00000000000000000007"),
-        ("etcd-2.3.8/plain", below, old, 22, "00000000000000000007"),
-        ("etcd-2.3.8/snapped", below, old, 22, "00000000000000000007"),
-        ("etcd-2.0.0/plain", top, old, 21, "00000000000000000006"),
-        ("etcd-2.0.0/snapped", top, old, 21, "6"),
+        ("etcd-3.4.23/plain", nested, new, 22, "00000000000000000007"),
+        ("etcd-3.4.23/snapped", nested, new, 22, "00000000000000000007"),
+        ("etcd-2.3.8/plain", nested, old, 22, "00000000000000000007"),
+        ("etcd-2.3.8/snapped", nested, old, 22, "00000000000000000007"),
+        ("etcd-2.0.0/plain", flat, old, 21, "00000000000000000006"),
+        ("etcd-2.0.0/snapped", flat, old, 21, "6"),
     ] {
         let mut cluster = Cluster::new(1);
-        let from = recorded(name, &cluster.dir().join("etcd"), layout);
-        let before = contents(&from);
+        let from = copy_fixture(name, &cluster.dir().join("etcd"), layout);
+        let before = dir_contents(&from);
         let to = cluster.dir().join("quorate");
-        let said = imported(&from, &to);
-        assert!(said.contains(&format!("member {owner}")), "{said}");
-        assert_eq!(contents(&from), before, "nothing of etcd's is touched");
+        let stdout = import_ok(&from, &to);
+        assert!(stdout.contains(&format!("member {owner}")), "{stdout}");
+        assert_eq!(dir_contents(&from), before, "nothing of etcd's is touched");
 
-        start(&mut cluster, 0, &to);
+        start_on_dir(&mut cluster, 0, &to);
         cluster.await_ready();
         let counter = cluster.get_quorum(0, "/count");
         assert_eq!(counter.at("/node/value"), "12");
@@ -99,16 +99,16 @@ fn a_recorded_member_goes_on_where_etcd_ended() {
         assert_eq!(cluster.get_quorum(0, &queued).at("/node/value"), "first");
         assert_eq!(cluster.get_quorum(0, "/plain1").status, 404);
         wait_until("the cluster has a version", || {
-            let answer = cluster.client.get(&cluster.url(0, "/version"));
-            answer.is_ok_and(|answer| answer.body.contains(r#""etcdcluster":"3.4.0""#))
+            let response = cluster.client.get(&cluster.url(0, "/version"));
+            response.is_ok_and(|response| response.body.contains(r#""etcdcluster":"3.4.0""#))
         });
         // One recorded key has a time to live. Its expiry takes an index too.
-        let left = || cluster.get_local(0, "/ttl");
+        let ttl_key = || cluster.get_local(0, "/ttl");
         wait_until("what has expired is gone", || {
-            let left = left();
-            left.status == 404 || left.at("/node/ttl").as_i64().is_some_and(|ttl| ttl > 60)
+            let ttl_key = ttl_key();
+            ttl_key.status == 404 || ttl_key.at("/node/ttl").as_i64().is_some_and(|ttl| ttl > 60)
         });
-        let expired = u64::from(left().status == 404);
+        let expired = u64::from(ttl_key().status == 404);
         // The indexes continue after etcd's. The new name and URLs of the member came between, and
         // the version of the cluster if that has changed.
         let written = cluster.put(0, "/after", "x");
@@ -124,98 +124,106 @@ fn a_recorded_member_goes_on_where_etcd_ended() {
 
         cluster.terminate(0);
         let checked = import(&from, &to, &["-check"]);
-        let said = String::from_utf8_lossy(&checked.stdout).into_owned();
-        assert!(said.contains("its member has run since"), "{checked:?}");
-        refused(&from, &to, &[], "is not empty");
+        let stdout = String::from_utf8_lossy(&checked.stdout).into_owned();
+        assert!(stdout.contains("its member has run since"), "{checked:?}");
+        import_refused(&from, &to, &[], "is not empty");
     }
 }
 
 #[test]
-fn what_cannot_be_imported_leaves_no_trace() {
+fn refused_import_leaves_no_files() {
     let dir = tempfile::tempdir().expect("a directory for the test");
     let (from, to) = (dir.path().join("etcd"), dir.path().join("quorate"));
-    refused(&from, &to, &[], "there is no directory");
+    import_refused(&from, &to, &[], "there is no directory");
     fs::create_dir(&from).expect("a directory can be made");
-    refused(&from, &to, &[], "the directory has no etcd log");
-    recorded("etcd-3.4.23/snapped", &from, ["member/wal", "member/snap"]);
-    refused(&from, &to, &["-check"], "there is no directory");
+    import_refused(&from, &to, &[], "the directory has no etcd log");
+    copy_fixture("etcd-3.4.23/snapped", &from, ["member/wal", "member/snap"]);
+    import_refused(&from, &to, &["-check"], "there is no directory");
 
     let segment = from.join("member/wal/0000000000000000-0000000000000000.wal");
-    let sound = fs::read(&segment).expect("a file can be read");
-    let mut damaged = sound.clone();
+    let intact = fs::read(&segment).expect("a file can be read");
+    let mut damaged = intact.clone();
     damaged[700] ^= 1;
     fs::write(&segment, damaged).expect("a file can be written");
-    refused(&from, &to, &[], "etcd's log is damaged: 0000000000000000-0000000000000000.wal at");
-    fs::write(&segment, sound).expect("a file can be written");
+    import_refused(
+        &from,
+        &to,
+        &[],
+        "etcd's log is damaged: 0000000000000000-0000000000000000.wal at",
+    );
+    fs::write(&segment, intact).expect("a file can be written");
 
     // etcd 2 locks its segments like this.
-    let held = fs::File::open(&segment).expect("a file can be opened");
-    held.lock().expect("a file can be locked");
-    refused(&from, &to, &[], "etcd is still running on");
-    drop(held);
+    let locked = fs::File::open(&segment).expect("a file can be opened");
+    locked.lock().expect("a file can be locked");
+    import_refused(&from, &to, &[], "etcd is still running on");
+    drop(locked);
     assert!(!to.exists());
 
     // An earlier import was cut off.
     fs::create_dir(dir.path().join("quorate.importing")).expect("a directory can be made");
-    refused(&from, &to, &[], "already");
+    import_refused(&from, &to, &[], "already");
     fs::remove_dir(dir.path().join("quorate.importing")).expect("a directory can be removed");
-    imported(&from, &to);
+    import_ok(&from, &to);
 
     let other = dir.path().join("other");
-    imported(&recorded("etcd-3.4.23/plain", &dir.path().join("plain"), ["wal", "snap"]), &other);
-    refused(&from, &other, &["-check"], "differs from");
+    import_ok(
+        &copy_fixture("etcd-3.4.23/plain", &dir.path().join("plain"), ["wal", "snap"]),
+        &other,
+    );
+    import_refused(&from, &other, &["-check"], "differs from");
     let syntax = Command::new(QUORATE).arg("import").output().expect("the program can be started");
     assert_eq!(syntax.status.code(), Some(2));
 }
 
 /// The nodes of a tree, without the `ttl`, which counts down.
 pub(crate) fn tree(cluster: &Cluster, member: usize) -> serde_json::Value {
-    let mut answer = cluster.get_local(member, "/?recursive=true&sorted=true").at("/node/nodes");
-    for node in answer.as_array_mut().into_iter().flatten() {
+    let mut nodes = cluster.get_local(member, "/?recursive=true&sorted=true").at("/node/nodes");
+    for node in nodes.as_array_mut().into_iter().flatten() {
         node.as_object_mut().map(|node| node.remove("ttl"));
     }
-    answer
+    nodes
 }
 
 #[test]
-fn a_cluster_of_etcd_is_killed_and_goes_on_as_one_of_quorate() {
-    let Some(etcd) = etcd::server_for("taking over a cluster of etcd") else { return };
-    taken_over(&etcd);
+fn killed_etcd_3_4_cluster_resumes_as_quorate_after_import() {
+    let Some(etcd) = etcd::server_or_skip("taking over a cluster of etcd") else { return };
+    check_cluster_import(&etcd);
 }
 
 #[test]
-fn a_cluster_of_2_3_is_killed_and_goes_on_as_one_of_quorate() {
-    let Some(etcd) = etcd::old_server_for("taking over a cluster of etcd") else { return };
-    taken_over(&etcd);
+fn killed_etcd_2_3_cluster_resumes_as_quorate_after_import() {
+    let Some(etcd) = etcd::server_2_3_or_skip("taking over a cluster of etcd") else { return };
+    check_cluster_import(&etcd);
 }
 
-fn taken_over(etcd: &Path) {
+fn check_cluster_import(etcd: &Path) {
     let mut cluster =
         Cluster::new(3).with_etcd(etcd, &[0, 1, 2]).with_flags(&["-snapshot-count", "100"]);
     cluster.start_all();
     cluster.await_ready();
-    let mut last: Option<Answer> = None;
+    let mut last: Option<TestResponse> = None;
     for key in 0..KEYS {
         last = Some(cluster.put(key % 3, &format!("/dir{}/key{key}", key % 7), "value"));
     }
     let url = cluster.url(0, "/v2/keys/expires");
     cluster.client.put(&url, "value=late&ttl=80000").expect("an answer");
-    let before = cluster.await_equal("/");
-    let (index, kept) = (before.index(), tree(&cluster, 0));
-    assert!(last.is_some_and(|answer| answer.status == 201));
+    let before = cluster.await_converged("/");
+    let (index, expected) = (before.index(), tree(&cluster, 0));
+    assert!(last.is_some_and(|response| response.status == 201));
     let running = cluster.data_dir(0);
-    refused(&running, &cluster.dir().join("none"), &[], "etcd is still running on");
+    import_refused(&running, &cluster.dir().join("none"), &[], "etcd is still running on");
     cluster.kill_all();
 
     for member in 0..3 {
         let to = cluster.dir().join(format!("quorate{member}"));
-        let said = imported(&cluster.data_dir(member), &to);
-        assert!(said.contains("its snapshot ends with entry"), "{said}");
-        start(&mut cluster, member, &to);
+        let stdout = import_ok(&cluster.data_dir(member), &to);
+        assert!(stdout.contains("its snapshot ends with entry"), "{stdout}");
+        start_on_dir(&mut cluster, member, &to);
     }
     cluster.await_ready();
     for member in 0..3 {
-        assert_eq!(tree(&cluster, member), kept, "member {member}");
+        assert_eq!(tree(&cluster, member), expected, "member {member}");
     }
     let next = cluster.put(1, "/after", "x");
     let created = next.at("/node/createdIndex").as_u64();
@@ -224,12 +232,12 @@ fn taken_over(etcd: &Path) {
 
 /// An interrupted import leaves nothing that could be started.
 #[test]
-fn an_import_that_is_killed_can_be_repeated() {
+fn killed_import_can_be_retried() {
     let dir = tempfile::tempdir().expect("a directory for the test");
-    let from = recorded("etcd-3.4.23/snapped", &dir.path().join("etcd"), ["wal", "snap"]);
+    let from = copy_fixture("etcd-3.4.23/snapped", &dir.path().join("etcd"), ["wal", "snap"]);
     let to = dir.path().join("quorate");
     let staging = dir.path().join("quorate.importing");
     let command = || import_command(&from, &to, &[]);
-    kill_in_the_middle(command, (&staging, &to), |again| assert_refused(again, "already"));
-    imported(&from, &to);
+    kill_while_staging(command, (&staging, &to), |retry| assert_refused(retry, "already"));
+    import_ok(&from, &to);
 }

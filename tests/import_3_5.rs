@@ -4,19 +4,19 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::{env, fs};
 
-use quorate_core::backup::{self, Pieces, Reader};
-use quorate_core::cluster::record::VERSION;
-use quorate_core::storage::dump::Dump;
-use quorate_core::store::{Store, Ttl};
+use quorate_core::state::cluster::record::VERSION_KEY;
+use quorate_core::state::v2::store::{Store, Ttl};
+use quorate_core::storage::dump::StateSnapshot;
+use quorate_core::tools::backup::{self, BackupReader, BackupWriter};
 
-use crate::backup::{backup, restored};
+use crate::backup::{backup, restore_ok};
 use crate::support::cluster::{Cluster, isolate};
-use crate::support::membership::{add, id_of, join, learners, remove};
+use crate::support::membership::{add, id_of, join, learner_count, remove};
 use crate::support::wait::wait_until;
-use crate::support::{binary, left_out};
-use crate::upgrade::earlier_release;
+use crate::support::{binary, report_skipped};
+use crate::upgrade::previous_binary;
 
-const FIRST: [usize; 3] = [0, 1, 2];
+const INITIAL_MEMBERS: [usize; 3] = [0, 1, 2];
 
 fn has_version(cluster: &Cluster, member: usize, version: &str) -> bool {
     let reported = cluster.client.get(&cluster.url(member, "/version"));
@@ -30,7 +30,7 @@ fn replace_lost_member(cluster: &mut Cluster) {
     add(cluster, 0, 3);
     join(cluster, 3, &[0, 1, 3]);
     cluster.await_member(3);
-    wait_until("the new member has a vote", || learners(cluster, 3) == 0);
+    wait_until("the new member has a vote", || learner_count(cluster, 3) == 0);
     let read = cluster.client.post_json(&cluster.url(3, "/v3/kv/range"), r#"{"key":"aw=="}"#);
     assert_eq!(read.expect("the member responds").ok().at("/kvs/0/value"), "dg==");
 }
@@ -43,27 +43,28 @@ fn put(cluster: &Cluster) {
 
 /// Sets the cluster version in a backup, as an import from etcd 3.5 leaves it.
 fn set_version(file: &Path) {
-    let mut reader = Reader::keeping();
+    let mut reader = BackupReader::keeping();
     reader.push(&fs::read(file).expect("the backup is read")).expect("it is intact");
     let (head, dump) = reader.finish().expect("it is complete");
-    let Dump { store, v3 } = backup::decode(&head, &dump).expect("it is a dump");
+    let StateSnapshot { store, v3 } = backup::decode(&head, &dump).expect("it is a dump");
     let mut store = Store::from_image(store);
-    store.set(VERSION, Some(b"3.5.0"), Ttl::default()).expect("the version is written");
-    let head = backup::Head { store_index: store.as_image().index(), ..head };
-    let chunks: Vec<_> = Pieces::new(head, Dump { store: store.image(), v3 }.encode()).collect();
+    store.set(VERSION_KEY, Some(b"3.5.0"), Ttl::default()).expect("the version is written");
+    let head = backup::BackupHeader { store_index: store.as_image().index(), ..head };
+    let chunks: Vec<_> =
+        BackupWriter::new(head, StateSnapshot { store: store.image(), v3 }.encode()).collect();
     fs::write(file, chunks.concat()).expect("the backup is written");
 }
 
 #[test]
-fn cluster_whose_data_has_version_3_5_replaces_a_lost_member() {
+fn cluster_with_stored_version_3_5_replaces_a_lost_member() {
     let source = Cluster::started(1);
     put(&source);
     let file = source.dir().join("backup");
     assert!(backup(&source.url(0, ""), &file, &[]).status.success());
     set_version(&file);
-    let mut cluster = Cluster::new(4).listing(&FIRST);
+    let mut cluster = Cluster::new(4).with_initial(&INITIAL_MEMBERS);
     for member in [0, 1] {
-        restored(&cluster, member, &file);
+        restore_ok(&cluster, member, &file);
         cluster.start(member);
     }
     cluster.await_ready();
@@ -71,22 +72,22 @@ fn cluster_whose_data_has_version_3_5_replaces_a_lost_member() {
 }
 
 /// A stopped cluster of etcd 3.5 whose directories `program` has imported.
-fn imported_by(program: &Path, test: &str) -> Option<Cluster> {
+fn import_from_3_5(program: &Path, test: &str) -> Option<Cluster> {
     let Some(etcd) = env::var_os("QUORATE_ETCD_3_5").map(PathBuf::from) else {
-        left_out(test, "QUORATE_ETCD_3_5 does not name a server of etcd 3.5");
+        report_skipped(test, "QUORATE_ETCD_3_5 does not name a server of etcd 3.5");
         return None;
     };
-    let mut cluster = Cluster::new(4).listing(&FIRST);
-    for member in FIRST {
-        let mut command = cluster.command_of(&etcd, member);
-        command.args(["-enable-v2", "-initial-cluster", &cluster.list()]);
-        cluster.start_as(member, command);
+    let mut cluster = Cluster::new(4).with_initial(&INITIAL_MEMBERS);
+    for member in INITIAL_MEMBERS {
+        let mut command = cluster.command_for(&etcd, member);
+        command.args(["-enable-v2", "-initial-cluster", &cluster.initial_cluster()]);
+        cluster.start_with(member, command);
     }
     cluster.await_ready();
     wait_until("etcd decides its version", || has_version(&cluster, 0, "3.5.0"));
     put(&cluster);
     cluster.kill_all();
-    for member in FIRST {
+    for member in INITIAL_MEMBERS {
         let (from, to) = (cluster.dir().join(format!("etcd{member}")), cluster.data_dir(member));
         fs::rename(&to, &from).expect("the directory is moved");
         let mut command = Command::new(program);
@@ -101,7 +102,7 @@ fn imported_by(program: &Path, test: &str) -> Option<Cluster> {
 #[ignore = "slow: needs QUORATE_ETCD_3_5, which the gate does not set"]
 fn cluster_imported_from_etcd_3_5_replaces_a_lost_member() {
     let test = "cluster_imported_from_etcd_3_5_replaces_a_lost_member";
-    let Some(mut cluster) = imported_by(&binary(), test) else { return };
+    let Some(mut cluster) = import_from_3_5(&binary(), test) else { return };
     [0, 1].into_iter().for_each(|member| cluster.start(member));
     cluster.await_ready();
     replace_lost_member(&mut cluster);
@@ -111,10 +112,10 @@ fn cluster_imported_from_etcd_3_5_replaces_a_lost_member() {
 #[ignore = "slow: needs QUORATE_ETCD_3_5 and QUORATE_EARLIER, which the gate does not set"]
 fn upgrade_repairs_a_cluster_that_an_earlier_release_imported_from_3_5() {
     let test = "upgrade_repairs_a_cluster_that_an_earlier_release_imported_from_3_5";
-    let Some(earlier) = earlier_release(test) else { return };
-    let Some(mut cluster) = imported_by(&earlier, test) else { return };
-    for member in FIRST {
-        cluster.start_as(member, cluster.command_of(&earlier, member));
+    let Some(earlier) = previous_binary(test) else { return };
+    let Some(mut cluster) = import_from_3_5(&earlier, test) else { return };
+    for member in INITIAL_MEMBERS {
+        cluster.start_with(member, cluster.command_for(&earlier, member));
     }
     cluster.await_ready();
     for member in [0, 1] {

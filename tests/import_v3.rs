@@ -6,8 +6,8 @@ use std::process::Command;
 
 use serde_json::{Value, json};
 
-use crate::backup::restored;
-use crate::import::{imported, start, tree};
+use crate::backup::restore_ok;
+use crate::import::{import_ok, start_on_dir, tree};
 use crate::support::cluster::{Cluster, isolate};
 use crate::support::etcd;
 
@@ -38,7 +38,7 @@ const WRITES: &[(&str, &str)] = &[
 ];
 
 /// The last requests before the end. etcd writes its database a little later than its log.
-const LATE: &[(&str, &str)] = &[
+const LATE_WRITES: &[(&str, &str)] = &[
     ("lease/grant", r#"{"ID":79,"TTL":5000}"#),
     ("kv/put", r#"{"key":"bGF0ZQ==","value":"dg==","lease":79}"#),
     ("kv/deleterange", r#"{"key":"YTU="}"#),
@@ -57,29 +57,30 @@ const READS: &[(&str, &str)] = &[
     ("auth/role/get", r#"{"role":"r"}"#),
 ];
 
-fn ask(cluster: &Cluster, member: usize, (path, body): (&str, &str)) -> Value {
+fn post(cluster: &Cluster, member: usize, (path, body): (&str, &str)) -> Value {
     let url = cluster.url(member, &format!("/v3/{path}"));
-    let answer = cluster.client.post_json(&url, body).expect("an answer");
-    assert_eq!(answer.status, 200, "{path} {body}: {}", answer.body);
-    answer.json()
+    let response = cluster.client.post_json(&url, body).expect("an answer");
+    assert_eq!(response.status, 200, "{path} {body}: {}", response.body);
+    response.json()
 }
 
 /// The answers of all members, and their checksums. What is left of leases is not in them.
-fn answers(cluster: &Cluster, client: &Path) -> Vec<Value> {
+fn read_state(cluster: &Cluster, client: &Path) -> Vec<Value> {
     let mut all = Vec::new();
     for member in 0..cluster.size() {
         for read in READS {
-            let mut answer = ask(cluster, member, *read);
-            answer["header"] = answer["header"]["revision"].take();
-            if let Some(left) = answer.as_object_mut().and_then(|answer| answer.remove("TTL")) {
-                let left: i64 = left.as_str().expect("a number").parse().expect("a number");
-                assert!(left > 2900, "{read:?}: {left} seconds are left");
+            let mut response = post(cluster, member, *read);
+            response["header"] = response["header"]["revision"].take();
+            if let Some(ttl) = response.as_object_mut().and_then(|response| response.remove("TTL"))
+            {
+                let ttl: i64 = ttl.as_str().expect("a number").parse().expect("a number");
+                assert!(ttl > 2900, "{read:?}: {ttl} seconds are left");
             }
-            if let Some(leases) = answer.get_mut("leases").and_then(Value::as_array_mut) {
+            if let Some(leases) = response.get_mut("leases").and_then(Value::as_array_mut) {
                 // etcd sorts them by the time that is left.
                 leases.sort_by_key(|lease| lease["ID"].to_string());
             }
-            all.push(answer);
+            all.push(response);
         }
         all.push(tree(cluster, member));
     }
@@ -95,20 +96,20 @@ fn answers(cluster: &Cluster, client: &Path) -> Vec<Value> {
     all
 }
 
-fn goes_on_as_etcd(members: usize, killed: bool) {
-    let Some(server) = etcd::server_for("taking over keys of the v3 API") else { return };
-    let Some(client) = etcd::client_for("taking over keys of the v3 API") else { return };
+fn check_v3_import(members: usize, killed: bool) {
+    let Some(server) = etcd::server_or_skip("taking over keys of the v3 API") else { return };
+    let Some(client) = etcd::client_or_skip("taking over keys of the v3 API") else { return };
     let all: Vec<usize> = (0..members).collect();
     let mut cluster = Cluster::new(members).with_etcd(&server, &all);
     cluster.start_all();
     cluster.await_ready();
     for key in 0..40 {
         let key = ["YTA=", "YTE=", "YTI=", "YTM=", "YTQ=", "YTU="][key % 6];
-        ask(&cluster, 0, ("kv/put", &format!(r#"{{"key":"{key}","value":"dg=="}}"#)));
+        post(&cluster, 0, ("kv/put", &format!(r#"{{"key":"{key}","value":"dg=="}}"#)));
     }
     cluster.put(0, "/two", "2");
-    for write in WRITES.iter().chain(LATE) {
-        ask(&cluster, 0, *write);
+    for write in WRITES.iter().chain(LATE_WRITES) {
+        post(&cluster, 0, *write);
     }
     if killed {
         cluster.kill_all();
@@ -117,80 +118,80 @@ fn goes_on_as_etcd(members: usize, killed: bool) {
             cluster.terminate(*member);
         }
     }
-    let made = |member: &usize| cluster.dir().join(format!("quorate{member}"));
-    let made: Vec<_> = all.iter().map(made).collect();
-    for (member, to) in all.iter().zip(&made) {
-        let said = imported(&cluster.data_dir(*member), to);
-        assert!(said.contains("for the v3 API, it has"), "{said}");
+    let dirs = |member: &usize| cluster.dir().join(format!("quorate{member}"));
+    let dirs: Vec<_> = all.iter().map(dirs).collect();
+    for (member, to) in all.iter().zip(&dirs) {
+        let stdout = import_ok(&cluster.data_dir(*member), to);
+        assert!(stdout.contains("for the v3 API, it has"), "{stdout}");
         assert!(to.join("quorate/from-etcd3").exists(), "a trusted CA must demand certificates");
     }
 
     cluster.start_all();
     cluster.await_ready();
-    let wanted = answers(&cluster, &client);
+    let expected = read_state(&cluster, &client);
     cluster.kill_all();
 
-    for (member, to) in all.iter().zip(&made) {
-        start(&mut cluster, *member, to);
+    for (member, to) in all.iter().zip(&dirs) {
+        start_on_dir(&mut cluster, *member, to);
     }
     cluster.await_ready();
-    let said = answers(&cluster, &client);
-    for (said, wanted) in said.iter().zip(&wanted) {
-        assert_eq!(said, wanted);
+    let actual = read_state(&cluster, &client);
+    for (actual, expected) in actual.iter().zip(&expected) {
+        assert_eq!(actual, expected);
     }
-    assert_eq!(said.len(), wanted.len());
+    assert_eq!(actual.len(), expected.len());
 
-    let before = wanted[0]["header"].as_str().and_then(|revision| revision.parse::<i64>().ok());
-    let written = ask(&cluster, 0, ("kv/put", r#"{"key":"bmV4dA=="}"#));
+    let before = expected[0]["header"].as_str().and_then(|revision| revision.parse::<i64>().ok());
+    let written = post(&cluster, 0, ("kv/put", r#"{"key":"bmV4dA=="}"#));
     let revision = written["header"]["revision"].as_str().and_then(|text| text.parse().ok());
     assert_eq!(revision, before.map(|before| before + 1));
-    ask(&cluster, 0, ("auth/enable", "{}"));
+    post(&cluster, 0, ("auth/enable", "{}"));
     for login in [r#"{"name":"ann","password":"secret"}"#, r#"{"name":"late","password":"later"}"#]
     {
-        assert!(ask(&cluster, 0, ("auth/authenticate", login))["token"].is_string());
+        assert!(post(&cluster, 0, ("auth/authenticate", login))["token"].is_string());
     }
 }
 
 #[test]
-fn a_stopped_member_with_v3_keys_goes_on_as_etcd_would() {
-    goes_on_as_etcd(1, false);
+fn import_of_a_stopped_member_matches_the_v3_state_of_etcd() {
+    check_v3_import(1, false);
 }
 
 #[test]
-fn killed_members_with_v3_keys_go_on_as_etcd_would() {
-    goes_on_as_etcd(3, true);
+fn import_of_killed_members_matches_the_v3_state_of_etcd() {
+    check_v3_import(3, true);
 }
 
 #[test]
-fn a_snapshot_of_etcd_is_restored_with_higher_revisions() {
-    let Some(server) = etcd::server_for("restoring a snapshot of etcd") else { return };
-    let Some(client) = etcd::client_for("restoring a snapshot of etcd") else { return };
+fn etcd_snapshot_is_restored_with_higher_revisions() {
+    let Some(server) = etcd::server_or_skip("restoring a snapshot of etcd") else { return };
+    let Some(client) = etcd::client_or_skip("restoring a snapshot of etcd") else { return };
     let mut theirs = Cluster::new(1).with_etcd(&server, &[0]);
     theirs.start_all();
     theirs.await_ready();
     for _ in 0..40 {
-        ask(&theirs, 0, ("kv/put", r#"{"key":"YTA=","value":"dg=="}"#));
+        post(&theirs, 0, ("kv/put", r#"{"key":"YTA=","value":"dg=="}"#));
     }
-    WRITES.iter().for_each(|write| drop(ask(&theirs, 0, *write)));
+    WRITES.iter().for_each(|write| drop(post(&theirs, 0, *write)));
     let mut ours = Cluster::new(3);
     let file = ours.dir().join("snapshot");
     let mut command = Command::new(client);
     isolate(&mut command);
     command.env("ETCDCTL_API", "3").args(["--endpoints", &theirs.url(0, ""), "snapshot", "save"]);
     assert!(command.arg(&file).output().expect("it runs").status.success());
-    let wanted = ask(&theirs, 0, READS[0]);
+    let expected = post(&theirs, 0, READS[0]);
 
     for member in 0..3 {
-        let said = restored(&ours, member, &file);
-        assert!(said.contains("of etcd: v3 keys"), "{said}");
+        let stdout = restore_ok(&ours, member, &file);
+        assert!(stdout.contains("of etcd: v3 keys"), "{stdout}");
         assert!(ours.data_dir(member).join("quorate/from-etcd3").exists());
     }
     ours.start_all();
     ours.await_ready();
     for member in 0..3 {
-        let said = ask(&ours, member, READS[0]);
-        assert_eq!(said["kvs"], wanted["kvs"]);
-        let revision = said["header"]["revision"].as_str().expect("a number");
+        let actual = post(&ours, member, READS[0]);
+        assert_eq!(actual["kvs"], expected["kvs"]);
+        let revision = actual["header"]["revision"].as_str().expect("a number");
         assert!(revision.len() == 10 && revision.starts_with("10000000"), "{revision}");
     }
     let url = ours.url(0, "/v3/kv/range");

@@ -3,44 +3,44 @@
 use std::fs;
 
 use crate::support::cluster::{Cluster, name};
-use crate::support::membership::{add, id_of, join, joining, learners, remove};
-use crate::support::refusal::{Ended, run};
+use crate::support::membership::{add, id_of, join, join_command, learner_count, remove};
+use crate::support::refusal::{ProcessExit, run};
 use crate::support::wait::wait_until;
 use serde_json::json;
 
 /// A cluster of `running` members, and room for others.
-fn with_room(running: usize, size: usize) -> Cluster {
-    running_in(Cluster::new(size), running)
+fn partial_cluster(running: usize, size: usize) -> Cluster {
+    start_first(Cluster::new(size), running)
 }
 
 /// The same, in a given cluster that is not started yet.
-fn running_in(cluster: Cluster, running: usize) -> Cluster {
+fn start_first(cluster: Cluster, running: usize) -> Cluster {
     let first: Vec<usize> = (0..running).collect();
-    let mut cluster = cluster.listing(&first);
+    let mut cluster = cluster.with_initial(&first);
     first.iter().for_each(|member| cluster.start(*member));
     cluster.await_ready();
     cluster
 }
 
-fn refused(cluster: &Cluster, member: usize, list: &str) -> Ended {
-    let ended = run(joining(cluster, member, list));
-    assert!(!cluster.data_dir(member).join("quorate").exists(), "nothing is left: {ended:?}");
-    ended
+fn join_refused(cluster: &Cluster, member: usize, list: &str) -> ProcessExit {
+    let exit = run(join_command(cluster, member, list));
+    assert!(!cluster.data_dir(member).join("quorate").exists(), "nothing is left: {exit:?}");
+    exit
 }
 
 #[test]
-fn a_cluster_grows_from_one_to_three() {
-    grows_to_three(Cluster::new(3));
+fn cluster_grows_from_one_to_three() {
+    grow_to_three(Cluster::new(3));
 }
 
 #[test]
 #[ignore = "slow: runs in the gate"]
-fn a_cluster_with_tls_grows_from_one_to_three() {
-    grows_to_three(Cluster::new(3).with_tls());
+fn tls_cluster_grows_from_one_to_three() {
+    grow_to_three(Cluster::new(3).with_tls());
 }
 
-fn grows_to_three(cluster: Cluster) {
-    let mut cluster = running_in(cluster, 1);
+fn grow_to_three(cluster: Cluster) {
+    let mut cluster = start_first(cluster, 1);
     cluster.put(0, "/before", "1");
     for member in [1, 2] {
         let id = add(&cluster, 0, member);
@@ -53,9 +53,9 @@ fn grows_to_three(cluster: Cluster) {
             listed.any(|other| other["id"] == id.as_str() && other["name"] == name(member))
         });
     }
-    wait_until("all of them vote", || learners(&cluster, 0) == 0);
+    wait_until("all of them vote", || learner_count(&cluster, 0) == 0);
     cluster.put(2, "/after", "1");
-    assert_eq!(cluster.await_equal("/before").at("/node/value"), "1");
+    assert_eq!(cluster.await_converged("/before").at("/node/value"), "1");
     // It has a vote: without the first member, the two others go on.
     cluster.kill(0);
     cluster.put(1, "/without", "it");
@@ -70,8 +70,8 @@ fn grows_to_three(cluster: Cluster) {
 /// repair that (etcd's issue 3505).
 #[test]
 #[ignore = "slow: runs in the gate"]
-fn a_member_that_never_comes_costs_nothing() {
-    let mut cluster = with_room(1, 2);
+fn member_added_with_a_wrong_url_does_not_cost_the_quorum() {
+    let mut cluster = partial_cluster(1, 2);
     let url = cluster.url(0, "/v2/members");
     let body = r#"{"peerURLs":["http://127.0.0.1:9"]}"#;
     let added = cluster.client.post_json(&url, body).expect("answered");
@@ -89,25 +89,25 @@ fn a_member_that_never_comes_costs_nothing() {
     cluster.kill(0);
     cluster.start(0);
     cluster.await_ready();
-    assert_eq!(learners(&cluster, 0), 1);
+    assert_eq!(learner_count(&cluster, 0), 1);
     // Meanwhile a real member can join, and the wrong one can be removed.
     add(&cluster, 0, 1);
-    let list = format!("{},infra9=http://127.0.0.1:9", cluster.list_of(&[0, 1]));
-    let command = joining(&cluster, 1, &list);
-    cluster.start_as(1, command);
+    let list = format!("{},infra9=http://127.0.0.1:9", cluster.peer_list(&[0, 1]));
+    let command = join_command(&cluster, 1, &list);
+    cluster.start_with(1, command);
     cluster.await_ready();
     let wrong = added.at("/id");
     let path = format!("{url}/{}", wrong.as_str().expect("an ID"));
     assert_eq!(cluster.client.delete(&path).expect("answered").status, 204);
-    wait_until("the other votes", || learners(&cluster, 1) == 0);
+    wait_until("the other votes", || learner_count(&cluster, 1) == 0);
     assert_eq!(cluster.get_quorum(1, "/again").at("/node/value"), "1");
 }
 
 /// The API says why a new member does not vote yet.
 #[test]
 #[ignore = "slow: runs in the gate"]
-fn a_learner_says_what_it_waits_for() {
-    let mut cluster = with_room(2, 3);
+fn learner_reports_what_it_waits_for() {
+    let mut cluster = partial_cluster(2, 3);
     let leader = cluster.leader();
     let member = |cluster: &Cluster, id: &str| {
         let url = cluster.url(leader, "/quorate/members");
@@ -123,8 +123,8 @@ fn a_learner_says_what_it_waits_for() {
     });
     let added = member(&cluster, &id);
     assert_eq!((&added["role"], &added["healthy"]), (&json!("learner"), &json!(false)));
-    let words = added["waitsFor"].as_str().expect("words");
-    assert!(words.contains("it must be started"), "{added}");
+    let reason = added["waitsFor"].as_str().expect("words");
+    assert!(reason.contains("it must be started"), "{added}");
     let other = cluster.client.get(&cluster.url(1 - leader, "/quorate/members")).expect("answered");
     assert_eq!(other.status, 403);
     assert!(other.body.contains(&name(leader)), "{other:?}");
@@ -133,10 +133,10 @@ fn a_learner_says_what_it_waits_for() {
     cluster.await_ready();
     wait_until("it votes", || member(&cluster, &id)["role"] == "voter");
     wait_until("it is level", || member(&cluster, &id)["behind"] == 0);
-    let level = member(&cluster, &id);
-    assert_eq!((&level["name"], &level["healthy"]), (&json!(name(2)), &json!(true)), "{level}");
-    let since = level["healthySince"].as_str().expect("a time").to_owned();
-    assert!(level["match"].as_u64() > Some(0) && level["waitsFor"].is_null(), "{level}");
+    let synced = member(&cluster, &id);
+    assert_eq!((&synced["name"], &synced["healthy"]), (&json!(name(2)), &json!(true)), "{synced}");
+    let since = synced["healthySince"].as_str().expect("a time").to_owned();
+    assert!(synced["match"].as_u64() > Some(0) && synced["waitsFor"].is_null(), "{synced}");
     // The member goes down, and comes back.
     cluster.kill(2);
     wait_until("that is noticed", || {
@@ -152,21 +152,21 @@ fn a_learner_says_what_it_waits_for() {
 
 /// Several such members cost nothing either, even if one of the others is lost.
 #[test]
-fn members_that_never_start_do_not_count() {
-    let mut cluster = with_room(3, 5);
+fn unstarted_members_do_not_count_towards_the_quorum() {
+    let mut cluster = partial_cluster(3, 5);
     add(&cluster, 0, 3);
     add(&cluster, 1, 4);
     cluster.kill(2);
     cluster.put(1, "/without", "three");
     assert_eq!(cluster.get_quorum(0, "/without").at("/node/value"), "three");
-    assert_eq!(learners(&cluster, 0), 2);
+    assert_eq!(learner_count(&cluster, 0), 2);
 }
 
 /// A snapshot brings what the log no longer holds.
 #[test]
 #[ignore = "slow: runs in the gate"]
-fn a_newcomer_catches_up_by_snapshot() {
-    let mut cluster = Cluster::new(2).listing(&[0]).with_flags(&["-snapshot-count", "20"]);
+fn new_member_catches_up_by_snapshot() {
+    let mut cluster = Cluster::new(2).with_initial(&[0]).with_flags(&["-snapshot-count", "20"]);
     cluster.start(0);
     cluster.await_ready();
     for number in 0..100 {
@@ -178,41 +178,41 @@ fn a_newcomer_catches_up_by_snapshot() {
     add(&cluster, 0, 1);
     join(&mut cluster, 1, &[0, 1]);
     cluster.await_ready();
-    assert_eq!(cluster.await_equal("/key9").at("/node/value"), "99");
+    assert_eq!(cluster.await_converged("/key9").at("/node/value"), "99");
 }
 
 /// As in the guide for reconfiguration: the member is removed, added again, and started with a new
 /// directory.
 #[test]
-fn a_member_that_lost_its_data_is_replaced() {
+fn member_that_lost_its_data_is_replaced() {
     let mut cluster = Cluster::started(3);
     cluster.put(0, "/kept", "1");
     cluster.kill(2);
     fs::remove_dir_all(cluster.data_dir(2)).expect("the directory is removed");
-    let ended = refused(&cluster, 2, &cluster.list());
+    let exit = join_refused(&cluster, 2, &cluster.initial_cluster());
     let old = id_of(&cluster, 0, 2);
-    ended.assert_refused(1, &format!("member {old} has already been bootstrapped"));
-    assert!(ended.output.contains("remove the member from the cluster and add it again"));
+    exit.assert_refused(1, &format!("member {old} has already been bootstrapped"));
+    assert!(exit.output.contains("remove the member from the cluster and add it again"));
     assert_eq!(remove(&cluster, 0, &old).status, 204);
     let new = add(&cluster, 1, 2);
     assert_ne!(new, old);
     join(&mut cluster, 2, &[0, 1, 2]);
     cluster.await_ready();
     assert_eq!(id_of(&cluster, 0, 2), new);
-    assert_eq!(cluster.await_equal("/kept").at("/node/value"), "1");
+    assert_eq!(cluster.await_converged("/kept").at("/node/value"), "1");
 }
 
 /// In etcd, a lagging member accepts a member that has lost its data, because it does not know that
 /// this member was there before. Together they then write without the members that have everything.
 #[test]
 #[ignore = "slow: runs in the gate"]
-fn a_member_that_lags_takes_nobody_in() {
-    let mut cluster = with_room(3, 4);
+fn lagging_member_alone_cannot_admit_a_joining_member() {
+    let mut cluster = partial_cluster(3, 4);
     let id = add(&cluster, 0, 3);
-    wait_until("all know of it", || learners(&cluster, 2) == 1);
+    wait_until("all know of it", || learner_count(&cluster, 2) == 1);
     cluster.kill(2);
     join(&mut cluster, 3, &[0, 1, 2, 3]);
-    wait_until("it votes", || learners(&cluster, 0) == 0);
+    wait_until("it votes", || learner_count(&cluster, 0) == 0);
     cluster.put(0, "/kept", "1");
     for member in [0, 1, 3] {
         cluster.kill(member);
@@ -220,13 +220,14 @@ fn a_member_that_lags_takes_nobody_in() {
     fs::remove_dir_all(cluster.data_dir(3)).expect("the directory is removed");
     cluster.start(2);
     let url = format!("{}/members", cluster.peer_url(2));
-    let listed = || cluster.client.get(&url).is_ok_and(|answer| answer.body.contains("isLearner"));
+    let listed =
+        || cluster.client.get(&url).is_ok_and(|response| response.body.contains("isLearner"));
     wait_until("the one that lags tells of the learner", listed);
     join(&mut cluster, 3, &[0, 1, 2, 3]);
-    let waits = "waiting to join the cluster: ";
-    wait_until("it says for whom it waits", || cluster.process(3).log().contains(waits));
+    let waiting = "waiting to join the cluster: ";
+    wait_until("it says for whom it waits", || cluster.process(3).log().contains(waiting));
     let log = cluster.process(3).log();
-    let line = log.lines().find(|line| line.contains(waits)).expect("it is there");
+    let line = log.lines().find(|line| line.contains(waiting)).expect("it is there");
     assert!(line.contains("infra2 (no quorum has confirmed its answer"), "{line}");
     assert!(line.contains("infra0 (") && line.contains("infra1 ("), "{line}");
     assert!(!cluster.data_dir(3).join("quorate").exists(), "it takes no place before");
@@ -235,7 +236,7 @@ fn a_member_that_lags_takes_nobody_in() {
     assert_eq!(cluster.process(3).wait().code(), Some(1));
     let log = cluster.process(3).log();
     assert!(log.contains(&format!("quorate: member {id} has already been bootstrapped")), "{log}");
-    cluster.forget(3);
+    cluster.mark_exited(3);
     cluster.await_ready();
     for member in 0..3 {
         assert_eq!(cluster.get_quorum(member, "/kept").at("/node/value"), "1");
@@ -243,46 +244,46 @@ fn a_member_that_lags_takes_nobody_in() {
 }
 
 #[test]
-fn a_list_that_is_not_the_clusters_is_refused() {
-    let cluster = with_room(3, 4);
-    let (all, running) = (cluster.list_of(&[0, 1, 2, 3]), cluster.list_of(&[0, 1, 2]));
+fn join_is_refused_when_the_member_list_differs() {
+    let cluster = partial_cluster(3, 4);
+    let (all, running) = (cluster.peer_list(&[0, 1, 2, 3]), cluster.peer_list(&[0, 1, 2]));
     let cases = [
         (all, "member count is unequal", "infra3 is not a member yet: add it first"),
         (
-            cluster.list_of(&[0, 1, 3]),
+            cluster.peer_list(&[0, 1, 3]),
             "unmatched member while checking PeerURLs",
             "infra3 is not a member yet: add it first",
         ),
     ];
     for (list, cause, hint) in cases {
-        let ended = refused(&cluster, 3, &list);
-        assert!(ended.output.contains("quorate: error validating peerURLs "), "{ended:?}");
-        assert!(ended.output.contains(cause) && ended.output.contains(hint), "{ended:?}");
-        assert!(ended.output.contains("only in -initial-cluster: infra3=http://"), "{ended:?}");
-        assert_eq!(ended.status, Some(1));
+        let exit = join_refused(&cluster, 3, &list);
+        assert!(exit.output.contains("quorate: error validating peerURLs "), "{exit:?}");
+        assert!(exit.output.contains(cause) && exit.output.contains(hint), "{exit:?}");
+        assert!(exit.output.contains("only in -initial-cluster: infra3=http://"), "{exit:?}");
+        assert_eq!(exit.status, Some(1));
     }
-    let ended = refused(&cluster, 3, &running);
-    ended.assert_refused(1, "infra3 not listed in the initial cluster config");
+    let exit = join_refused(&cluster, 3, &running);
+    exit.assert_refused(1, "infra3 not listed in the initial cluster config");
 }
 
 #[test]
-fn nobody_to_join() {
+fn join_is_refused_when_no_peer_is_reachable() {
     let cluster = Cluster::new(2);
-    let ended = refused(&cluster, 1, &cluster.list());
-    ended.assert_refused(
+    let exit = join_refused(&cluster, 1, &cluster.initial_cluster());
+    exit.assert_refused(
         1,
         "cannot fetch cluster info from peer urls: could not retrieve cluster information from the \
          given urls",
     );
-    let asked = format!("hint: {}/members: ", cluster.peer_url(0));
-    assert!(ended.output.contains(&asked), "{ended:?}");
-    assert!(ended.output.contains("-initial-cluster-state new"), "{ended:?}");
+    let hint = format!("hint: {}/members: ", cluster.peer_url(0));
+    assert!(exit.output.contains(&hint), "{exit:?}");
+    assert!(exit.output.contains("-initial-cluster-state new"), "{exit:?}");
 }
 
 /// The list and the cluster may write the same address in different ways.
 #[test]
-fn places_are_compared_and_not_texts() {
-    let mut cluster = with_room(1, 2);
+fn join_compares_peer_urls_by_address() {
+    let mut cluster = partial_cluster(1, 2);
     let port = cluster.peer_url(1).rsplit(':').next().expect("a port").to_owned();
     let address = cluster.peer_url(0);
     let address = address.trim_start_matches("http://").split(':').next().expect("a host");
@@ -303,13 +304,13 @@ fn places_are_compared_and_not_texts() {
 /// join, and to replace a member.
 #[test]
 #[ignore = "slow: runs in the gate"]
-fn auto_finds_out() {
-    let mut cluster = Cluster::new(4).listing(&[0, 1, 2]);
+fn auto_state_forms_joins_and_replaces_members() {
+    let mut cluster = Cluster::new(4).with_initial(&[0, 1, 2]);
     let auto = |cluster: &mut Cluster, member: usize, list: &[usize]| {
         let mut command = cluster.command(member);
-        let list = cluster.list_of(list);
+        let list = cluster.peer_list(list);
         command.args(["-initial-cluster", &list, "-initial-cluster-state", "auto"]);
-        cluster.start_as(member, command);
+        cluster.start_with(member, command);
     };
     for member in 0..3 {
         auto(&mut cluster, member, &[0, 1, 2]);
@@ -324,7 +325,7 @@ fn auto_finds_out() {
     auto(&mut cluster, 2, &[0, 1, 2]);
     assert_eq!(cluster.process(2).wait().code(), Some(1));
     assert!(cluster.process(2).log().contains(" has already been bootstrapped\n"));
-    cluster.forget(2);
+    cluster.mark_exited(2);
     let old = id_of(&cluster, 0, 2);
     assert_eq!(remove(&cluster, 0, &old).status, 204);
     add(&cluster, 1, 2);
@@ -337,5 +338,5 @@ fn auto_finds_out() {
     cluster.kill(0);
     auto(&mut cluster, 0, &[0, 1, 2]);
     cluster.await_member(0);
-    assert_eq!(cluster.await_equal("/kept").at("/node/value"), "1");
+    assert_eq!(cluster.await_converged("/kept").at("/node/value"), "1");
 }

@@ -13,13 +13,13 @@ use std::process::Command;
 use procfs::process::Process;
 
 use support::backup::{backup_command, restore_command};
-use support::chance::{Chance, number};
 use support::cluster::{Cluster, with_ulimits};
-use support::damage::overwrite;
+use support::corruption::overwrite;
 use support::dataset::{self, Dataset, PacedWriter};
-use support::link::Link;
-use support::refusal::refusal;
-use support::wait::{PATIENCE, wait_until, wait_within};
+use support::link::ThrottledLink;
+use support::refusal::refusal_lines;
+use support::rng::{SplitMix64, env_number};
+use support::wait::{WAIT_TIMEOUT, wait_until, wait_within};
 use support::{binary, etcd};
 
 const MB: u64 = 1_000_000;
@@ -28,7 +28,7 @@ const MIB: u64 = 1 << 20;
 const TRANSFER_BYTES: u64 = 150 * MB;
 
 fn is_full_size() -> bool {
-    number("QUORATE_LARGE_FULL").is_some_and(|full| full > 0)
+    env_number("QUORATE_LARGE_FULL").is_some_and(|full| full > 0)
 }
 
 fn sized(default: u64, full: u64) -> u64 {
@@ -38,7 +38,7 @@ fn sized(default: u64, full: u64) -> u64 {
 /// Three members. One is stopped, has missed all data, and is at the far end of a slow link.
 struct Transfer {
     cluster: Cluster,
-    link: Link,
+    link: ThrottledLink,
     data: Dataset,
     follower: usize,
 }
@@ -47,7 +47,7 @@ impl Transfer {
     fn prepare(link_bytes_per_second: u64) -> Self {
         // A busy machine must not cause an election, after which a second transfer is correct.
         let mut cluster = Cluster::new(3).relayed().with_flags(&["-election-timeout", "3000"]);
-        let link = Link::open(&cluster);
+        let link = ThrottledLink::open(&cluster);
         cluster.start_all();
         cluster.await_ready();
         let leader = cluster.leader();
@@ -75,9 +75,9 @@ impl Transfer {
         self.link.resume();
         let Self { cluster, follower, .. } = self;
         let url = cluster.url(*follower, "/v2/keys/?quorum=true");
-        wait_within(3 * PATIENCE, "the follower catches up", || {
+        wait_within(3 * WAIT_TIMEOUT, "the follower catches up", || {
             assert!(cluster.installed_snapshots(*follower) <= 1, "one snapshot was not enough");
-            cluster.client.get(&url).ok().filter(|answer| answer.status == 200)
+            cluster.client.get(&url).ok().filter(|response| response.status == 200)
         });
         self.data.assert_stored(&cluster.url(*follower, ""));
         assert_eq!(cluster.installed_snapshots(*follower), 1);
@@ -112,7 +112,7 @@ fn assert_transfer_resumes(interrupt: impl FnOnce(&mut Transfer)) {
 
 #[test]
 fn transfer_resumes_after_its_connections_are_cut() {
-    assert_transfer_resumes(|transfer| transfer.link.cut());
+    assert_transfer_resumes(|transfer| transfer.link.disconnect());
 }
 
 #[test]
@@ -141,8 +141,8 @@ fn run_with_heap_limit(command: &Command) {
 /// Starts the only member, and returns its client URL.
 fn start_with_heap_limit(cluster: &mut Cluster) -> String {
     let mut command = cluster.command(0);
-    command.args(["-initial-cluster", &cluster.list()]);
-    cluster.start_as(0, with_heap_limit(&command));
+    command.args(["-initial-cluster", &cluster.initial_cluster()]);
+    cluster.start_with(0, with_heap_limit(&command));
     cluster.await_ready();
     cluster.url(0, "")
 }
@@ -171,7 +171,7 @@ fn store_of_four_times_the_heap_limit_is_served_backed_up_and_restarted() {
     run_with_heap_limit(&backup_command(&binary(), &url, &file));
     assert_eq!(dataset::hash(&restore_with_heap_limit(&file).url(0, ""), 0), hash, "of the backup");
 
-    if let Some(program) = etcd::client_for("etcdctl snapshot save of a large store") {
+    if let Some(program) = etcd::client_or_skip("etcdctl snapshot save of a large store") {
         let line = ["snapshot", "save", &file.to_string_lossy()];
         let saved = etcd::etcdctl(&program, &cluster, "", &line);
         assert!(saved.status.success(), "{saved:?}");
@@ -203,7 +203,7 @@ fn disk_use_and_memory_stay_bounded_under_overwrites_with_compaction() {
     /// The log has a fixed size, which would dominate a small store.
     const WAL_LIMIT: u64 = 320 * MIB;
     /// So have the segments that the last two checkpoints have replaced: twice 32 MiB each.
-    const REPLACED: u64 = 128 * MIB;
+    const REPLACED_BYTES: u64 = 128 * MIB;
     let live = sized(100 * MB, 1000 * MB);
     let mut cluster = Cluster::started(1);
     let (url, dir, id) = (cluster.url(0, ""), cluster.data_dir(0), cluster.process(0).id());
@@ -211,18 +211,18 @@ fn disk_use_and_memory_stay_bounded_under_overwrites_with_compaction() {
     data.write_all(&url);
 
     // In random order, old segments become garbage only in part, and have to be rewritten.
-    let (mut random, batches) = (Chance(1), data.batches());
+    let (mut rng, batches) = (SplitMix64(1), data.batches());
     let (mut disk, mut wal, mut memory) = (0, 0, [0; ROUNDS]);
     for peak in &mut memory {
         for _ in 0..COMPACTIONS_PER_ROUND {
             let mut revision = 0;
             for _ in 0..batches.div_ceil(COMPACTIONS_PER_ROUND) {
-                revision = data.write_batch(&url, random.below(batches));
+                revision = data.write_batch(&url, rng.below(batches));
                 *peak = anonymous_memory(id).max(*peak);
             }
             let log = disk_use(&dir.join("quorate/wal"));
             wal = wal.max(log);
-            disk = disk.max(disk_use(&dir).saturating_sub(sized(log + REPLACED, 0)));
+            disk = disk.max(disk_use(&dir).saturating_sub(sized(log + REPLACED_BYTES, 0)));
             dataset::compact(&url, revision);
         }
     }
@@ -267,12 +267,12 @@ fn start_is_refused_with_the_file_name_if_a_segment_is_damaged() {
 
     cluster.start(0);
     assert_eq!(cluster.process(0).wait().code(), Some(1));
-    let message = refusal(&cluster.process(0).log()).join("\n");
+    let message = refusal_lines(&cluster.process(0).log()).join("\n");
     assert!(message.contains(&name), "{name} is not in: {message}");
 }
 
 /// Damages a segment below a running member, and has it read all values. Returns its last words.
-fn exit_after(damage: impl FnOnce(&Path)) -> String {
+fn log_after_corruption(damage: impl FnOnce(&Path)) -> String {
     let mut cluster = Cluster::started(1);
     Dataset::new("data", 40 * MB).write_all(&cluster.url(0, ""));
     wait_until("a checkpoint is saved", || cluster.process(0).log().contains("saved a snapshot"));
@@ -291,12 +291,13 @@ fn exit_after(damage: impl FnOnce(&Path)) -> String {
 #[test]
 fn member_exits_with_the_file_name_when_it_reads_a_damaged_value() {
     let mut name = String::new();
-    let log = exit_after(|segment| name = flip_middle_byte(segment));
+    let log = log_after_corruption(|segment| name = flip_middle_byte(segment));
     assert!(log.contains(&format!("wrong checksum in quorate/segments/{name}")), "{log}");
 }
 
 #[test]
 fn member_exits_with_a_message_when_a_mapped_page_cannot_be_read() {
-    let log = exit_after(|segment| fs::write(segment, "").expect("the segment is truncated"));
+    let log =
+        log_after_corruption(|segment| fs::write(segment, "").expect("the segment is truncated"));
     assert!(log.contains("cannot read a mapped file"), "{log}");
 }

@@ -2,37 +2,38 @@
 
 use serde_json::json;
 
-use crate::support::client::Answer;
+use crate::support::client::TestResponse;
 use crate::support::cluster::Cluster;
-use crate::support::membership::{add, join, learners};
+use crate::support::membership::{add, join, learner_count};
 use crate::support::wait::{wait_for, wait_until};
 
-fn call(cluster: &Cluster, asked: usize, method: &str, body: &serde_json::Value) -> Answer {
-    let url = cluster.url(asked, &format!("/v3/cluster/member/{method}"));
+fn call(cluster: &Cluster, via: usize, method: &str, body: &serde_json::Value) -> TestResponse {
+    let url = cluster.url(via, &format!("/v3/cluster/member/{method}"));
     cluster.client.post_json(&url, &body.to_string()).expect("the member responds")
 }
 
-fn promote(cluster: &Cluster, asked: usize, id: &str) -> Answer {
-    call(cluster, asked, "promote", &json!({"ID": id}))
+fn promote(cluster: &Cluster, via: usize, id: &str) -> TestResponse {
+    call(cluster, via, "promote", &json!({"ID": id}))
 }
 
-fn assert_not_in_sync(response: &Answer) {
+fn assert_not_in_sync(response: &TestResponse) {
     assert_eq!(response.status, 412, "{response:?}");
     assert!(response.body.contains("which is in sync with leader"), "{response:?}");
 }
 
 /// Waits until the leader reports a learner that waits for these words.
-pub(crate) fn await_learner(cluster: &Cluster, words: &str) {
-    wait_until(&format!("the learner waits for {words:?}"), || {
+pub(crate) fn await_learner(cluster: &Cluster, reason: &str) {
+    wait_until(&format!("the learner waits for {reason:?}"), || {
         let report = cluster.client.get(&cluster.url(cluster.leader(), "/quorate/members"));
-        report.is_ok_and(|report| report.body.contains(words))
+        report.is_ok_and(|report| report.body.contains(reason))
     });
 }
 
 #[test]
 fn learner_is_not_promoted_until_asked() {
     let (learner, plain) = (3, 4);
-    let mut cluster = Cluster::new(5).listing(&[0, 1, 2]).with_flags(&["-snapshot-count", "10"]);
+    let mut cluster =
+        Cluster::new(5).with_initial(&[0, 1, 2]).with_flags(&["-snapshot-count", "10"]);
     (0..3).for_each(|member| cluster.start(member));
     cluster.await_ready();
     let body = json!({"peerURLs": [cluster.peer_url(learner)], "isLearner": true});
@@ -51,15 +52,15 @@ fn learner_is_not_promoted_until_asked() {
     add(&cluster, 0, plain);
     join(&mut cluster, plain, &[0, 1, 2, learner, plain]);
     cluster.await_member(plain);
-    wait_until("the plain member has a vote", || learners(&cluster, plain) == 1);
+    wait_until("the plain member has a vote", || learner_count(&cluster, plain) == 1);
     await_learner(&cluster, "a client must promote it");
 
     // Only the leader knows that the learner is down.
     cluster.kill(learner);
     await_learner(&cluster, "the leader does not hear from it");
     let follower = (cluster.leader() + 1) % 3;
-    for asked in [cluster.leader(), follower] {
-        assert_not_in_sync(&promote(&cluster, asked, id));
+    for via in [cluster.leader(), follower] {
+        assert_not_in_sync(&promote(&cluster, via, id));
     }
     cluster.start(learner);
     await_learner(&cluster, "a client must promote it");
@@ -69,6 +70,6 @@ fn learner_is_not_promoted_until_asked() {
         (response.status == 200).then_some(response)
     });
     assert!(!promoted.body.contains("isLearner"), "{promoted:?}");
-    let again = promote(&cluster, 0, id);
-    assert_eq!(again.at("/message"), "etcdserver: can only promote a learner member");
+    let repeated = promote(&cluster, 0, id);
+    assert_eq!(repeated.at("/message"), "etcdserver: can only promote a learner member");
 }

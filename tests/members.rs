@@ -3,52 +3,52 @@
 use std::collections::BTreeSet;
 
 use crate::support::cluster::Cluster;
-use crate::support::membership::{add, id_of, join, learners, listed, remove};
+use crate::support::membership::{add, id_of, join, learner_count, list_members, remove};
 use crate::support::wait::{wait_for, wait_until};
 use serde_json::json;
 
 /// The messages and the exit status are etcd's, also when the member is started again.
 #[test]
-fn a_removed_member_stops_and_stays_away() {
+fn removed_member_exits_and_cannot_restart() {
     let mut cluster = Cluster::started(3);
     cluster.put(0, "/kept", "1");
     let leader = cluster.leader();
     let others: Vec<usize> = (0..3).filter(|member| *member != leader).collect();
-    let gone = id_of(&cluster, others[0], leader);
-    assert_eq!(remove(&cluster, others[0], &gone).status, 204, "a leader can be removed too");
-    for again in 0..2 {
+    let removed = id_of(&cluster, others[0], leader);
+    assert_eq!(remove(&cluster, others[0], &removed).status, 204, "a leader can be removed too");
+    for attempt in 0..2 {
         assert_eq!(cluster.process(leader).wait().code(), Some(0));
         let log = cluster.process(leader).log();
         for line in [
             "the member has been permanently removed from the cluster",
             "the data-dir used by this member must be removed.",
         ] {
-            assert!(log.contains(line), "start {again}: {log}");
+            assert!(log.contains(line), "start {attempt}: {log}");
         }
-        cluster.forget(leader);
-        if again == 0 {
+        cluster.mark_exited(leader);
+        if attempt == 0 {
             cluster.start(leader);
         }
     }
-    let answer = remove(&cluster, others[1], &gone);
-    assert_eq!(answer.status, 410);
-    assert_eq!(answer.at("/message"), format!("Member permanently removed: {gone}"));
+    let response = remove(&cluster, others[1], &removed);
+    assert_eq!(response.status, 410);
+    assert_eq!(response.at("/message"), format!("Member permanently removed: {removed}"));
     let update = cluster.client.put_json(
-        &cluster.url(others[0], &format!("/v2/members/{gone}")),
+        &cluster.url(others[0], &format!("/v2/members/{removed}")),
         r#"{"peerURLs":["http://127.0.0.1:1"]}"#,
     );
     assert_eq!(update.expect("answered").status, 410);
     cluster.put(others[0], "/kept", "2");
     assert_eq!(cluster.get_quorum(others[1], "/kept").at("/node/value"), "2");
     wait_until("both list two members", || {
-        others.iter().all(|asked| listed(&cluster, *asked).len() == 2)
+        others.iter().all(|via| list_members(&cluster, *via).len() == 2)
     });
 }
 
 /// An ID depends on the URLs and the current second, but no ID is ever used again.
 #[test]
-fn who_was_removed_can_be_added_again_within_a_second() {
-    let mut cluster = Cluster::new(2).listing(&[0]);
+fn member_added_again_within_a_second_gets_a_new_id() {
+    let mut cluster = Cluster::new(2).with_initial(&[0]);
     cluster.start(0);
     cluster.await_ready();
     let mut used = BTreeSet::new();
@@ -61,7 +61,7 @@ fn who_was_removed_can_be_added_again_within_a_second() {
 
 /// A removal that would leave too few started members is refused with the reason.
 #[test]
-fn the_quorum_is_kept() {
+fn removal_that_would_lose_the_quorum_is_refused() {
     let cluster = Cluster::started(1);
     let id = id_of(&cluster, 0, 0);
     let refused = cluster.client.delete(&cluster.url(0, &format!("/v2/members/{id}")));
@@ -69,29 +69,32 @@ fn the_quorum_is_kept() {
     assert_eq!((refused.status, refused.at("/message")), (500, json!("Internal Server Error")));
     let cause = refused.header("X-Quorate-Cause").expect("it says why");
     assert!(cause.contains("not enough started members"), "{cause}");
-    assert_eq!(listed(&cluster, 0).len(), 1);
+    assert_eq!(list_members(&cluster, 0).len(), 1);
 }
 
 /// Members of a cluster can move: their URLs change, and the others find them there.
 #[test]
-fn peer_urls_change() {
+fn peer_urls_can_be_updated() {
     let cluster = Cluster::started(3);
     let id = id_of(&cluster, 0, 1);
     let path = format!("/v2/members/{id}");
     let put = |urls: &str| {
         let body = format!("{{\"peerURLs\":[{urls}]}}");
         wait_for("the change is answered", || {
-            let answer = cluster.client.put_json(&cluster.url(2, &path), &body).ok()?;
-            (answer.status != 500).then_some(answer)
+            let response = cluster.client.put_json(&cluster.url(2, &path), &body).ok()?;
+            (response.status != 500).then_some(response)
         })
     };
-    let (own, taken) = (cluster.peer_url(1), cluster.peer_url(0));
-    let answer = put(&format!("\"{taken}\""));
-    assert_eq!((answer.status, answer.at("/message")), (409, json!("membership: peerURL exists")));
-    assert_eq!(put(&format!("\"{own}\",\"http://127.0.0.1:9\"")).status, 204);
+    let (current, taken) = (cluster.peer_url(1), cluster.peer_url(0));
+    let response = put(&format!("\"{taken}\""));
+    assert_eq!(
+        (response.status, response.at("/message")),
+        (409, json!("membership: peerURL exists"))
+    );
+    assert_eq!(put(&format!("\"{current}\",\"http://127.0.0.1:9\"")).status, 204);
     wait_until("all list both URLs", || {
-        (0..3).all(|asked| {
-            let listed = cluster.client.get(&cluster.url(asked, "/v2/members")).expect("answered");
+        (0..3).all(|via| {
+            let listed = cluster.client.get(&cluster.url(via, "/v2/members")).expect("answered");
             listed.body.contains("\"http://127.0.0.1:9\"")
         })
     });
@@ -102,8 +105,8 @@ fn peer_urls_change() {
 /// acknowledged. etcd drops what it does not know to be committed.
 #[test]
 #[ignore = "slow: runs in the gate"]
-fn one_member_is_made_a_cluster() {
-    let mut cluster = Cluster::new(4).listing(&[0, 1, 2]);
+fn force_new_cluster_keeps_acknowledged_writes() {
+    let mut cluster = Cluster::new(4).with_initial(&[0, 1, 2]);
     (0..3).for_each(|member| cluster.start(member));
     cluster.await_ready();
     let ids: Vec<String> = (0..3).map(|member| id_of(&cluster, 0, member)).collect();
@@ -114,18 +117,19 @@ fn one_member_is_made_a_cluster() {
     cluster.kill_all();
     let mut command = cluster.command(0);
     command.arg("-force-new-cluster");
-    cluster.start_as(0, command);
+    cluster.start_with(0, command);
     cluster.await_member(0);
-    let kept = cluster.get_quorum(0, "/kept");
-    assert_eq!(kept.at("/node/value"), "49");
-    assert_eq!(kept.at("/node/modifiedIndex"), last);
-    let left: Vec<_> = listed(&cluster, 0).iter().map(|member| member["id"].clone()).collect();
-    assert_eq!(left, [json!(ids[0])]);
+    let stored = cluster.get_quorum(0, "/kept");
+    assert_eq!(stored.at("/node/value"), "49");
+    assert_eq!(stored.at("/node/modifiedIndex"), last);
+    let remaining: Vec<_> =
+        list_members(&cluster, 0).iter().map(|member| member["id"].clone()).collect();
+    assert_eq!(remaining, [json!(ids[0])]);
     // If the others come back, they learn that they were removed.
     cluster.start(1);
     assert_eq!(cluster.process(1).wait().code(), Some(0));
     assert!(cluster.process(1).log().contains("has been permanently removed"));
-    cluster.forget(1);
+    cluster.mark_exited(1);
     cluster.terminate(0);
     cluster.start(0);
     cluster.await_member(0);
@@ -135,7 +139,7 @@ fn one_member_is_made_a_cluster() {
     let new = add(&cluster, 0, 3);
     join(&mut cluster, 3, &[0, 3]);
     cluster.await_member(3);
-    wait_until("it votes", || learners(&cluster, 3) == 0);
+    wait_until("it votes", || learner_count(&cluster, 3) == 0);
     for read in [cluster.get_quorum(3, "/kept"), cluster.get_local(3, "/kept")] {
         assert_eq!(
             (read.at("/node/value"), read.at("/node/modifiedIndex")),
@@ -146,5 +150,5 @@ fn one_member_is_made_a_cluster() {
     assert_eq!(cluster.get_quorum(0, "/kept").at("/node/value"), "50");
     let members: BTreeSet<String> = [0, 3].map(|member| id_of(&cluster, 3, member)).into();
     assert_eq!(members, [ids[0].clone(), new].into());
-    assert_eq!(listed(&cluster, 3).len(), 2);
+    assert_eq!(list_members(&cluster, 3).len(), 2);
 }

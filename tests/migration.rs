@@ -7,28 +7,28 @@
 use std::path::Path;
 use std::process::Command;
 
-use crate::support::chance::number;
-use crate::support::client::Watch;
+use crate::support::client::WatchStream;
 use crate::support::cluster::{Cluster, isolate, name};
 use crate::support::etcd;
-use crate::support::pulse::{Cause, Gaps, Pulse};
+use crate::support::rng::env_number;
 use crate::support::wait::{wait_for, wait_until};
-use crate::support::writer::{ACKED, Writer};
+use crate::support::write_gaps::{GapCause, WriteGaps, WriteProbe};
+use crate::support::writer::{ACKED_DIR, BackgroundWriter};
 use serde_json::{Value, json};
 
 /// The members of etcd at the beginning. Members 3, 4 and 5 take their places.
-const OLD: [usize; 3] = [0, 1, 2];
+const ETCD_MEMBERS: [usize; 3] = [0, 1, 2];
 
-fn old(etcd: &Path) -> Cluster {
-    let mut cluster = Cluster::new(6).listing(&OLD).with_etcd(etcd, &OLD);
-    OLD.iter().for_each(|member| cluster.start(*member));
+fn etcd_cluster(etcd: &Path) -> Cluster {
+    let mut cluster = Cluster::new(6).with_initial(&ETCD_MEMBERS).with_etcd(etcd, &ETCD_MEMBERS);
+    ETCD_MEMBERS.iter().for_each(|member| cluster.start(*member));
     cluster.await_ready();
     cluster
 }
 
 /// Writes keys of every kind, some with a time to live, some in order.
 fn fill(cluster: &Cluster) {
-    for key in 0..number("QUORATE_MIGRATION_KEYS").unwrap_or(200) {
+    for key in 0..env_number("QUORATE_MIGRATION_KEYS").unwrap_or(200) {
         let member = usize::try_from(key % 3).expect("a small number");
         cluster.put(member, &format!("/dir{}/key{key}", key % 7), "value");
     }
@@ -36,28 +36,23 @@ fn fill(cluster: &Cluster) {
     for n in 0..20 {
         let queued = cluster.client.post(&format!("{url}/queue"), &format!("value={n}"));
         assert_eq!(queued.expect("an answer").status, 201);
-        let dated = cluster.client.put(&format!("{url}/dated/{n}"), "value=late&ttl=80000");
-        assert_eq!(dated.expect("an answer").status, 201);
+        let with_ttl = cluster.client.put(&format!("{url}/dated/{n}"), "value=late&ttl=80000");
+        assert_eq!(with_ttl.expect("an answer").status, 201);
     }
 }
 
 /// What a member lists, without the `ttl`, which counts down.
 fn listing(cluster: &Cluster, member: usize) -> Value {
-    let answer = cluster.get_local(member, "/?recursive=true&sorted=true");
-    let mut nodes = answer.at("/node");
-    forget_ttl(&mut nodes);
+    let response = cluster.get_local(member, "/?recursive=true&sorted=true");
+    let mut nodes = response.at("/node");
+    strip_ttl(&mut nodes);
     nodes
 }
 
-fn forget_ttl(node: &mut Value) {
+fn strip_ttl(node: &mut Value) {
     let Some(fields) = node.as_object_mut() else { return };
     fields.remove("ttl");
-    fields
-        .get_mut("nodes")
-        .and_then(Value::as_array_mut)
-        .into_iter()
-        .flatten()
-        .for_each(forget_ttl);
+    fields.get_mut("nodes").and_then(Value::as_array_mut).into_iter().flatten().for_each(strip_ttl);
 }
 
 /// Waits until these members list the same.
@@ -69,41 +64,41 @@ fn await_same(cluster: &Cluster, members: &[usize]) {
 }
 
 /// Adds a member of Quorate through the API, starts it, and waits until it takes part.
-fn add(cluster: &mut Cluster, asked: usize, member: usize, members: &[usize]) {
+fn add(cluster: &mut Cluster, via: usize, member: usize, members: &[usize]) {
     let body = format!("{{\"peerURLs\":[\"{}\"]}}", cluster.peer_url(member));
     let added = wait_for("the addition is answered", || {
-        let url = cluster.url(asked, "/v2/members");
-        cluster.client.post_json(&url, &body).ok().filter(|answer| answer.status != 500)
+        let url = cluster.url(via, "/v2/members");
+        cluster.client.post_json(&url, &body).ok().filter(|response| response.status != 500)
     });
     assert_eq!(added.status, 201, "{added:?}");
     let mut command = cluster.command(member);
-    command.args(["-initial-cluster", &cluster.list_of(members)]);
+    command.args(["-initial-cluster", &cluster.peer_list(members)]);
     command.args(["-initial-cluster-state", "existing"]);
-    cluster.start_as(member, command);
+    cluster.start_with(member, command);
     cluster.await_member(member);
 }
 
 /// The ID of a member, as text.
-fn id_of(cluster: &Cluster, asked: usize, member: usize) -> String {
+fn id_of(cluster: &Cluster, via: usize, member: usize) -> String {
     wait_for("the members are listed", || {
-        let answer = cluster.client.get(&cluster.url(asked, "/v2/members")).ok()?;
-        let listed = answer.at("/members").as_array()?.clone();
+        let response = cluster.client.get(&cluster.url(via, "/v2/members")).ok()?;
+        let listed = response.at("/members").as_array()?.clone();
         let found = listed.into_iter().find(|other| other["name"] == json!(name(member)))?;
         found["id"].as_str().map(str::to_owned)
     })
 }
 
 /// Removes a member through the API. If its process runs, it exits by itself.
-fn remove(cluster: &mut Cluster, asked: usize, member: usize) {
-    let id = id_of(cluster, asked, member);
-    let url = cluster.url(asked, &format!("/v2/members/{id}"));
+fn remove(cluster: &mut Cluster, via: usize, member: usize) {
+    let id = id_of(cluster, via, member);
+    let url = cluster.url(via, &format!("/v2/members/{id}"));
     wait_until("it is removed", || {
-        let answer = cluster.client.delete(&url);
-        answer.is_ok_and(|answer| [204, 410].contains(&answer.status))
+        let response = cluster.client.delete(&url);
+        response.is_ok_and(|response| [204, 410].contains(&response.status))
     });
-    if cluster.runs(member) {
+    if cluster.is_running(member) {
         cluster.process(member).wait();
-        cluster.forget(member);
+        cluster.mark_exited(member);
     }
 }
 
@@ -121,7 +116,7 @@ fn move_leader(cluster: &Cluster, from: usize, to: usize) {
 }
 
 /// The next event of a watch, without the `ttl`, which counts down.
-fn next_event(watch: &mut Watch) -> Value {
+fn next_event(watch: &mut WatchStream) -> Value {
     let mut event = watch.next_event().expect("an event");
     for node in ["node", "prevNode"] {
         if let Some(fields) = event.get_mut(node).and_then(Value::as_object_mut) {
@@ -136,17 +131,18 @@ fn next_event(watch: &mut Watch) -> Value {
 }
 
 /// Makes changes of every kind, each through another member. Returns the number of their events.
-fn change_everything(cluster: &Cluster, members: &[usize]) -> usize {
-    let mut turn = members.iter().cycle();
-    let mut ask = |method: &str, path: &str, form: &str| {
-        let url = cluster.url(*turn.next().expect("a cycle"), &format!("/v2/keys/watched{path}"));
-        let answer = match method {
+fn emit_all_event_kinds(cluster: &Cluster, members: &[usize]) -> usize {
+    let mut targets = members.iter().cycle();
+    let mut send = |method: &str, path: &str, form: &str| {
+        let url =
+            cluster.url(*targets.next().expect("a cycle"), &format!("/v2/keys/watched{path}"));
+        let response = match method {
             "PUT" => cluster.client.put(&url, form),
             "POST" => cluster.client.post(&url, form),
             _ => cluster.client.delete(&url),
         };
-        let answer = answer.expect("an answer");
-        assert!(answer.status < 300, "{method} {path} {form}: {answer:?}");
+        let response = response.expect("an answer");
+        assert!(response.status < 300, "{method} {path} {form}: {response:?}");
     };
     let changes = [
         ("PUT", "/a", "value=1"),
@@ -162,13 +158,13 @@ fn change_everything(cluster: &Cluster, members: &[usize]) -> usize {
         ("DELETE", "/a?prevValue=3", ""),
         ("DELETE", "/deep?recursive=true", ""),
     ];
-    changes.iter().for_each(|(method, path, form)| ask(method, path, form));
+    changes.iter().for_each(|(method, path, form)| send(method, path, form));
     // Two of them expire.
     changes.len() + 2
 }
 
-fn joins_and_lists_the_same(etcd: &Path) {
-    let mut cluster = old(etcd);
+fn check_join(etcd: &Path) {
+    let mut cluster = etcd_cluster(etcd);
     fill(&cluster);
     let members = [0, 1, 2, 3];
     add(&mut cluster, 0, 3, &members);
@@ -176,7 +172,7 @@ fn joins_and_lists_the_same(etcd: &Path) {
     let path = "/v2/keys/watched?wait=true&recursive=true&stream=true";
     let mut watches =
         members.map(|member| cluster.client.watch(&cluster.url(member, path)).expect("a watch"));
-    let count = change_everything(&cluster, &members);
+    let count = emit_all_event_kinds(&cluster, &members);
     for _ in 0..count {
         let events = watches.each_mut().map(next_event);
         assert!(events.iter().all(|event| *event == events[0]), "{events:#?}");
@@ -191,21 +187,21 @@ fn joins_and_lists_the_same(etcd: &Path) {
 }
 
 #[test]
-fn a_member_joins_three_of_etcd_and_lists_the_same() {
-    let Some(etcd) = etcd::server_for("joining a cluster of etcd") else { return };
-    joins_and_lists_the_same(&etcd);
+fn member_joins_etcd_3_4_with_the_same_keys_and_events() {
+    let Some(etcd) = etcd::server_or_skip("joining a cluster of etcd") else { return };
+    check_join(&etcd);
 }
 
 #[test]
 #[ignore = "slow: runs in the gate"]
-fn a_member_joins_three_of_2_3_and_lists_the_same() {
-    let Some(etcd) = etcd::old_server_for("joining a cluster of etcd") else { return };
-    joins_and_lists_the_same(&etcd);
+fn member_joins_etcd_2_3_with_the_same_keys_and_events() {
+    let Some(etcd) = etcd::server_2_3_or_skip("joining a cluster of etcd") else { return };
+    check_join(&etcd);
 }
 
 /// How the members of etcd leave.
 #[derive(Clone, Copy, PartialEq)]
-enum Going {
+enum RemovalMode {
     /// They are removed after leadership was moved away.
     Planned,
     /// They are removed without a handover, even the leader.
@@ -214,35 +210,35 @@ enum Going {
     Killed,
 }
 
-fn one_by_one(etcd: &Path, going: Going) {
-    let mut cluster = old(etcd);
+fn migrate(etcd: &Path, mode: RemovalMode) {
+    let mut cluster = etcd_cluster(etcd);
     fill(&cluster);
-    let writer = Writer::start(&cluster.client_urls());
-    let pulse = Pulse::start(cluster.client_urls());
-    let mut gaps = Gaps::default();
-    let mut members: Vec<usize> = OLD.to_vec();
-    pulse.take();
+    let writer = BackgroundWriter::start(&cluster.client_urls());
+    let pulse = WriteProbe::start(cluster.client_urls());
+    let mut gaps = WriteGaps::default();
+    let mut members: Vec<usize> = ETCD_MEMBERS.to_vec();
+    pulse.take_longest_gap();
     for (old, new) in [(0, 3), (1, 4), (2, 5)] {
         members.push(new);
         add(&mut cluster, old, new, &members.clone());
-        gaps.note(Cause::Planned, "addition", pulse.take());
-        match going {
-            Going::Planned if cluster.leader() == old => {
+        gaps.record(GapCause::Planned, "addition", pulse.take_longest_gap());
+        match mode {
+            RemovalMode::Planned if cluster.leader() == old => {
                 move_leader(&cluster, old, new);
-                gaps.note(Cause::Planned, "hand-over", pulse.take());
+                gaps.record(GapCause::Planned, "hand-over", pulse.take_longest_gap());
             }
-            Going::Killed => {
+            RemovalMode::Killed => {
                 cluster.kill(old);
                 cluster.put(new, "/killed", "one");
-                gaps.note(Cause::Sigkill, "SIGKILL", pulse.take());
+                gaps.record(GapCause::Sigkill, "SIGKILL", pulse.take_longest_gap());
             }
-            Going::Planned | Going::Unprepared => {}
+            RemovalMode::Planned | RemovalMode::Unprepared => {}
         }
         remove(&mut cluster, new, old);
         cluster.put(new, "/removed", "one");
-        let unprepared = going == Going::Unprepared;
-        let cause = if unprepared { Cause::Unprepared } else { Cause::Planned };
-        gaps.note(cause, "removal", pulse.take());
+        let unprepared = mode == RemovalMode::Unprepared;
+        let cause = if unprepared { GapCause::NoHandover } else { GapCause::Planned };
+        gaps.record(cause, "removal", pulse.take_longest_gap());
         members.retain(|member| *member != old);
     }
     cluster.put(3, "/last", "1");
@@ -252,21 +248,21 @@ fn one_by_one(etcd: &Path, going: Going) {
     println!("{} writes were acknowledged", acknowledged.len());
     await_same(&cluster, &members);
     assert!(acknowledged.len() > 50, "{}", acknowledged.len());
-    let listed = cluster.get_local(3, &format!("{ACKED}?recursive=true"));
-    acknowledged.assert_kept(&listed);
-    stands_alone(&mut cluster, &members);
-    if number("QUORATE_MIGRATION_GAPS").is_some_and(|held| held > 0) {
-        gaps.hold();
+    let listed = cluster.get_local(3, &format!("{ACKED_DIR}?recursive=true"));
+    acknowledged.assert_stored(&listed);
+    assert_migrated(&mut cluster, &members);
+    if env_number("QUORATE_MIGRATION_GAPS").is_some_and(|enforce| enforce > 0) {
+        gaps.assert_within_limits();
     }
 }
 
 /// Checks that the cluster is now one of Quorate, whatever release it had.
-fn stands_alone(cluster: &mut Cluster, members: &[usize]) {
+fn assert_migrated(cluster: &mut Cluster, members: &[usize]) {
     wait_until("the cluster is of Quorate's version", || {
         members.iter().all(|member| {
-            let answer = cluster.client.get(&cluster.url(*member, "/version"));
-            answer.is_ok_and(|answer| {
-                answer.body == r#"{"etcdserver":"3.4.45","etcdcluster":"3.4.0"}"#
+            let response = cluster.client.get(&cluster.url(*member, "/version"));
+            response.is_ok_and(|response| {
+                response.body == r#"{"etcdserver":"3.4.45","etcdcluster":"3.4.0"}"#
             })
         })
     });
@@ -282,21 +278,21 @@ fn stands_alone(cluster: &mut Cluster, members: &[usize]) {
 
 #[test]
 #[ignore = "slow: runs in the gate"]
-fn one_by_one_under_a_continuous_writer() {
-    let Some(etcd) = etcd::server_for("moving over one by one") else { return };
-    one_by_one(&etcd, Going::Planned);
+fn rolling_migration_from_etcd_3_4_loses_no_writes() {
+    let Some(etcd) = etcd::server_or_skip("moving over one by one") else { return };
+    migrate(&etcd, RemovalMode::Planned);
 }
 
 #[test]
 #[ignore = "slow: runs in the gate"]
-fn one_by_one_after_each_was_killed() {
-    let Some(etcd) = etcd::server_for("moving over killed members") else { return };
-    one_by_one(&etcd, Going::Killed);
+fn rolling_migration_of_killed_members_loses_no_writes() {
+    let Some(etcd) = etcd::server_or_skip("moving over killed members") else { return };
+    migrate(&etcd, RemovalMode::Killed);
 }
 
 #[test]
 #[ignore = "slow: runs in the gate"]
-fn one_by_one_from_2_3() {
-    let Some(etcd) = etcd::old_server_for("moving over one by one") else { return };
-    one_by_one(&etcd, Going::Unprepared);
+fn rolling_migration_from_etcd_2_3_loses_no_writes() {
+    let Some(etcd) = etcd::server_2_3_or_skip("moving over one by one") else { return };
+    migrate(&etcd, RemovalMode::Unprepared);
 }

@@ -10,23 +10,23 @@ use serde_json::Value;
 use crate::support::cluster::Cluster;
 use crate::support::generated::root;
 use crate::support::wait::{wait_for, wait_until};
-use crate::support::{Missing, left_out, sandbox};
+use crate::support::{SkipReason, report_skipped, sandbox};
 
 /// Labels that Prometheus itself adds to each metric.
-const ADDED: [&str; 2] = ["job", "instance"];
+const TARGET_LABELS: [&str; 2] = ["job", "instance"];
 
 type Labels = BTreeSet<String>;
 
 /// A query, and the texts that show its labels.
 #[derive(Debug)]
-struct Query {
+struct PromQuery {
     expression: String,
-    shown: String,
+    template: String,
 }
 
 /// What a query asks for: metrics with labels that it compares, and labels that it groups by.
 #[derive(Debug, Default, PartialEq)]
-struct Asked {
+struct QueryNames {
     metrics: BTreeMap<String, Labels>,
     groups: Labels,
 }
@@ -36,84 +36,88 @@ fn read(file: &str) -> String {
     fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
-fn alerts() -> Vec<Query> {
+fn alerts() -> Vec<PromQuery> {
     let text = read("alerts.yml");
     let rules = text.split("- alert: ").skip(1);
     let query = |rule: &str| {
         let expression = rule.lines().find_map(|line| line.trim().strip_prefix("expr: "));
         let expression = expression.expect("an alert has an expression on one line").to_owned();
-        Query { expression, shown: rule.replace("$labels.", "") }
+        PromQuery { expression, template: rule.replace("$labels.", "") }
     };
     rules.map(query).collect()
 }
 
-fn dashboard() -> Vec<Query> {
+fn dashboard() -> Vec<PromQuery> {
     let board: Value = serde_json::from_str(&read("dashboard.json")).expect("it is JSON");
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
     let panels = board["panels"].as_array().expect("there are panels");
     let targets = panels.iter().filter_map(|panel| panel["targets"].as_array()).flatten();
-    let queries = targets.map(|target| Query {
+    let queries = targets.map(|target| PromQuery {
         expression: text(&target["expr"]),
-        shown: text(&target["legendFormat"]),
+        template: text(&target["legendFormat"]),
     });
     queries.collect()
 }
 
-fn takes(text: &str, accepted: impl Fn(char) -> bool) -> (&str, &str) {
+fn split_while(text: &str, accepted: impl Fn(char) -> bool) -> (&str, &str) {
     text.split_at(text.find(|c| !accepted(c)).unwrap_or(text.len()))
 }
 
-fn is_name(c: char) -> bool {
+fn is_name_char(c: char) -> bool {
     c.is_ascii_alphanumeric() || c == '_' || c == ':'
 }
 
 /// Reads an expression of PromQL as far as its names go.
-fn asked(expression: &str) -> Asked {
-    let mut asked = Asked::default();
+fn parse_names(expression: &str) -> QueryNames {
+    let mut names = QueryNames::default();
     let mut rest = expression;
     while let Some(first) = rest.chars().next() {
         if first == '[' {
             rest = rest.split_once(']').expect("a range ends").1;
             continue;
         }
-        if !is_name(first) {
+        if !is_name_char(first) {
             rest = &rest[first.len_utf8()..];
             continue;
         }
-        let (name, after) = takes(rest, is_name);
+        let (name, after) = split_while(rest, is_name_char);
         rest = after.trim_start();
         // As in `sum by (job) (…)`.
         let aggregates = ["by ", "without "].iter().any(|word| rest.starts_with(word));
-        let is_word = ["and", "or", "unless", "bool", "offset"].contains(&name);
-        if first.is_ascii_digit() || aggregates || is_word {
+        let is_keyword = ["and", "or", "unless", "bool", "offset"].contains(&name);
+        if first.is_ascii_digit() || aggregates || is_keyword {
             continue;
         }
         if let Some(inside) = rest.strip_prefix('(') {
             if ["by", "without", "on", "ignoring", "group_left", "group_right"].contains(&name) {
                 let (labels, after) = inside.split_once(')').expect("a list of labels ends");
                 let labels = labels.split(',').map(str::trim).filter(|label| !label.is_empty());
-                asked.groups.extend(labels.map(str::to_owned));
+                names.groups.extend(labels.map(str::to_owned));
                 rest = after;
             }
             continue;
         }
-        let compared = asked.metrics.entry(name.to_owned()).or_default();
+        let compared = names.metrics.entry(name.to_owned()).or_default();
         if let Some(inside) = rest.strip_prefix('{') {
             let (matchers, after) = inside.split_once('}').expect("a selector ends");
-            let labels = matchers.split(',').map(|matcher| takes(matcher.trim(), is_name).0);
+            let labels =
+                matchers.split(',').map(|matcher| split_while(matcher.trim(), is_name_char).0);
             compared.extend(labels.map(str::to_owned));
             rest = after;
         }
     }
-    asked
+    names
 }
 
 #[test]
-fn names_are_found_in_a_query() {
+fn promql_parser_finds_metrics_and_labels() {
     let query = r#"sum by (le, To) (rate(a_b{job=~"x", code="1"}[5m])) / 2 > bool c or vector(0)"#;
     let labels = |names: &[&str]| names.iter().map(ToString::to_string).collect();
     let metrics = [("a_b".to_owned(), labels(&["job", "code"])), ("c".to_owned(), labels(&[]))];
-    assert_eq!(asked(query), Asked { metrics: metrics.into(), groups: labels(&["le", "To"]) });
+    assert_eq!(
+        parse_names(query),
+        QueryNames { metrics: metrics.into(), groups: labels(&["le", "To"]) }
+    );
 }
 
 /// The metrics of the running members, with all labels that they have.
@@ -122,9 +126,9 @@ fn metrics(cluster: &Cluster) -> BTreeMap<String, Labels> {
     // Prometheus makes this one itself.
     found.entry("up".to_owned()).or_default();
     for member in cluster.running() {
-        let answer = cluster.client.get(&cluster.url(member, "/metrics")).expect("answered").ok();
-        for line in answer.body.lines().filter(|line| !line.starts_with('#')) {
-            let (name, rest) = takes(line, is_name);
+        let response = cluster.client.get(&cluster.url(member, "/metrics")).expect("answered").ok();
+        for line in response.body.lines().filter(|line| !line.starts_with('#')) {
+            let (name, rest) = split_while(line, is_name_char);
             let labels = found.entry(name.to_owned()).or_default();
             if let Some((inside, _)) = rest.strip_prefix('{').and_then(|rest| rest.rsplit_once('}'))
             {
@@ -134,19 +138,19 @@ fn metrics(cluster: &Cluster) -> BTreeMap<String, Labels> {
         }
     }
     for labels in found.values_mut() {
-        labels.extend(ADDED.map(str::to_owned));
+        labels.extend(TARGET_LABELS.map(str::to_owned));
     }
     found
 }
 
 /// The labels between double braces, as alerts and legends show them.
-fn shown(text: &str) -> impl Iterator<Item = &str> {
+fn template_labels(text: &str) -> impl Iterator<Item = &str> {
     let texts = text.split("{{").skip(1).filter_map(|rest| rest.split("}}").next());
     texts.map(str::trim).filter(|label| !label.starts_with('$'))
 }
 
 #[test]
-fn alerts_and_the_dashboard_ask_for_what_members_have() {
+fn alerts_and_dashboard_use_only_exported_metrics_and_labels() {
     let mut cluster = Cluster::new(3).with_flags(&["-snapshot-count", "10"]);
     cluster.start_all();
     cluster.await_ready();
@@ -157,13 +161,15 @@ fn alerts_and_the_dashboard_ask_for_what_members_have() {
     cluster.client.get(&cluster.url(leader, "/v2/keys/absent")).expect("answered");
     // Messages to this member are lost.
     cluster.kill((leader + 1) % 3);
-    let queries: Vec<Query> = alerts().into_iter().chain(dashboard()).collect();
+    let queries: Vec<PromQuery> = alerts().into_iter().chain(dashboard()).collect();
     assert!(queries.len() > 40, "{queries:?}");
-    let wanted: BTreeSet<String> =
-        queries.iter().flat_map(|query| asked(&query.expression).metrics.into_keys()).collect();
-    wait_until(&format!("members have {wanted:?}"), || {
+    let required: BTreeSet<String> = queries
+        .iter()
+        .flat_map(|query| parse_names(&query.expression).metrics.into_keys())
+        .collect();
+    wait_until(&format!("members have {required:?}"), || {
         let found = metrics(&cluster);
-        let missing: Vec<_> = wanted.iter().filter(|name| !found.contains_key(*name)).collect();
+        let missing: Vec<_> = required.iter().filter(|name| !found.contains_key(*name)).collect();
         if !missing.is_empty() {
             println!("missing: {missing:?}");
         }
@@ -171,14 +177,14 @@ fn alerts_and_the_dashboard_ask_for_what_members_have() {
     });
     let found = metrics(&cluster);
     for query in &queries {
-        let Asked { metrics, groups } = asked(&query.expression);
+        let QueryNames { metrics, groups } = parse_names(&query.expression);
         let mut known = Labels::new();
         for (name, compared) in &metrics {
             assert!(compared.is_subset(&found[name]), "{name} has no {compared:?}: {query:?}");
             known.extend(found[name].iter().cloned());
         }
         assert!(groups.is_subset(&known), "{groups:?} are no labels: {query:?}");
-        for label in shown(&query.shown) {
+        for label in template_labels(&query.template) {
             assert!(known.contains(label), "{label} is no label: {query:?}");
         }
     }
@@ -189,10 +195,10 @@ fn alerts_and_the_dashboard_ask_for_what_members_have() {
 fn prometheus_accepts_the_queries_and_alerts_fire() {
     let test = "prometheus_accepts_the_queries_and_alerts_fire";
     if sandbox::run(Command::new("promtool").arg("--version")).is_err() {
-        return left_out(test, Missing::Program("promtool".to_owned()));
+        return report_skipped(test, SkipReason::Program("promtool".to_owned()));
     }
-    let check = |what: &[&str], file: &Path| {
-        let checked = sandbox::run(Command::new("promtool").args(what).arg(file));
+    let check = |args: &[&str], file: &Path| {
+        let checked = sandbox::run(Command::new("promtool").args(args).arg(file));
         checked.unwrap_or_else(|error| panic!("{}: {error}", file.display()));
     };
     check(&["check", "rules"], &root().join("docs/monitoring/alerts.yml"));
@@ -220,7 +226,7 @@ fn full_store_shows_in_the_metrics() {
     assert!(metrics().contains("\nquorate_alarm_nospace 0\n"));
     let put = serde_json::json!({"key": "aw==", "value": "eHh4".repeat(1000)});
     wait_until("the alarm shows", || {
-        crate::v3_users::ask(&cluster, 0, "", "kv/put", &put);
+        crate::v3_users::v3_post(&cluster, 0, "", "kv/put", &put);
         metrics().contains("\nquorate_alarm_nospace 1\n")
     });
 }

@@ -9,12 +9,12 @@ use crate::support::client::Client;
 use crate::support::cluster::isolate;
 use crate::support::generated::{assert_file, root};
 use crate::support::process::{Process, Signal};
-use crate::support::unit::Unit;
+use crate::support::systemd_unit::SystemdUnit;
 use crate::support::wait::wait_until;
-use crate::support::{Missing, QUORATE, left_out, sandbox};
+use crate::support::{QUORATE, SkipReason, report_skipped, sandbox};
 
 const SETTINGS: &str = "/etc/default/quorate";
-const STATE: &str = "/var/lib/quorate";
+const STATE_DIR: &str = "/var/lib/quorate";
 const TOOLS: &[&str] = &["ip", "mount", "nsenter", "setpriv"];
 
 fn packaged(file: &str) -> PathBuf {
@@ -25,12 +25,12 @@ fn read(path: &Path) -> String {
     fs::read_to_string(path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
-fn unit() -> Unit {
-    Unit::read(&packaged("debian/quorate.service"))
+fn unit() -> SystemdUnit {
+    SystemdUnit::read(&packaged("debian/quorate.service"))
 }
 
 #[test]
-fn the_manual_page_is_that_of_the_program() {
+fn generated_man_page_is_up_to_date() {
     let mut command = Command::new(QUORATE);
     isolate(&mut command);
     let output = command.arg("man").output().expect("it runs");
@@ -61,7 +61,7 @@ fn cargo_does_not_configure_the_allocator() {
 fn systemd_accepts_the_unit() {
     let test = "systemd_accepts_the_unit";
     if sandbox::run(Command::new("systemd-analyze").arg("--version")).is_err() {
-        return left_out(test, Missing::Program("systemd-analyze".to_owned()));
+        return report_skipped(test, SkipReason::Program("systemd-analyze".to_owned()));
     }
     let dir = tempfile::tempdir().expect("a directory for the test");
     let path = dir.path().join("quorate.service");
@@ -70,10 +70,10 @@ fn systemd_accepts_the_unit() {
     fs::write(&path, text.replace("man:quorate(1) ", "")).expect("a file is written");
     let mut command = Command::new("systemd-analyze");
     let output = command.args(["verify", "--man=no"]).arg(&path).output().expect("it runs");
-    let said = String::from_utf8_lossy(&output.stderr);
-    let about = |line: &&str| line.contains("quorate");
-    let complaints: Vec<&str> = said.lines().filter(about).collect();
-    assert!(output.status.success() && complaints.is_empty(), "{said}");
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    let is_relevant = |line: &&str| line.contains("quorate");
+    let complaints: Vec<&str> = stderr.lines().filter(is_relevant).collect();
+    assert!(output.status.success() && complaints.is_empty(), "{stderr}");
 }
 
 /// Makes what the package's installation makes, in the namespaces of a test: the user, its directory
@@ -82,12 +82,12 @@ fn install() {
     let script = format!(
         "dir=$(mktemp -d)
          for file in passwd group; do cp /etc/$file $dir/; done
-         grep -q ^quorate: $dir/passwd || echo 'quorate:x:64998:64998::{STATE}:/bin/false' >>$dir/passwd
+         grep -q ^quorate: $dir/passwd || echo 'quorate:x:64998:64998::{STATE_DIR}:/bin/false' >>$dir/passwd
          grep -q ^quorate: $dir/group || echo 'quorate:x:64998:' >>$dir/group
          for file in passwd group; do mount --bind $dir/$file /etc/$file; done
          mount -t tmpfs none /etc/default
          mount -t tmpfs none /var/lib
-         install -d -m 0700 -o quorate -g quorate {STATE}
+         install -d -m 0700 -o quorate -g quorate {STATE_DIR}
          mount -t tmpfs -o mode=0755 none /usr/local/bin
          touch /usr/local/bin/quorate
          mount --bind '{QUORATE}' /usr/local/bin/quorate"
@@ -100,17 +100,17 @@ fn start(command: Command, dir: &Path, name: &str) -> Process {
     Process::start(command, &dir.join(format!("{name}.log")))
 }
 
-fn writes(client: &Client, host: &str) {
+fn await_write(client: &Client, host: &str) {
     wait_until("the member takes a write", || {
         let url = format!("http://{host}:2379/v2/keys/kept");
-        client.put(&url, "value=yes").is_ok_and(|answer| answer.status < 300)
+        client.put(&url, "value=yes").is_ok_and(|response| response.status < 300)
     });
 }
 
 #[test]
-fn the_packages_unit_starts_a_member() {
-    let test = "the_packages_unit_starts_a_member";
-    if !sandbox::inside(module_path!(), test, &["--net", "--mount"], TOOLS) {
+fn packaged_unit_starts_a_member() {
+    let test = "packaged_unit_starts_a_member";
+    if !sandbox::enter(module_path!(), test, &["--net", "--mount"], TOOLS) {
         return;
     }
     sandbox::run(Command::new("ip").args(["link", "set", "lo", "up"])).expect("a loopback");
@@ -118,8 +118,8 @@ fn the_packages_unit_starts_a_member() {
     let dir = tempfile::tempdir().expect("a directory for logs");
     let program = Path::new("/usr/local/bin/quorate");
     let mut member = start(unit().command(program), dir.path(), "member");
-    writes(&Client::new(), "localhost");
-    assert!(Path::new(STATE).join("default/quorate").is_dir());
+    await_write(&Client::new(), "localhost");
+    assert!(Path::new(STATE_DIR).join("default/quorate").is_dir());
     let log = member.log();
     assert!(!log.contains("ETCD_"), "{log}");
     member.signal(Signal::TERM);
@@ -132,26 +132,26 @@ fn settings(block: &str, machine: usize) -> String {
     let text = read(Path::new(SETTINGS));
     let chosen = text.lines().filter_map(|line| line.strip_prefix('#'));
     let chosen = chosen.filter(|line| line.starts_with("ETCD_") || line.starts_with("DAEMON_ARGS"));
-    let own = |line: &str| {
+    let localize = |line: &str| {
         let address = format!("10.0.1.1{machine}");
         line.replace("infra0", &format!("infra{machine}")).replace("10.0.1.10", &address)
     };
-    let kept = |line: &&str| match block {
+    let is_used = |line: &&str| match block {
         "join" => !line.starts_with("ETCD_INITIAL_CLUSTER="),
         _ => !line.starts_with("DAEMON_ARGS"),
     };
     let shared = ["ETCD_INITIAL_CLUSTER=", "DAEMON_ARGS="];
-    let lines = chosen.filter(kept).map(|line| {
+    let lines = chosen.filter(is_used).map(|line| {
         let is_shared = shared.iter().any(|name| line.starts_with(name));
-        if is_shared { line.to_owned() } else { own(line) }
+        if is_shared { line.to_owned() } else { localize(line) }
     });
     lines.collect::<Vec<_>>().join("\n")
 }
 
 #[test]
-fn the_packages_settings_form_a_cluster_and_add_a_member() {
-    let test = "the_packages_settings_form_a_cluster_and_add_a_member";
-    if !sandbox::inside(module_path!(), test, &["--net", "--mount"], TOOLS) {
+fn packaged_settings_form_a_cluster_and_add_a_member() {
+    let test = "packaged_settings_form_a_cluster_and_add_a_member";
+    if !sandbox::enter(module_path!(), test, &["--net", "--mount"], TOOLS) {
         return;
     }
     install();
@@ -173,22 +173,22 @@ fn the_packages_settings_form_a_cluster_and_add_a_member() {
     };
     let client = Client::new();
     let mut members: Vec<Process> = (0..3).map(start_on).collect();
-    writes(&client, "10.0.1.10");
+    await_write(&client, "10.0.1.10");
     members.push(start_on(3));
-    writes(&client, "10.0.1.13");
+    await_write(&client, "10.0.1.13");
     // The same settings serve each later start.
     members[3].signal(Signal::TERM);
     assert!(members[3].wait().success());
     members[3] = start_on(3);
-    writes(&client, "10.0.1.13");
+    await_write(&client, "10.0.1.13");
     let listed = client.get("http://10.0.1.12:2379/v2/members").expect("answered");
     assert_eq!(listed.at("/members").as_array().map(Vec::len), Some(4));
 }
 
 /// Each shell gets the completions of the program itself.
 #[test]
-fn shells_complete_the_programs_words() {
-    let test = "shells_complete_the_programs_words";
+fn packaged_completions_work_in_bash_zsh_and_fish() {
+    let test = "packaged_completions_work_in_bash_zsh_and_fish";
     let dir = tempfile::tempdir().expect("a directory for the test");
     std::os::unix::fs::symlink(QUORATE, dir.path().join("quorate")).expect("a link is made");
     let path = format!("{}:{}", dir.path().display(), std::env::var("PATH").expect("a path"));
@@ -220,13 +220,13 @@ fn shells_complete_the_programs_words() {
                 let printed = String::from_utf8_lossy(&output.stdout);
                 assert!(printed.contains("initial-cluster-token"), "{shell}: {output:?}");
             }
-            Err(error) => left_out(test, format!("{shell}: {error}")),
+            Err(error) => report_skipped(test, format!("{shell}: {error}")),
         }
     }
 }
 
 /// Builds a package of this version from the program under test.
-fn package(version: &str, dir: &Path) -> Result<PathBuf, String> {
+fn build_package(version: &str, dir: &Path) -> Result<PathBuf, String> {
     let target = dir.join("target");
     fs::create_dir_all(target.join("dist")).expect("a directory is made");
     fs::copy(QUORATE, target.join("dist/quorate")).expect("the program is copied");
@@ -244,7 +244,7 @@ fn dpkg(args: &[&str]) {
 }
 
 /// Makes changes to this machine's files from now on invisible to others.
-fn leave_the_machine() {
+fn enter_overlay_root() {
     let script = "dir=$(mktemp -d)
         mount -t tmpfs none $dir
         cd $dir
@@ -261,29 +261,30 @@ fn leave_the_machine() {
 
 #[test]
 #[ignore = "slow: runs in the gate"]
-fn the_package_keeps_data_until_it_is_purged() {
-    let test = "the_package_keeps_data_until_it_is_purged";
+fn package_keeps_data_until_it_is_purged() {
+    let test = "package_keeps_data_until_it_is_purged";
     if sandbox::run(Command::new("cargo").args(["deb", "--version"])).is_err() {
-        return left_out(test, "cargo-deb is not installed");
+        return report_skipped(test, "cargo-deb is not installed");
     }
     let tools = [TOOLS, &["dpkg", "adduser"]].concat();
-    if !sandbox::inside(module_path!(), test, &["--net", "--mount"], &tools) {
+    if !sandbox::enter(module_path!(), test, &["--net", "--mount"], &tools) {
         return;
     }
     let dir = tempfile::tempdir().expect("a directory for the packages");
-    let [old, new] = ["1.0-1", "1.1-1"]
-        .map(|version| package(version, dir.path()).expect("it is built").display().to_string());
-    leave_the_machine();
+    let [old, new] = ["1.0-1", "1.1-1"].map(|version| {
+        build_package(version, dir.path()).expect("it is built").display().to_string()
+    });
+    enter_overlay_root();
     sandbox::run(Command::new("ip").args(["link", "set", "lo", "up"])).expect("a loopback");
     let client = Client::new();
-    let starts = |begun: &dyn Fn()| {
-        let unit = Unit::read(Path::new("/usr/lib/systemd/system/quorate.service"));
+    let with_member = |action: &dyn Fn()| {
+        let unit = SystemdUnit::read(Path::new("/usr/lib/systemd/system/quorate.service"));
         let mut member = start(unit.command(Path::new("/usr/bin/quorate")), dir.path(), "member");
-        begun();
+        action();
         member.signal(Signal::TERM);
         assert!(member.wait().success());
     };
-    let has_data = || {
+    let await_data = || {
         wait_until("the member has the key", || {
             let read = client.get("http://localhost:2379/v2/keys/kept?quorum=true");
             read.is_ok_and(|read| read.status == 200 && read.at("/node/value") == "yes")
@@ -291,19 +292,19 @@ fn the_package_keeps_data_until_it_is_purged() {
     };
 
     dpkg(&["--install", &old]);
-    starts(&|| writes(&client, "localhost"));
+    with_member(&|| await_write(&client, "localhost"));
     let changed = read(Path::new(SETTINGS)) + "ETCD_MAX_WATCHERS=77\n";
     fs::write(SETTINGS, &changed).expect("settings are written");
     dpkg(&["--install", &new]);
-    starts(&has_data);
+    with_member(&await_data);
     assert_eq!(read(Path::new(SETTINGS)), changed);
 
     dpkg(&["--remove", "quorate"]);
     assert!(!Path::new("/usr/bin/quorate").exists());
     dpkg(&["--install", &new]);
-    starts(&has_data);
+    with_member(&await_data);
     assert_eq!(read(Path::new(SETTINGS)), changed);
 
     dpkg(&["--purge", "quorate"]);
-    assert!(!Path::new(STATE).exists() && !Path::new(SETTINGS).exists());
+    assert!(!Path::new(STATE_DIR).exists() && !Path::new(SETTINGS).exists());
 }

@@ -7,51 +7,51 @@ mod support;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
-use support::chance::number;
 use support::cluster::Cluster;
-use support::left_out;
-use support::postgres::{self, Api, Servers};
+use support::postgres::{self, PatroniApi, PatroniCluster};
+use support::report_skipped;
+use support::rng::env_number;
 use support::wait::{wait_for, wait_until};
 
-const FAILOVERS: u64 = 1;
+const DEFAULT_FAILOVERS: u64 = 1;
 
 #[test]
 fn patroni_fails_over_while_a_member_dies() {
-    fail_over(Api::V2);
+    fail_over(PatroniApi::V2);
 }
 
 #[test]
 fn patroni_with_the_v3_api_fails_over_while_a_member_dies() {
-    fail_over(Api::V3);
+    fail_over(PatroniApi::V3);
 }
 
-fn fail_over(api: Api) {
-    let programs = match postgres::installed() {
+fn fail_over(api: PatroniApi) {
+    let programs = match postgres::find_bin_dir() {
         Ok(programs) => programs,
-        Err(why) => return left_out("Patroni", why),
+        Err(why) => return report_skipped("Patroni", why),
     };
     let mut cluster = Cluster::started(3);
-    let mut servers = Servers::new(&cluster, api, programs, 2);
+    let mut servers = PatroniCluster::new(&cluster, api, programs, 2);
     servers.start(0);
     servers.start(1);
     let mut primary = servers.await_primary();
     servers.await_replica(1 - primary);
-    run(&servers, primary, "CREATE TABLE IF NOT EXISTS kept (number int PRIMARY KEY)");
-    run(&servers, primary, &insert(0));
+    run_sql(&servers, primary, "CREATE TABLE IF NOT EXISTS kept (number int PRIMARY KEY)");
+    run_sql(&servers, primary, &insert(0));
     await_rows(&servers, 1 - primary, 1);
-    let failovers = number("QUORATE_PATRONI_FAILOVERS").unwrap_or(FAILOVERS);
+    let failovers = env_number("QUORATE_PATRONI_FAILOVERS").unwrap_or(DEFAULT_FAILOVERS);
     for failover in 1..=failovers {
         // Kills the leader, which answers for the others, and a follower in turn.
         let leader = cluster.leader();
         let member = if failover % 2 == 1 { leader } else { (leader + 1) % cluster.size() };
-        let (dead, heir) = (primary, 1 - primary);
+        let (dead, standby) = (primary, 1 - primary);
         servers.kill(dead);
         cluster.kill(member);
         primary = servers.await_primary();
-        assert_eq!(primary, heir, "who is dead cannot be the primary");
-        assert_eq!(holder(&cluster, api), postgres::name(heir));
+        assert_eq!(primary, standby, "who is dead cannot be the primary");
+        assert_eq!(leader_key_holder(&cluster, api), postgres::name(standby));
         await_rows(&servers, primary, failover);
-        run(&servers, primary, &insert(failover));
+        run_sql(&servers, primary, &insert(failover));
         cluster.start(member);
         cluster.await_member(member);
         servers.start(dead);
@@ -62,27 +62,27 @@ fn fail_over(api: Api) {
 }
 
 /// The holder of Patroni's leader key, by a quorum read.
-fn holder(cluster: &Cluster, api: Api) -> String {
+fn leader_key_holder(cluster: &Cluster, api: PatroniApi) -> String {
     const KEY: &str = "/service/soak/leader";
     let member = cluster.running()[0];
     let text = |value: Value| value.as_str().expect("a value").to_owned();
     match api {
-        Api::V2 => text(cluster.get_quorum(member, KEY).ok().at("/node/value")),
-        Api::V3 => {
+        PatroniApi::V2 => text(cluster.get_quorum(member, KEY).ok().at("/node/value")),
+        PatroniApi::V3 => {
             let body = json!({"key": STANDARD.encode(KEY)}).to_string();
-            let answer = cluster.client.post_json(&cluster.url(member, "/v3/kv/range"), &body);
-            let value = text(answer.expect("answered").ok().at("/kvs/0/value"));
+            let response = cluster.client.post_json(&cluster.url(member, "/v3/kv/range"), &body);
+            let value = text(response.expect("answered").ok().at("/kvs/0/value"));
             String::from_utf8(STANDARD.decode(value).expect("base64")).expect("text")
         }
     }
 }
 
 /// Runs a statement that may be repeated: a new primary accepts no writes at first.
-fn run(servers: &Servers, server: usize, statement: &str) {
+fn run_sql(servers: &PatroniCluster, server: usize, statement: &str) {
     wait_for("the statement is carried out", || servers.sql(server, statement));
 }
 
-fn await_rows(servers: &Servers, server: usize, rows: u64) {
+fn await_rows(servers: &PatroniCluster, server: usize, rows: u64) {
     wait_until("all rows are there", || {
         servers.sql(server, "SELECT count(*) FROM kept") == Some(rows.to_string())
     });

@@ -3,16 +3,16 @@
 use std::fs;
 
 /// Where the bugs are listed.
-const LIST: &str = include_str!("../core/src/planted/bugs.rs");
+const BUGS_SOURCE: &str = include_str!("../core/src/planted/bugs.rs");
 
 #[test]
-fn the_daemon_knows_no_planted_bug() {
+fn binary_contains_no_planted_bug() {
     let daemon = fs::read(env!("CARGO_BIN_EXE_quorate")).expect("the daemon was built");
     let daemon = String::from_utf8_lossy(&daemon);
     let has = |text: &str| daemon.contains(text);
     assert!(has("already been bootstrapped"), "texts of the core are found in the binary");
     assert!(!has("the planted bugs are"));
-    let bugs: Vec<&str> = LIST
+    let bugs: Vec<&str> = BUGS_SOURCE
         .lines()
         .filter_map(|line| line.strip_prefix("    ")?.strip_suffix(','))
         .filter(|name| name.starts_with(char::is_uppercase) && !name.contains(' '))

@@ -8,28 +8,28 @@ use std::sync::mpsc;
 use std::thread;
 
 use crate::support::client::Client;
-use crate::support::cluster::{Cluster, contents};
+use crate::support::cluster::{Cluster, dir_contents};
 use crate::support::etcd;
 use crate::support::proxy::{Proxy, listener};
 use crate::support::refusal::run;
-use crate::support::token::{registered, service, through, token};
+use crate::support::token::{create_token, discovery_command, registrations, start_service};
 use crate::support::wait::wait_until;
 
-fn list(cluster: &Cluster) -> [String; 4] {
-    ["-proxy", "on", "-initial-cluster", &cluster.list()].map(str::to_owned)
+fn proxy_flags(cluster: &Cluster) -> [String; 4] {
+    ["-proxy", "on", "-initial-cluster", &cluster.initial_cluster()].map(str::to_owned)
 }
 
-fn proxy_of(cluster: &Cluster) -> Proxy {
-    let flags = list(cluster);
+fn start_proxy(cluster: &Cluster) -> Proxy {
+    let flags = proxy_flags(cluster);
     let mut proxy = Proxy::started(&flags.each_ref().map(String::as_str));
     proxy.await_endpoints(cluster.size());
     proxy
 }
 
 #[test]
-fn it_forwards_everything_to_the_members() {
+fn proxy_forwards_reads_writes_and_watches() {
     let cluster = Cluster::started(3);
-    let mut proxy = proxy_of(&cluster);
+    let mut proxy = start_proxy(&cluster);
     let endpoints: BTreeSet<String> = proxy.await_endpoints(3).into_iter().collect();
     assert_eq!(endpoints, cluster.client_urls().into_iter().collect());
 
@@ -58,26 +58,27 @@ fn it_forwards_everything_to_the_members() {
 }
 
 #[test]
-fn a_readonly_proxy_says_501_to_everything_that_writes() {
+fn readonly_proxy_refuses_writes_with_501() {
     let cluster = Cluster::started(1);
     cluster.put(0, "/a", "1");
-    let proxy = Proxy::started(&["-proxy", "readonly", "-initial-cluster", &cluster.list()]);
+    let proxy =
+        Proxy::started(&["-proxy", "readonly", "-initial-cluster", &cluster.initial_cluster()]);
     assert_eq!(proxy.get("/v2/keys/a").at("/node/value"), "1");
-    for answer in [
+    for response in [
         proxy.put("/v2/keys/a", "value=2"),
         Client::new().post(&proxy.url("/v2/keys/a"), "value=2").expect("an answer"),
         Client::new().delete(&proxy.url("/v2/keys/a")).expect("an answer"),
     ] {
-        assert_eq!((answer.status, answer.body.as_str()), (501, ""));
+        assert_eq!((response.status, response.body.as_str()), (501, ""));
     }
     assert_eq!(cluster.get_quorum(0, "/a").at("/node/value"), "1");
 }
 
 #[test]
 #[ignore = "slow: runs in the gate"]
-fn members_that_fail_are_passed_over_and_come_back() {
+fn proxy_skips_failed_members_until_they_recover() {
     let mut cluster = Cluster::started(3);
-    let mut proxy = proxy_of(&cluster);
+    let mut proxy = start_proxy(&cluster);
     for member in 0..3 {
         cluster.kill(member);
         wait_until("the others answer through the proxy", || {
@@ -88,25 +89,28 @@ fn members_that_fail_are_passed_over_and_come_back() {
     }
     proxy.await_endpoints(3);
     cluster.kill_all();
-    let nobody = proxy.get("/v2/keys/a");
-    assert_eq!(nobody.status, 502);
-    assert_eq!(nobody.body, r#"{"message":"proxy: unable to get response from 3 endpoint(s)"}"#);
+    let failed = proxy.get("/v2/keys/a");
+    assert_eq!(failed.status, 502);
+    assert_eq!(failed.body, r#"{"message":"proxy: unable to get response from 3 endpoint(s)"}"#);
     cluster.start_all();
     wait_until("they answer again", || proxy.get("/v2/keys/a?quorum=true").status == 200);
 }
 
 #[test]
-fn without_members_it_says_503_and_goes_on_looking() {
+fn proxy_without_endpoints_returns_503_and_retries() {
     let mut cluster = Cluster::new(1);
     let mut proxy = Proxy::new();
-    let flags = list(&cluster);
+    let flags = proxy_flags(&cluster);
     proxy.start(&flags.each_ref().map(String::as_str));
-    proxy.await_said("proxy: could not retrieve cluster information");
-    let nobody = proxy.get("/v2/keys/a");
-    assert_eq!(nobody.status, 503);
-    let said = nobody.at("/message").as_str().expect("words").to_owned();
-    assert!(said.starts_with("proxy: zero endpoints currently available: no cluster"), "{said}");
-    assert!(said.contains(&cluster.peer_url(0)), "{said}");
+    proxy.await_log("proxy: could not retrieve cluster information");
+    let failed = proxy.get("/v2/keys/a");
+    assert_eq!(failed.status, 503);
+    let message = failed.at("/message").as_str().expect("words").to_owned();
+    assert!(
+        message.starts_with("proxy: zero endpoints currently available: no cluster"),
+        "{message}"
+    );
+    assert!(message.contains(&cluster.peer_url(0)), "{message}");
     assert_eq!(proxy.get("/v2/config/local/proxy").body, "{\"endpoints\":[]}\n");
     cluster.start_all();
     cluster.await_ready();
@@ -116,9 +120,9 @@ fn without_members_it_says_503_and_goes_on_looking() {
 
 #[test]
 #[ignore = "slow: runs in the gate"]
-fn a_directory_stays_a_proxys_whatever_the_flags_say() {
+fn proxy_data_dir_overrides_the_bootstrap_flags() {
     let cluster = Cluster::started(1);
-    let mut proxy = proxy_of(&cluster);
+    let mut proxy = start_proxy(&cluster);
     let record = proxy.data_dir().join("quorate.proxy");
     wait_until("the directory is a proxy's", || record.exists());
     proxy.kill();
@@ -140,27 +144,27 @@ fn a_directory_stays_a_proxys_whatever_the_flags_say() {
     }
     let mut command = proxy.command();
     command.args(["-force-new-cluster", "-advertise-client-urls", &proxy.url("")]);
-    let ended = run(command);
-    ended.assert_refused(1, "-force-new-cluster needs the data of a member, but none was found");
+    let exit = run(command);
+    exit.assert_refused(1, "-force-new-cluster needs the data of a member, but none was found");
     let files: Vec<_> = fs::read_dir(proxy.data_dir()).expect("it is there").collect();
     assert_eq!(files.len(), 2, "one lock and one role: {files:?}");
 }
 
 #[test]
-fn a_cluster_that_has_moved_is_found_by_the_flags() {
+fn proxy_finds_a_moved_cluster_through_its_flags() {
     let gone = Cluster::started(1);
-    let mut proxy = proxy_of(&gone);
+    let mut proxy = start_proxy(&gone);
     proxy.kill();
     drop(gone);
     let cluster = Cluster::started(1);
-    let flags = list(&cluster);
+    let flags = proxy_flags(&cluster);
     proxy.start(&flags.each_ref().map(String::as_str));
     proxy.await_endpoints(1);
     assert_eq!(proxy.get("/v2/keys/?quorum=true").status, 200);
 }
 
 #[test]
-fn what_is_wrong_with_the_flags_of_a_new_proxy_is_told() {
+fn new_proxy_refuses_invalid_flags() {
     let proxy = Proxy::new();
     for (flags, status) in [
         (&["-proxy", "on", "-initial-cluster", "%%%"][..], 1),
@@ -169,73 +173,73 @@ fn what_is_wrong_with_the_flags_of_a_new_proxy_is_told() {
     ] {
         let mut command = proxy.command();
         command.args(flags);
-        let ended = run(command);
-        assert_eq!(ended.status, Some(status), "{ended:?}");
-        assert!(!ended.hints().is_empty(), "{ended:?}");
+        let exit = run(command);
+        assert_eq!(exit.status, Some(status), "{exit:?}");
+        assert!(!exit.hints().is_empty(), "{exit:?}");
     }
-    let service = service();
+    let service = start_service();
     let mut command = proxy.command();
     let never = service.url(0, "/v2/keys/discovery/never");
     command.args(["-proxy", "on", "-discovery", &never]);
     let line = format!("the cluster doesn't have a size configuration value in {never}/_config");
     run(command).assert_refused(1, &line);
-    assert!(contents(&proxy.data_dir()).iter().all(|(path, _)| path.ends_with("quorate.lock")));
+    assert!(dir_contents(&proxy.data_dir()).iter().all(|(path, _)| path.ends_with("quorate.lock")));
 }
 
 #[test]
-fn a_proxy_finds_its_cluster_through_a_token_and_registers_nothing() {
-    let service = service();
-    let url = token(&service, "proxied", "1");
+fn proxy_uses_a_discovery_token_without_registering() {
+    let service = start_service();
+    let url = create_token(&service, "proxied", "1");
     let mut proxy = Proxy::new();
     proxy.start(&["-proxy", "on", "-discovery", &url]);
-    proxy.await_said("found 0 peer(s), waiting for 1 more");
+    proxy.await_log("found 0 peer(s), waiting for 1 more");
     let mut cluster = Cluster::new(1);
-    let command = through(&cluster, 0, &url);
-    cluster.start_as(0, command);
+    let command = discovery_command(&cluster, 0, &url);
+    cluster.start_with(0, command);
     cluster.await_ready();
     proxy.await_endpoints(1);
     assert_eq!(proxy.put("/v2/keys/a", "value=1").status, 201);
-    assert_eq!(registered(&service, &url).len(), 1);
+    assert_eq!(registrations(&service, &url).len(), 1);
 }
 
 #[test]
-fn the_extra_members_of_a_token_become_proxies_and_stay_so() {
-    let service = service();
-    let url = token(&service, "extra", "1");
+fn extra_discovery_member_falls_back_to_proxy_permanently() {
+    let service = start_service();
+    let url = create_token(&service, "extra", "1");
     let mut cluster = Cluster::new(2);
-    let command = through(&cluster, 0, &url);
-    cluster.start_as(0, command);
+    let command = discovery_command(&cluster, 0, &url);
+    cluster.start_with(0, command);
     cluster.await_ready();
     for start in 0..2 {
-        let command = through(&cluster, 1, &url);
-        cluster.start_as(1, command);
+        let command = discovery_command(&cluster, 1, &url);
+        cluster.start_with(1, command);
         let path = format!("/v2/keys/a{start}");
         wait_until("it forwards", || {
-            assert!(cluster.process(1).runs(), "it ended");
+            assert!(cluster.process(1).is_running(), "it ended");
             let put = cluster.client.put(&cluster.url(1, &path), "value=1");
-            put.is_ok_and(|answer| answer.status == 201 || answer.status == 200)
+            put.is_ok_and(|response| response.status == 201 || response.status == 200)
         });
-        let fell =
+        let fell_back =
             cluster.process(1).log().contains("discovery cluster full, falling back to proxy");
-        assert_eq!(fell, start == 0, "it falls back once");
+        assert_eq!(fell_back, start == 0, "it falls back once");
         assert!(TcpStream::connect(cluster.peer_url(1).trim_start_matches("http://")).is_err());
         cluster.kill(1);
     }
     let roles: Vec<_> = fs::read_dir(cluster.data_dir(1)).expect("it is there").collect();
     assert_eq!(roles.len(), 2, "one lock and one role: {roles:?}");
-    assert_eq!(registered(&service, &url).len(), 1);
+    assert_eq!(registrations(&service, &url).len(), 1);
 }
 
 /// A fake discovery service for one member. Once a member has registered, it lists `first` before
 /// that one. Returns the URL of its token.
-fn service_that_was_faster(first: String) -> String {
+fn racing_discovery_service(first: String) -> String {
     let (server, url) = listener();
     thread::spawn(move || {
         let mut registered = None;
         for stream in server.incoming() {
             let mut stream = stream.expect("a connection");
-            let asked = request(&stream);
-            let path = asked.split(' ').nth(1).expect("a path");
+            let request = read_request(&stream);
+            let path = request.split(' ').nth(1).expect("a path");
             let key = path.split('?').next().expect("a path").to_owned();
             let node = |key: &str, value: &str, index: u64| {
                 format!(
@@ -243,7 +247,7 @@ fn service_that_was_faster(first: String) -> String {
                         "modifiedIndex":{index}}}"#
                 )
             };
-            let body = match asked.split(' ').next() {
+            let body = match request.split(' ').next() {
                 Some("PUT") => {
                     let body = node(&key, "", 6);
                     registered = Some(key);
@@ -269,13 +273,13 @@ fn service_that_was_faster(first: String) -> String {
 }
 
 #[test]
-fn a_member_that_loses_its_place_while_it_registers_gives_its_peer_port_back() {
+fn member_that_loses_the_registration_race_releases_its_peer_port() {
     let mut cluster = Cluster::new(2);
-    let url = service_that_was_faster(format!("infra0={}", cluster.peer_url(0)));
-    let command = through(&cluster, 1, &url);
-    cluster.start_as(1, command);
+    let url = racing_discovery_service(format!("infra0={}", cluster.peer_url(0)));
+    let command = discovery_command(&cluster, 1, &url);
+    cluster.start_with(1, command);
     wait_until("it falls back", || {
-        assert!(cluster.process(1).runs(), "it ended: {}", cluster.process(1).log());
+        assert!(cluster.process(1).is_running(), "it ended: {}", cluster.process(1).log());
         cluster.process(1).log().contains("discovery cluster full, falling back to proxy")
     });
     let port = cluster.peer_url(1);
@@ -285,7 +289,7 @@ fn a_member_that_loses_its_place_while_it_registers_gives_its_peer_port_back() {
 }
 
 /// Reads the head of a request, and its body by the given length.
-fn request(stream: &TcpStream) -> String {
+fn read_request(stream: &TcpStream) -> String {
     let mut reader = BufReader::new(stream);
     let mut head = String::new();
     let mut length = 0;
@@ -315,7 +319,7 @@ fn fake_member(peers: TcpListener, endpoints: &[String]) {
     thread::spawn(move || {
         for stream in peers.incoming() {
             let mut stream = stream.expect("a connection");
-            request(&stream);
+            read_request(&stream);
             let head = format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n", body.len());
             let _ = stream.write_all((head + &body).as_bytes());
         }
@@ -324,60 +328,60 @@ fn fake_member(peers: TcpListener, endpoints: &[String]) {
 
 /// The cluster is still starting: one member runs, lists both, and has published no client URL yet.
 #[test]
-fn it_serves_as_soon_as_the_cluster_does() {
+fn proxy_serves_as_soon_as_the_cluster_does() {
     let mut cluster = Cluster::new(2);
     cluster.start(0);
     let mut proxy = Proxy::new();
-    let list = list(&cluster);
+    let flags = proxy_flags(&cluster);
     // The refresh is far away, so the proxy has to look for members by itself.
     let hour = ["-proxy-refresh-interval", "3600000"];
-    proxy.start(&[&list.each_ref().map(String::as_str)[..], &hour].concat());
-    proxy.await_said("no member serves clients yet");
-    let nobody = proxy.get("/v2/keys/a");
-    assert_eq!(nobody.status, 503);
-    assert!(nobody.body.contains("no member serves clients yet"), "{nobody:?}");
+    proxy.start(&[&flags.each_ref().map(String::as_str)[..], &hour].concat());
+    proxy.await_log("no member serves clients yet");
+    let failed = proxy.get("/v2/keys/a");
+    assert_eq!(failed.status, 503);
+    assert!(failed.body.contains("no member serves clients yet"), "{failed:?}");
     cluster.start(1);
     proxy.await_endpoints(2);
     assert_eq!(proxy.put("/v2/keys/a", "value=1").status, 201);
-    let said = proxy.log().matches("no member serves clients yet").count();
-    assert!(said <= 2, "once a reason, and not every second: {}", proxy.log());
+    let warnings = proxy.log().matches("no member serves clients yet").count();
+    assert!(warnings <= 2, "once a reason, and not every second: {}", proxy.log());
 }
 
 #[test]
-fn members_that_send_it_to_itself_are_named() {
+fn proxy_reports_members_that_advertise_its_own_url() {
     let (peers, peer_url) = listener();
     let mut proxy = Proxy::new();
     fake_member(peers, &[proxy.url("")]);
     proxy.start(&["-proxy", "on", "-initial-cluster", &format!("a={peer_url}")]);
-    let words = format!("advertises {}, which", proxy.url(""));
-    proxy.await_said(&words);
-    let answer = proxy.get("/v2/keys/a");
-    assert_eq!(answer.status, 503);
-    assert!(answer.body.contains(&words), "{answer:?}");
+    let message = format!("advertises {}, which", proxy.url(""));
+    proxy.await_log(&message);
+    let response = proxy.get("/v2/keys/a");
+    assert_eq!(response.status, 503);
+    assert!(response.body.contains(&message), "{response:?}");
 }
 
 #[test]
-fn headers_and_bodies_go_through_as_they_are() {
+fn proxy_forwards_bodies_and_end_to_end_headers_unchanged() {
     let ((peers, peer_url), (server, url)) = (listener(), listener());
     fake_member(peers, &[url]);
     let seen = thread::spawn(move || {
         let (mut stream, _) = server.accept().expect("a connection");
-        let seen = request(&stream);
-        let answer = "HTTP/1.1 299 Odd\r\nX-Mine: a\r\nX-Mine: b\r\nConnection: X-Hop\r\n\
+        let seen = read_request(&stream);
+        let response = "HTTP/1.1 299 Odd\r\nX-Mine: a\r\nX-Mine: b\r\nConnection: X-Hop\r\n\
                       X-Hop: 1\r\nKeep-Alive: timeout=1\r\nContent-Length: 2\r\n\r\nok";
-        stream.write_all(answer.as_bytes()).expect("the answer");
+        stream.write_all(response.as_bytes()).expect("the answer");
         seen
     });
     let proxy = Proxy::started(&["-proxy", "on", "-initial-cluster", &format!("a={peer_url}")]);
-    let place = proxy.url("");
-    let mut stream = TcpStream::connect(place.trim_start_matches("http://")).expect("the proxy");
+    let base = proxy.url("");
+    let mut stream = TcpStream::connect(base.trim_start_matches("http://")).expect("the proxy");
     let sent = "PATCH /a%2Fb?c=%20d HTTP/1.1\r\nHost: elsewhere\r\nX-Mine: 1\r\nX-Mine: 2\r\n\
                 Connection: close, X-Hop\r\nX-Hop: 1\r\nProxy-Authorization: Basic x\r\n\
                 X-Forwarded-For: 10.0.0.1\r\nX-Forwarded-For: 10.0.0.2\r\n\
                 TE: trailers\r\nContent-Length: 3\r\n\r\nabc";
     stream.write_all(sent.as_bytes()).expect("the request");
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).expect("the answer");
+    let mut response = String::new();
+    stream.read_to_string(&mut response).expect("the answer");
     let seen = seen.join().expect("the server").to_ascii_lowercase();
     assert!(seen.starts_with("patch /a%2fb?c=%20d http/1.1\r\n"), "{seen}");
     assert!(seen.contains("x-mine: 1\r\nx-mine: 2\r\n"), "{seen}");
@@ -386,17 +390,17 @@ fn headers_and_bodies_go_through_as_they_are() {
     for gone in ["x-hop", "proxy-authorization", "te:", "elsewhere"] {
         assert!(!seen.contains(gone), "{gone}: {seen}");
     }
-    let answer = answer.to_ascii_lowercase();
-    assert!(answer.starts_with("http/1.1 299"), "{answer}");
-    assert!(answer.contains("x-mine: a\r\nx-mine: b\r\n"), "{answer}");
-    assert!(answer.contains("content-length: 2\r\n") && answer.ends_with("ok"), "{answer}");
+    let response = response.to_ascii_lowercase();
+    assert!(response.starts_with("http/1.1 299"), "{response}");
+    assert!(response.contains("x-mine: a\r\nx-mine: b\r\n"), "{response}");
+    assert!(response.contains("content-length: 2\r\n") && response.ends_with("ok"), "{response}");
     for gone in ["x-hop", "keep-alive"] {
-        assert!(!answer.contains(gone), "{gone}: {answer}");
+        assert!(!response.contains(gone), "{gone}: {response}");
     }
 }
 
 #[test]
-fn a_write_that_was_sent_is_never_sent_again() {
+fn proxy_retries_reads_but_never_a_sent_write() {
     let ((peers, peer_url), (first, one), (second, two)) = (listener(), listener(), listener());
     fake_member(peers, &[one, two]);
     // Each server reads requests, and closes the connection without an answer.
@@ -406,7 +410,7 @@ fn a_write_that_was_sent_is_never_sent_again() {
         thread::spawn(move || {
             for stream in server.incoming() {
                 let stream = stream.expect("a connection");
-                request(&stream);
+                read_request(&stream);
                 // Counted before the connection ends, because the proxy may answer right after
                 // that.
                 seen.fetch_add(1, std::sync::atomic::Ordering::SeqCst);
@@ -418,8 +422,8 @@ fn a_write_that_was_sent_is_never_sent_again() {
     let total =
         || counts.iter().map(|n| n.load(std::sync::atomic::Ordering::SeqCst)).sum::<usize>();
     let proxy = Proxy::started(&["-proxy", "on", "-initial-cluster", &format!("a={peer_url}")]);
-    let answer = proxy.put("/v2/keys/a", "value=1");
-    assert_eq!((answer.status, total()), (502, 1));
+    let response = proxy.put("/v2/keys/a", "value=1");
+    assert_eq!((response.status, total()), (502, 1));
     // A read is retried, as often as there are members.
     let before = total();
     assert_eq!(proxy.get("/v2/keys/a").status, 502);
@@ -427,31 +431,31 @@ fn a_write_that_was_sent_is_never_sent_again() {
 }
 
 #[test]
-fn an_answer_that_breaks_off_is_not_taken_for_whole() {
+fn proxy_does_not_complete_a_truncated_response() {
     let ((peers, peer_url), (server, url)) = (listener(), listener());
     fake_member(peers, &[url]);
-    let (break_off, told) = mpsc::channel::<()>();
+    let (abort, aborted) = mpsc::channel::<()>();
     thread::spawn(move || {
         let (mut stream, _) = server.accept().expect("a connection");
-        request(&stream);
-        let part = "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n5\r\nhello\r\n";
-        stream.write_all(part.as_bytes()).expect("a part of the answer");
-        let _ = told.recv();
+        read_request(&stream);
+        let partial = "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n5\r\nhello\r\n";
+        stream.write_all(partial.as_bytes()).expect("a part of the answer");
+        let _ = aborted.recv();
     });
     let proxy = Proxy::started(&["-proxy", "on", "-initial-cluster", &format!("a={peer_url}")]);
-    let place = proxy.url("");
-    let mut stream = TcpStream::connect(place.trim_start_matches("http://")).expect("the proxy");
+    let base = proxy.url("");
+    let mut stream = TcpStream::connect(base.trim_start_matches("http://")).expect("the proxy");
     let sent = b"GET /v2/keys/a HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n";
     stream.write_all(sent).expect("the request");
     // Waits for the first part of the answer. A proxy that sees the end at the same time need not
     // forward it.
-    let mut answer = Vec::new();
-    while !answer.ends_with(b"hello\r\n") {
+    let mut response = Vec::new();
+    while !response.ends_with(b"hello\r\n") {
         let mut byte = [0];
         stream.read_exact(&mut byte).expect("what the member has sent");
-        answer.extend(byte);
+        response.extend(byte);
     }
-    drop(break_off);
+    drop(abort);
     let mut rest = Vec::new();
     let _ = stream.read_to_end(&mut rest);
     let rest = String::from_utf8_lossy(&rest);
@@ -459,16 +463,16 @@ fn an_answer_that_breaks_off_is_not_taken_for_whole() {
 }
 
 #[test]
-fn it_stands_in_front_of_etcd() {
-    let Some(etcd) = etcd::server_for("a proxy of etcd") else { return };
+fn proxy_forwards_to_an_etcd_cluster() {
+    let Some(etcd) = etcd::server_or_skip("a proxy of etcd") else { return };
     let mut cluster = Cluster::new(3);
     for member in 0..3 {
-        let mut command = cluster.command_of(&etcd, member);
-        command.args(["-enable-v2", "-initial-cluster", &cluster.list()]);
-        cluster.start_as(member, command);
+        let mut command = cluster.command_for(&etcd, member);
+        command.args(["-enable-v2", "-initial-cluster", &cluster.initial_cluster()]);
+        cluster.start_with(member, command);
     }
     cluster.await_ready();
-    let proxy = proxy_of(&cluster);
+    let proxy = start_proxy(&cluster);
     assert_eq!(proxy.put("/v2/keys/a", "value=1").status, 201);
     assert_eq!(cluster.get_quorum(2, "/a").at("/node/value"), "1");
     let mut watch = Client::new().watch(&proxy.url("/v2/keys/w?wait=true")).expect("a watch");

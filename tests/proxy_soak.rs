@@ -18,15 +18,15 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use support::chance::{Chance, number};
-use support::client::{Answer, Client, NoAnswer, WATCH, value};
+use support::client::{Client, TestResponse, TransportError, WATCH_TIMEOUT, value};
 use support::cluster::Cluster;
 use support::proxy::Proxy;
-use support::wait::PATIENCE;
+use support::rng::{SplitMix64, env_number};
+use support::wait::WAIT_TIMEOUT;
 
-const REQUESTS: u64 = 1000;
+const DEFAULT_REQUESTS: u64 = 1000;
 /// How many members are killed at least.
-const KILLS: u64 = 3;
+const MIN_KILLS: u64 = 3;
 const WRITERS: u64 = 8;
 
 /// The shared state of a run.
@@ -35,38 +35,39 @@ struct Soak {
     /// Odd from the moment before a member is killed until all are well again.
     epoch: AtomicU64,
     writers_done: AtomicU64,
-    answered: AtomicU64,
-    excused: AtomicU64,
+    served: AtomicU64,
+    failed: AtomicU64,
 }
 
 /// The epoch when a request began. It shows whether a member was dead during the request.
-struct Began<'a>(&'a AtomicU64, u64);
+struct EpochMark<'a>(&'a AtomicU64, u64);
 
 impl Soak {
-    fn begin(&self) -> Began<'_> {
-        Began(&self.epoch, self.epoch.load(Ordering::SeqCst))
+    fn mark(&self) -> EpochMark<'_> {
+        EpochMark(&self.epoch, self.epoch.load(Ordering::SeqCst))
     }
 }
 
-impl Began<'_> {
-    fn someone_was_dead(&self) -> bool {
+impl EpochMark<'_> {
+    fn overlaps_outage(&self) -> bool {
         self.1 % 2 == 1 || self.0.load(Ordering::SeqCst) != self.1
     }
 }
 
 #[test]
-fn a_proxy_gives_no_wrong_answer_while_members_are_killed() {
-    let seed = number("QUORATE_SOAK_SEED").unwrap_or_else(|| RandomState::new().hash_one(0));
+fn proxy_gives_no_wrong_response_while_members_are_killed() {
+    let seed = env_number("QUORATE_SOAK_SEED").unwrap_or_else(|| RandomState::new().hash_one(0));
     println!("QUORATE_SOAK_SEED={seed}");
-    let mut chance = Chance(seed);
-    let requests = number("QUORATE_SOAK_REQUESTS").unwrap_or(REQUESTS);
+    let mut rng = SplitMix64(seed);
+    let requests = env_number("QUORATE_SOAK_REQUESTS").unwrap_or(DEFAULT_REQUESTS);
     let mut cluster = Cluster::started(3);
-    let mut proxy = Proxy::started(&["-proxy", "on", "-initial-cluster", &cluster.list()]);
+    let mut proxy =
+        Proxy::started(&["-proxy", "on", "-initial-cluster", &cluster.initial_cluster()]);
     proxy.await_endpoints(3);
     proxy.put("/v2/keys/end", "value=0").ok();
     let zero = || AtomicU64::new(0);
-    let (epoch, writers_done, answered, excused) = (zero(), zero(), zero(), zero());
-    let soak = Soak { proxy, epoch, writers_done, answered, excused };
+    let (epoch, writers_done, served, failed) = (zero(), zero(), zero(), zero());
+    let soak = Soak { proxy, epoch, writers_done, served, failed };
     let mut kills = 0;
     thread::scope(|scope| {
         for writer in 0..WRITERS {
@@ -80,48 +81,49 @@ fn a_proxy_gives_no_wrong_answer_while_members_are_killed() {
             let member = kills % 3;
             soak.epoch.fetch_add(1, Ordering::SeqCst);
             cluster.kill(member);
-            thread::sleep(Duration::from_millis(200 + chance.below(500) as u64));
+            thread::sleep(Duration::from_millis(200 + rng.below(500) as u64));
             cluster.start(member);
             cluster.await_ready();
             soak.epoch.fetch_add(1, Ordering::SeqCst);
             kills += 1;
-            thread::sleep(Duration::from_millis(chance.below(1000) as u64));
+            thread::sleep(Duration::from_millis(rng.below(1000) as u64));
         }
         cluster.put(0, "/end", "1");
     });
-    let (answered, excused) = (soak.answered.into_inner(), soak.excused.into_inner());
+    let (served, failed) = (soak.served.into_inner(), soak.failed.into_inner());
     println!(
-        "{kills} members were killed; {answered} requests were answered by a member, {excused} were \
+        "{kills} members were killed; {served} requests were answered by a member, {failed} were \
          not"
     );
-    assert!(answered > excused, "hardly anything was answered");
+    assert!(served > failed, "hardly anything was answered");
 }
 
 /// Writes its own keys, and reads back what was acknowledged.
 fn write(soak: &Soak, writer: u64, requests: u64) {
     // Far longer than the proxy needs to connect to three members and hear that there is no leader.
-    let client = Client::with_patience(PATIENCE);
-    let enough = |number| number >= requests / 2 && soak.epoch.load(Ordering::SeqCst) >= 2 * KILLS;
+    let client = Client::with_timeout(WAIT_TIMEOUT);
+    let enough =
+        |number| number >= requests / 2 && soak.epoch.load(Ordering::SeqCst) >= 2 * MIN_KILLS;
     for number in (0..).take_while(|number| !enough(*number)) {
         let url = soak.proxy.url(&format!("/v2/keys/{writer}/{number}"));
-        let began = soak.begin();
+        let mark = soak.mark();
         let put = client.put(&url, &format!("value={number}")).expect("an answer");
         let written = match put.status {
             200 | 201 => true,
             _ => {
-                excuse(&began, &put);
+                assert_outage_error(&mark, &put);
                 false
             }
         };
-        let began = soak.begin();
+        let mark = soak.mark();
         let read = client.get(&format!("{url}?quorum=true")).expect("an answer");
         match read.status {
             200 => assert_eq!(read.at("/node/value"), number.to_string()),
             404 => assert!(!written, "{url} was acknowledged, and is gone"),
-            _ => excuse(&began, &read),
+            _ => assert_outage_error(&mark, &read),
         }
-        for answer in [put, read] {
-            let count = if answer.status < 500 { &soak.answered } else { &soak.excused };
+        for response in [put, read] {
+            let count = if response.status < 500 { &soak.served } else { &soak.failed };
             count.fetch_add(1, Ordering::SeqCst);
         }
     }
@@ -129,36 +131,36 @@ fn write(soak: &Soak, writer: u64, requests: u64) {
 }
 
 /// Checks an answer that is only allowed while a member is dead.
-fn excuse(began: &Began<'_>, answer: &Answer) {
-    assert!(began.someone_was_dead(), "while all were well: {answer:?}");
-    match answer.status {
+fn assert_outage_error(mark: &EpochMark<'_>, response: &TestResponse) {
+    assert!(mark.overlaps_outage(), "while all were well: {response:?}");
+    match response.status {
         502 => {
-            let words =
+            let prefix =
                 |tried| format!("{{\"message\":\"proxy: unable to get response from {tried}");
-            let known = (1..=3).any(|tried| answer.body.starts_with(&words(tried)));
-            assert!(known, "{answer:?}");
+            let known = (1..=3).any(|tried| response.body.starts_with(&prefix(tried)));
+            assert!(known, "{response:?}");
         }
         500 => {
-            assert_eq!(answer.at("/errorCode"), 300, "{answer:?}");
-            let cause = answer.at("/cause");
-            let words = cause.as_str().unwrap_or_default();
-            assert!(words.starts_with("etcdserver: request timed out"), "{answer:?}");
+            assert_eq!(response.at("/errorCode"), 300, "{response:?}");
+            let cause = response.at("/cause");
+            let message = cause.as_str().unwrap_or_default();
+            assert!(message.starts_with("etcdserver: request timed out"), "{response:?}");
         }
-        _ => panic!("{answer:?}"),
+        _ => panic!("{response:?}"),
     }
 }
 
 /// Waits for the last write with long polls, over as many connections as necessary.
 fn poll(soak: &Soak) {
-    let client = Client::with_patience(PATIENCE);
+    let client = Client::with_timeout(WAIT_TIMEOUT);
     let mut since = None;
     loop {
         let Some(index) = since else {
-            let began = soak.begin();
+            let mark = soak.mark();
             let url = soak.proxy.url("/v2/keys/end?quorum=true");
             let read = client.get(&url).expect("an answer");
             if read.status != 200 {
-                excuse(&began, &read);
+                assert_outage_error(&mark, &read);
             } else if read.at("/node/value") == "1" {
                 return;
             } else {
@@ -167,17 +169,17 @@ fn poll(soak: &Soak) {
             continue;
         };
         let url = soak.proxy.url(&format!("/v2/keys/end?wait=true&waitIndex={index}"));
-        let (began, at) = (soak.begin(), Instant::now());
+        let (mark, start) = (soak.mark(), Instant::now());
         let mut watch = match client.watch(&url) {
             Ok(watch) => watch,
             // The member died after the head of the answer, and before the event.
             Err(error) => {
-                let late = matches!(error, NoAnswer::Timeout(_));
-                assert!(!late && began.someone_was_dead(), "while all were well: {error}");
+                let timed_out = matches!(error, TransportError::Timeout(_));
+                assert!(!timed_out && mark.overlaps_outage(), "while all were well: {error}");
                 continue;
             }
         };
-        let event = watch.event_unless_broken();
+        let event = watch.try_next_event();
         match (watch.head.status, event) {
             (200, Some(event)) => {
                 let changed = event["node"]["modifiedIndex"].as_u64();
@@ -186,17 +188,20 @@ fn poll(soak: &Soak) {
                 return;
             }
             (200, None) => {
-                let own = at.elapsed() >= WATCH;
-                assert!(own || began.someone_was_dead(), "it broke off while all were well");
+                let client_timed_out = start.elapsed() >= WATCH_TIMEOUT;
+                assert!(
+                    client_timed_out || mark.overlaps_outage(),
+                    "it broke off while all were well"
+                );
             }
             // The member no longer has events that old, so the current value counts.
             (400, Some(error)) => {
                 assert_eq!(error["errorCode"], 401, "{error}");
                 since = None;
             }
-            (status, said) => {
-                assert!(began.someone_was_dead(), "{status} while all were well: {said:?}");
-                assert!(matches!(status, 500 | 502), "{status}: {said:?}");
+            (status, body) => {
+                assert!(mark.overlaps_outage(), "{status} while all were well: {body:?}");
+                assert!(matches!(status, 500 | 502), "{status}: {body:?}");
             }
         }
         thread::sleep(Duration::from_millis(50));

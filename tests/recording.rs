@@ -13,31 +13,31 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use crate::auth::ask;
+use crate::auth::v2_request;
 use crate::support::QUORATE;
-use crate::support::chance::{Chance, number};
 use crate::support::client::Client;
-use crate::support::cluster::{Cluster, contents};
-use crate::support::membership::{add, id_of, learners, remove};
+use crate::support::cluster::{Cluster, dir_contents};
+use crate::support::membership::{add, id_of, learner_count, remove};
 use crate::support::process::Signal;
+use crate::support::rng::{SplitMix64, env_number};
 use crate::support::wait::wait_until;
-use crate::support::writer::Writer;
+use crate::support::writer::BackgroundWriter;
 
 const PASSWORD: &str = "correct-horse-battery";
 const NAME: &str = "confidential-project";
 const VALUE: &str = "a-value-that-nobody-else-may-see";
 
-fn dir(cluster: &Cluster, member: usize) -> PathBuf {
+fn recording_dir(cluster: &Cluster, member: usize) -> PathBuf {
     cluster.dir().join(format!("recording{member}"))
 }
 
 /// Starts a member that records.
 fn start(cluster: &mut Cluster, member: usize, list: &[usize], state: &str) {
     let mut command = cluster.command(member);
-    let list = cluster.list_of(list);
+    let list = cluster.peer_list(list);
     command.args(["-initial-cluster", &list, "-initial-cluster-state", state, "-record"]);
-    command.arg(dir(cluster, member));
-    cluster.start_as(member, command);
+    command.arg(recording_dir(cluster, member));
+    cluster.start_with(member, command);
 }
 
 fn replay(arguments: &[&str]) -> Output {
@@ -46,11 +46,11 @@ fn replay(arguments: &[&str]) -> Output {
 }
 
 /// Replays the recording of a member. Returns how many inputs it has.
-fn replayed(dir: &Path) -> u64 {
+fn replay_ok(dir: &Path) -> u64 {
     let output = replay(&[dir.to_str().expect("a path in ASCII")]);
-    let said = String::from_utf8_lossy(&output.stdout);
-    assert!(output.status.success(), "{said}{}", String::from_utf8_lossy(&output.stderr));
-    let inputs = said
+    let stdout = String::from_utf8_lossy(&output.stdout);
+    assert!(output.status.success(), "{stdout}{}", String::from_utf8_lossy(&output.stderr));
+    let inputs = stdout
         .lines()
         .filter_map(|line| line.strip_prefix("replayed ")?.split(' ').next()?.parse::<u64>().ok());
     inputs.sum()
@@ -58,7 +58,7 @@ fn replayed(dir: &Path) -> u64 {
 
 /// Writes through the v3 API until it is stopped.
 fn write_v3(urls: &[String], stop: &AtomicBool) {
-    let http = Client::with_patience(Duration::from_secs(3));
+    let http = Client::with_timeout(Duration::from_secs(3));
     for (number, url) in (0..).zip(urls.iter().cycle()) {
         if stop.load(Ordering::Relaxed) {
             return;
@@ -73,7 +73,7 @@ fn write_v3(urls: &[String], stop: &AtomicBool) {
 
 /// A cluster in which much happens, until all its members are stopped.
 fn busy_cluster(seed: u64) -> Cluster {
-    let mut chance = Chance(seed + 1);
+    let mut rng = SplitMix64(seed + 1);
     let values =
         if seed.is_multiple_of(2) { "-record-values=true" } else { "-record-values=false" };
     let flags =
@@ -82,14 +82,14 @@ fn busy_cluster(seed: u64) -> Cluster {
     (0..3).for_each(|member| start(&mut cluster, member, &[0, 1, 2], "new"));
     cluster.await_ready();
     let urls: Vec<String> = (0..3).map(|member| cluster.url(member, "")).collect();
-    let writer = Writer::start(&urls);
+    let writer = BackgroundWriter::start(&urls);
     let stop = AtomicBool::new(false);
     thread::scope(|scope| {
         scope.spawn(|| write_v3(&urls, &stop));
         for _ in 0..2 {
-            thread::sleep(Duration::from_millis(chance.below(700) as u64));
+            thread::sleep(Duration::from_millis(rng.below(700) as u64));
             let leader = cluster.leader();
-            if chance.below(2) == 0 {
+            if rng.below(2) == 0 {
                 cluster.kill(leader);
                 thread::sleep(Duration::from_millis(600));
                 start(&mut cluster, leader, &[0, 1, 2], "new");
@@ -105,14 +105,14 @@ fn busy_cluster(seed: u64) -> Cluster {
         add(&cluster, 0, 3);
         start(&mut cluster, 3, &[0, 1, 2, 3], "existing");
         cluster.await_member(3);
-        wait_until("it votes", || learners(&cluster, 0) == 0);
+        wait_until("it votes", || learner_count(&cluster, 0) == 0);
         let id = id_of(&cluster, 0, 1);
         remove(&cluster, 0, &id);
         stop.store(true, Ordering::Relaxed);
     });
     assert!(writer.stop().len() > 10);
     cluster.process(1).wait();
-    cluster.forget(1);
+    cluster.mark_exited(1);
     cluster.running().into_iter().for_each(|member| {
         cluster.terminate(member);
     });
@@ -120,13 +120,13 @@ fn busy_cluster(seed: u64) -> Cluster {
 }
 
 #[test]
-fn a_replay_does_what_busy_members_did() {
-    let clusters = number("QUORATE_RECORDINGS").unwrap_or(2);
+fn replay_reproduces_members_under_load_and_faults() {
+    let clusters = env_number("QUORATE_RECORDINGS").unwrap_or(2);
     let (mut recordings, mut inputs) = (0, 0);
     for seed in 0..clusters {
         let cluster = busy_cluster(seed);
         for member in 0..4 {
-            inputs += replayed(&dir(&cluster, member));
+            inputs += replay_ok(&recording_dir(&cluster, member));
             recordings += 1;
         }
     }
@@ -138,19 +138,19 @@ fn post(cluster: &Cluster, token: &str, path: &str, body: &serde_json::Value) ->
     let headers: BTreeMap<_, _> =
         [("Authorization".to_owned(), token.to_owned())].into_iter().collect();
     let url = cluster.url(0, &format!("/v3/{path}"));
-    let answer = cluster.client.request("POST", &url, &headers, Some(&body.to_string()));
-    answer.expect("answered").ok().body
+    let response = cluster.client.request("POST", &url, &headers, Some(&body.to_string()));
+    response.expect("answered").ok().body
 }
 
 /// Whether any file has this text.
-fn has(dir: &Path, text: &str) -> bool {
-    let held = |bytes: &[u8]| bytes.windows(text.len()).any(|part| part == text.as_bytes());
-    contents(dir).iter().any(|(_, bytes)| held(bytes))
+fn any_file_has(dir: &Path, text: &str) -> bool {
+    let contains = |bytes: &[u8]| bytes.windows(text.len()).any(|part| part == text.as_bytes());
+    dir_contents(dir).iter().any(|(_, bytes)| contains(bytes))
 }
 
 #[test]
-fn a_recording_has_no_secrets() {
-    for (values, shows) in [("-record-values=true", true), ("-record-values=false", false)] {
+fn recording_contains_no_secrets() {
+    for (values, has_values) in [("-record-values=true", true), ("-record-values=false", false)] {
         let mut cluster = Cluster::new(1).with_flags(&[values, "-bcrypt-cost", "4"]);
         start(&mut cluster, 0, &[0], "new");
         cluster.await_ready();
@@ -159,7 +159,7 @@ fn a_recording_has_no_secrets() {
             cluster.client.post_json(&url, r#"{"key":"eA=="}"#).is_ok_and(|put| put.status == 200)
         });
         let root = json!({"user": "root", "password": PASSWORD}).to_string();
-        ask(&cluster, 0, None, ("PUT", "/v2/auth/users/root", &root));
+        v2_request(&cluster, 0, None, ("PUT", "/v2/auth/users/root", &root));
         cluster.put(0, &format!("/{NAME}/old"), VALUE);
         let root = json!({"name": "root", "password": PASSWORD});
         post(&cluster, "", "auth/user/add", &root);
@@ -177,27 +177,27 @@ fn a_recording_has_no_secrets() {
         cluster.await_ready();
         cluster.terminate(0);
 
-        let (recorded, data) = (dir(&cluster, 0), cluster.data_dir(0));
-        let letters = token.split('.').next().expect("letters");
-        assert!(has(&data, letters), "the log has the token");
-        assert!(!has(&recorded, letters) && !has(&recorded, PASSWORD), "{values}");
+        let (recorded, data) = (recording_dir(&cluster, 0), cluster.data_dir(0));
+        let secret = token.split('.').next().expect("letters");
+        assert!(any_file_has(&data, secret), "the log has the token");
+        assert!(!any_file_has(&recorded, secret) && !any_file_has(&recorded, PASSWORD), "{values}");
         let stored = hashes(&data);
         assert!(stored.len() > 1, "the log has the hashes of passwords");
-        stored.iter().for_each(|hash| assert!(!has(&recorded, hash), "{hash}"));
-        assert_eq!(has(&recorded, VALUE), shows, "{values}");
-        assert_eq!(has(&recorded, NAME), shows, "{values}");
-        replayed(&recorded);
+        stored.iter().for_each(|hash| assert!(!any_file_has(&recorded, hash), "{hash}"));
+        assert_eq!(any_file_has(&recorded, VALUE), has_values, "{values}");
+        assert_eq!(any_file_has(&recorded, NAME), has_values, "{values}");
+        replay_ok(&recorded);
     }
 }
 
 /// The hashes of passwords in the files of a directory.
 fn hashes(dir: &Path) -> Vec<String> {
     let mut found = Vec::new();
-    for (_, bytes) in contents(dir) {
+    for (_, bytes) in dir_contents(dir) {
         let text = String::from_utf8_lossy(&bytes).into_owned();
         // The log has those of the v3 API in Base64.
-        for begin in ["$2a$", "JDJhJ"] {
-            let hashes = text.match_indices(begin);
+        for prefix in ["$2a$", "JDJhJ"] {
+            let hashes = text.match_indices(prefix);
             let hashes = hashes.filter_map(|(at, _)| text.get(at + 12..at + 60));
             found.extend(hashes.filter(|hash| hash.is_ascii()).map(str::to_owned));
         }
@@ -206,7 +206,7 @@ fn hashes(dir: &Path) -> Vec<String> {
 }
 
 #[test]
-fn a_signal_starts_and_ends_a_recording() {
+fn sigusr1_starts_and_stops_a_recording() {
     let mut cluster = Cluster::started(1);
     let recorded = cluster.data_dir(0).join("quorate/recording");
     cluster.process(0).signal(Signal::USR1);
@@ -215,7 +215,7 @@ fn a_signal_starts_and_ends_a_recording() {
     cluster.process(0).signal(Signal::USR1);
     wait_until("it has ended", || cluster.process(0).log().contains("has ended"));
     cluster.put(0, "/unseen", "1");
-    assert!(has(&recorded, "/1/seen") && !has(&recorded, "/1/unseen"));
+    assert!(any_file_has(&recorded, "/1/seen") && !any_file_has(&recorded, "/1/unseen"));
     let path = recorded.to_str().expect("a path in ASCII");
     let page = cluster.dir().join("timeline.html");
     let output = replay(&[path, "-timeline", page.to_str().expect("a path in ASCII")]);
@@ -233,13 +233,13 @@ fn a_signal_starts_and_ends_a_recording() {
 }
 
 #[test]
-fn what_is_no_recording_is_refused() {
+fn replay_refuses_invalid_recordings_without_panicking() {
     let dir = tempfile::tempdir().expect("a directory for the test");
     let path = dir.path().to_str().expect("a path in ASCII");
-    let refused = |arguments: &[&str], words: &str| {
+    let refused = |arguments: &[&str], message: &str| {
         let output = replay(arguments);
-        let said = String::from_utf8_lossy(&output.stderr).into_owned();
-        assert!(!output.status.success() && said.contains(words), "{said}");
+        let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
+        assert!(!output.status.success() && stderr.contains(message), "{stderr}");
     };
     refused(&[], "needs the directory");
     refused(&[path], "has no recording");
@@ -253,16 +253,16 @@ fn what_is_no_recording_is_refused() {
     start(&mut cluster, 0, &[0], "new");
     cluster.await_ready();
     cluster.terminate(0);
-    let (_, whole) = contents(&self::dir(&cluster, 0)).remove(0);
-    let mut chance = Chance(7);
+    let (_, intact) = dir_contents(&self::recording_dir(&cluster, 0)).remove(0);
+    let mut rng = SplitMix64(7);
     for _ in 0..50 {
-        let mut bytes = whole.clone();
-        let at = chance.below(bytes.len());
-        bytes[at] ^= 1 << chance.below(8);
-        bytes.truncate(bytes.len() - chance.below(100));
+        let mut bytes = intact.clone();
+        let at = rng.below(bytes.len());
+        bytes[at] ^= 1 << rng.below(8);
+        bytes.truncate(bytes.len() - rng.below(100));
         fs::write(&file, &bytes).expect("a file is written");
         let output = replay(&[path]);
-        let said = String::from_utf8_lossy(&output.stderr);
-        assert!(matches!(output.status.code(), Some(0 | 1)), "{at}: {said}");
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        assert!(matches!(output.status.code(), Some(0 | 1)), "{at}: {stderr}");
     }
 }

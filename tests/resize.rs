@@ -11,39 +11,39 @@ mod support;
 
 use std::fs;
 
-use support::chance::number;
 use support::cluster::{Cluster, name};
-use support::pulse::{Cause, Gaps, Pulse};
+use support::rng::env_number;
 use support::wait::{wait_for, wait_until};
-use support::writer::{ACKED, Writer};
+use support::write_gaps::{GapCause, WriteGaps, WriteProbe};
+use support::writer::{ACKED_DIR, BackgroundWriter};
 
-const MOST: usize = 5;
+const MAX_MEMBERS: usize = 5;
 
-fn member_id(cluster: &Cluster, asked: usize, member: usize) -> Option<String> {
-    let listed = cluster.client.get(&cluster.url(asked, "/v2/members")).ok()?;
+fn member_id(cluster: &Cluster, via: usize, member: usize) -> Option<String> {
+    let listed = cluster.client.get(&cluster.url(via, "/v2/members")).ok()?;
     let (listed, url) = (listed.at("/members"), cluster.peer_url(member));
     let found = listed.as_array()?.iter().find(|other| other["peerURLs"][0] == url.as_str())?;
     Some(found["id"].as_str()?.to_owned())
 }
 
-fn learners(cluster: &Cluster, asked: usize) -> Option<usize> {
-    let listed = cluster.client.get(&format!("{}/members", cluster.peer_url(asked))).ok()?;
+fn learners(cluster: &Cluster, via: usize) -> Option<usize> {
+    let listed = cluster.client.get(&format!("{}/members", cluster.peer_url(via))).ok()?;
     Some(listed.body.matches("\"isLearner\":true").count())
 }
 
 fn grow(cluster: &mut Cluster, members: &mut Vec<usize>) {
-    let new = (0..MOST).find(|member| !members.contains(member)).expect("there is room");
+    let new = (0..MAX_MEMBERS).find(|member| !members.contains(member)).expect("there is room");
     let body = format!("{{\"peerURLs\":[\"{}\"]}}", cluster.peer_url(new));
     wait_for("it is added", || {
-        let asked = members[0];
-        let answer = cluster.client.post_json(&cluster.url(asked, "/v2/members"), &body).ok()?;
-        matches!(answer.status, 201 | 409).then_some(())
+        let via = members[0];
+        let response = cluster.client.post_json(&cluster.url(via, "/v2/members"), &body).ok()?;
+        matches!(response.status, 201 | 409).then_some(())
     });
     members.push(new);
     let mut command = cluster.command(new);
-    let list = cluster.list_of(members);
+    let list = cluster.peer_list(members);
     command.args(["-initial-cluster", &list, "-initial-cluster-state", "existing"]);
-    cluster.start_as(new, command);
+    cluster.start_with(new, command);
     cluster.await_member(new);
     wait_until("it votes", || learners(cluster, members[0]) == Some(0));
 }
@@ -51,13 +51,13 @@ fn grow(cluster: &mut Cluster, members: &mut Vec<usize>) {
 /// The leader, or a follower.
 fn pick(cluster: &Cluster, members: &[usize], leader: bool) -> usize {
     wait_for("there is a leader", || {
-        let answer = cluster.client.get(&cluster.url(members[0], "/v2/members/leader")).ok()?;
-        let leads = answer.at("/name");
-        let leads = members.iter().find(|member| leads == name(**member).as_str())?;
+        let response = cluster.client.get(&cluster.url(members[0], "/v2/members/leader")).ok()?;
+        let current = response.at("/name");
+        let current = members.iter().find(|member| current == name(**member).as_str())?;
         if leader {
-            return Some(*leads);
+            return Some(*current);
         }
-        members.iter().find(|member| *member != leads).copied()
+        members.iter().find(|member| *member != current).copied()
     })
 }
 
@@ -68,47 +68,53 @@ fn shrink(cluster: &mut Cluster, members: &mut Vec<usize>, leader: bool) {
     let id = wait_for("it is listed", || member_id(cluster, members[0], old));
     wait_for("it is removed", || {
         let url = cluster.url(members[0], &format!("/v2/members/{id}"));
-        let answer = cluster.client.delete(&url).ok()?;
-        matches!(answer.status, 204 | 410).then_some(())
+        let response = cluster.client.delete(&url).ok()?;
+        matches!(response.status, 204 | 410).then_some(())
     });
     assert_eq!(cluster.process(old).wait().code(), Some(0), "it ends by itself");
-    cluster.forget(old);
+    cluster.mark_exited(old);
     fs::remove_dir_all(cluster.data_dir(old)).expect("its directory is removed");
 }
 
 /// Kills the leader or a follower, and starts it again.
-fn kill(cluster: &mut Cluster, members: &[usize], leader: bool, pulse: &Pulse, gaps: &mut Gaps) {
+fn kill(
+    cluster: &mut Cluster,
+    members: &[usize],
+    leader: bool,
+    pulse: &WriteProbe,
+    gaps: &mut WriteGaps,
+) {
     let killed = pick(cluster, members, leader);
     let step = if leader { "the leader" } else { "a follower" };
     cluster.kill(killed);
-    gaps.note(Cause::Sigkill, step, pulse.take());
+    gaps.record(GapCause::Sigkill, step, pulse.take_longest_gap());
     cluster.start(killed);
     cluster.await_member(killed);
-    gaps.note(Cause::Restart, step, pulse.take());
+    gaps.record(GapCause::Restart, step, pulse.take_longest_gap());
 }
 
 #[test]
-fn growing_and_shrinking_loses_nothing() {
-    let rounds = number("QUORATE_RESIZE_ROUNDS").unwrap_or(1);
-    let kills = number("QUORATE_RESIZE_KILLS").is_some_and(|kills| kills > 0);
-    let mut cluster = Cluster::new(MOST).listing(&[0]);
+fn resizing_the_cluster_loses_no_writes() {
+    let rounds = env_number("QUORATE_RESIZE_ROUNDS").unwrap_or(1);
+    let kills = env_number("QUORATE_RESIZE_KILLS").is_some_and(|kills| kills > 0);
+    let mut cluster = Cluster::new(MAX_MEMBERS).with_initial(&[0]);
     cluster.start(0);
     cluster.await_member(0);
-    let writer = Writer::start(&cluster.client_urls());
-    let pulse = Pulse::start(cluster.client_urls());
-    let (mut members, mut gaps) = (vec![0], Gaps::default());
-    pulse.take();
+    let writer = BackgroundWriter::start(&cluster.client_urls());
+    let pulse = WriteProbe::start(cluster.client_urls());
+    let (mut members, mut gaps) = (vec![0], WriteGaps::default());
+    pulse.take_longest_gap();
     for _ in 0..rounds {
         for size in [3, 5, 3, 1] {
             while members.len() < size {
                 grow(&mut cluster, &mut members);
-                gaps.note(Cause::Planned, "addition", pulse.take());
+                gaps.record(GapCause::Planned, "addition", pulse.take_longest_gap());
             }
             while members.len() > size {
                 let leader = members.len().is_multiple_of(2);
                 shrink(&mut cluster, &mut members, leader);
                 let step = if leader { "removal of the leader" } else { "removal of a follower" };
-                gaps.note(Cause::Planned, step, pulse.take());
+                gaps.record(GapCause::Planned, step, pulse.take_longest_gap());
             }
             if kills && members.len() > 1 {
                 for leader in [true, false] {
@@ -121,10 +127,10 @@ fn growing_and_shrinking_loses_nothing() {
     let acknowledged = writer.stop();
     gaps.print();
     println!("{} writes were acknowledged", acknowledged.len());
-    let all = format!("{ACKED}?recursive=true&quorum=true");
+    let all = format!("{ACKED_DIR}?recursive=true&quorum=true");
     let listing = cluster.get_local(members[0], &all);
-    acknowledged.assert_kept(&listing);
-    if number("QUORATE_RESIZE_GAPS").is_some_and(|held| held > 0) {
-        gaps.hold();
+    acknowledged.assert_stored(&listing);
+    if env_number("QUORATE_RESIZE_GAPS").is_some_and(|enforce| enforce > 0) {
+        gaps.assert_within_limits();
     }
 }

@@ -8,11 +8,11 @@ use serde_json::json;
 
 use crate::auth;
 use crate::support::QUORATE;
-use crate::support::certificates::Authority;
+use crate::support::certificates::TestCa;
 use crate::support::client::Client;
 use crate::support::cluster::{Cluster, isolate};
 use crate::support::wait::wait_until;
-use crate::v3_users::{ask, guard, log_in};
+use crate::v3_users::{enable_auth, log_in, v3_post};
 
 /// `root:root`
 const ROOT: &str = "Basic cm9vdDpyb290";
@@ -32,19 +32,19 @@ fn start_with_ca(cluster: &mut Cluster, flags: &[&str]) {
             command.arg(format!("-{side}{flag}-file")).arg(cluster.dir().join(file));
         }
     }
-    command.args(flags).args(["-initial-cluster", &cluster.list()]);
-    cluster.start_as(0, command);
+    command.args(flags).args(["-initial-cluster", &cluster.initial_cluster()]);
+    cluster.start_with(0, command);
     cluster.await_ready();
 }
 
 /// A cluster whose client has a certificate with the common name `infra`, and a client without one.
 fn with_certificates() -> (Cluster, Client) {
-    let authority = Authority::new("members and clients");
-    let client = Client::secure(&authority, Some(&authority.issue(&["client"])));
-    let cluster = Cluster::new(1).speaking_tls(client);
-    authority.write(&cluster.dir().join("ca.pem"));
-    authority.issue(&[cluster.host()]).write(cluster.dir(), "own");
-    (cluster, Client::secure(&authority, None))
+    let ca = TestCa::new("members and clients");
+    let client = Client::with_tls(&ca, Some(&ca.issue(&["client"])));
+    let cluster = Cluster::new(1).with_https(client);
+    ca.write(&cluster.dir().join("ca.pem"));
+    ca.issue(&[cluster.host()]).write(cluster.dir(), "own");
+    (cluster, Client::with_tls(&ca, None))
 }
 
 fn openings(cluster: &Cluster) -> String {
@@ -53,25 +53,25 @@ fn openings(cluster: &Cluster) -> String {
 }
 
 #[test]
-fn trusted_ca_demands_certificates_unless_the_data_directory_is_older() {
-    const OF_ETCD_3: [&str; 1] = ["-auto-compaction-retention=1"];
-    let (mut cluster, stranger) = with_certificates();
+fn trusted_ca_requires_client_certificates_unless_the_data_dir_is_older() {
+    const ETCD_3_FLAGS: [&str; 1] = ["-auto-compaction-retention=1"];
+    let (mut cluster, anonymous) = with_certificates();
     let urls = [cluster.url(0, "/version"), format!("{}/version", cluster.peer_url(0))];
-    let gets_in = || urls.each_ref().map(|url| stranger.get(url).is_ok());
+    let can_connect = || urls.each_ref().map(|url| anonymous.get(url).is_ok());
 
     start_with_ca(&mut cluster, &[]);
-    assert_eq!(gets_in(), [true; 2], "as in etcd 2.3");
+    assert_eq!(can_connect(), [true; 2], "as in etcd 2.3");
     assert!(openings(&cluster).contains("set -peer-client-cert-auth"));
     cluster.kill(0);
-    start_with_ca(&mut cluster, &OF_ETCD_3);
-    assert_eq!(gets_in(), [false; 2]);
+    start_with_ca(&mut cluster, &ETCD_3_FLAGS);
+    assert_eq!(can_connect(), [false; 2]);
     assert_eq!(openings(&cluster), "null");
 
     cluster.kill(0);
     fs::remove_file(cluster.data_dir(0).join("quorate/strict-defaults")).expect("it was written");
     for _ in 0..2 {
-        start_with_ca(&mut cluster, &OF_ETCD_3);
-        assert_eq!(gets_in(), [true; 2], "an upgrade locks no client out");
+        start_with_ca(&mut cluster, &ETCD_3_FLAGS);
+        assert_eq!(can_connect(), [true; 2], "an upgrade locks no client out");
         assert!(openings(&cluster).contains("set -client-cert-auth"));
         cluster.kill(0);
     }
@@ -81,11 +81,12 @@ fn trusted_ca_demands_certificates_unless_the_data_directory_is_older() {
 fn certificate_names_no_user_without_client_cert_auth() {
     let (mut cluster, _) = with_certificates();
     start_with_ca(&mut cluster, &["-client-cert-allowed-hostname=other,client"]);
-    guard(&cluster);
+    enable_auth(&cluster);
     let root = log_in(&cluster, 0, "root");
-    ask(&cluster, 0, &root, "auth/user/add", &json!({"name": "infra", "password": "x"})).ok();
-    ask(&cluster, 0, &root, "auth/user/grant", &json!({"user": "infra", "role": "root"})).ok();
-    let users = |cluster: &Cluster| auth::ask(cluster, 0, None, ("GET", "/v2/auth/users", ""));
+    v3_post(&cluster, 0, &root, "auth/user/add", &json!({"name": "infra", "password": "x"})).ok();
+    v3_post(&cluster, 0, &root, "auth/user/grant", &json!({"user": "infra", "role": "root"})).ok();
+    let users =
+        |cluster: &Cluster| auth::v2_request(cluster, 0, None, ("GET", "/v2/auth/users", ""));
     assert_eq!(users(&cluster).status, 401);
     cluster.kill(0);
     start_with_ca(&mut cluster, &["-client-cert-auth"]);
@@ -98,7 +99,7 @@ fn v2_keys_and_gateway_can_be_turned_off() {
         Cluster::new(1).with_flags(&["-enable-v2=false", "-enable-grpc-gateway=false"]);
     cluster.start_all();
     wait_until("the member is healthy", || {
-        cluster.client.get(&cluster.url(0, "/health")).is_ok_and(|answer| answer.status == 200)
+        cluster.client.get(&cluster.url(0, "/health")).is_ok_and(|response| response.status == 200)
     });
     for (method, path, status) in [
         ("PUT", "/v2/keys/k", 404),
@@ -107,39 +108,44 @@ fn v2_keys_and_gateway_can_be_turned_off() {
         ("POST", "/v3beta/watch", 404),
         ("GET", "/v2/members", 200),
     ] {
-        let answer = cluster.client.request(method, &cluster.url(0, path), &BTreeMap::new(), None);
-        assert_eq!(answer.expect("answered").status, status, "{method} {path}");
+        let response =
+            cluster.client.request(method, &cluster.url(0, path), &BTreeMap::new(), None);
+        assert_eq!(response.expect("answered").status, status, "{method} {path}");
     }
 }
 
 #[test]
 fn v3_auth_closes_the_v2_keys_until_root_uses_them() {
     let cluster = started(&[]);
-    guard(&cluster);
-    let put = |who| auth::ask(&cluster, 0, who, ("PUT", "/v2/keys/k", "value=v"));
+    enable_auth(&cluster);
+    let put = |auth| auth::v2_request(&cluster, 0, auth, ("PUT", "/v2/keys/k", "value=v"));
     let refused = put(None);
     assert!(refused.status == 401 && refused.body.contains("-enable-v2"), "{refused:?}");
     assert_eq!(put(Some("Basic dTE6dTE=")).status, 401, "u1 is not root");
-    assert_eq!(auth::ask(&cluster, 0, None, ("GET", "/v2/keys/k?wait=true", "")).status, 401);
+    assert_eq!(
+        auth::v2_request(&cluster, 0, None, ("GET", "/v2/keys/k?wait=true", "")).status,
+        401
+    );
     assert_eq!(put(Some(ROOT)).status, 201);
 
     assert_eq!(put(None).status, 200, "a cluster with v2 keys keeps its clients");
     let mut status = Command::new(QUORATE);
     isolate(&mut status);
     let status = status.args(["ctl", "--endpoints", &cluster.url(0, ""), "status"]).output();
-    let said = String::from_utf8(status.expect("it runs").stdout).expect("text");
-    assert!(said.contains("infra0 serves the v2 keys without a login"), "{said}");
+    let stdout = String::from_utf8(status.expect("it runs").stdout).expect("text");
+    assert!(stdout.contains("infra0 serves the v2 keys without a login"), "{stdout}");
 }
 
 #[test]
 fn anonymous_v2_clients_leave_quota_for_v3() {
     let cluster = started(&["-enable-v2", "-quota-backend-bytes=1000000"]);
-    guard(&cluster);
+    enable_auth(&cluster);
     assert_eq!(openings(&cluster), "null", "the operator has asked for it");
     let mut written = 0;
     for len in [50_000, 1000, 10] {
         let form = format!("value={}", "x".repeat(len));
-        while auth::ask(&cluster, 0, None, ("PUT", &format!("/v2/keys/{written}"), &form)).status
+        while auth::v2_request(&cluster, 0, None, ("PUT", &format!("/v2/keys/{written}"), &form))
+            .status
             == 201
         {
             written += 1;
@@ -147,6 +153,6 @@ fn anonymous_v2_clients_leave_quota_for_v3() {
     }
     assert!(written >= 8, "{written}");
     let root = log_in(&cluster, 0, "root");
-    ask(&cluster, 0, &root, "kv/put", &json!({"key": "aw==", "value": "eHh4".repeat(130_000)}))
+    v3_post(&cluster, 0, &root, "kv/put", &json!({"key": "aw==", "value": "eHh4".repeat(130_000)}))
         .ok();
 }

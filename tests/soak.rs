@@ -12,32 +12,32 @@ use std::hash::BuildHasher as _;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use support::chance::{Chance, number};
 use support::cluster::Cluster;
 use support::etcd;
-use support::writer::{ACKED, Writer};
+use support::rng::{SplitMix64, env_number};
+use support::writer::{ACKED_DIR, BackgroundWriter};
 
-const KILLS: u64 = 20;
+const DEFAULT_KILLS: u64 = 20;
 const SIZE: usize = 5;
 const MINORITY: usize = (SIZE - 1) / 2;
 
 #[test]
-fn acknowledged_writes_outlive_every_kill() {
-    let kills = number("QUORATE_SOAK_KILLS").unwrap_or(KILLS);
-    let seed = number("QUORATE_SOAK_SEED").unwrap_or_else(|| RandomState::new().hash_one(0));
+fn acknowledged_writes_survive_repeated_kills() {
+    let kills = env_number("QUORATE_SOAK_KILLS").unwrap_or(DEFAULT_KILLS);
+    let seed = env_number("QUORATE_SOAK_SEED").unwrap_or_else(|| RandomState::new().hash_one(0));
     println!("QUORATE_SOAK_KILLS={kills} QUORATE_SOAK_SEED={seed}");
-    let mut chance = Chance(seed);
-    let mut cluster = cluster();
-    let writer = Writer::start(&cluster.client_urls());
-    let until =
-        number("QUORATE_SOAK_SECONDS").map(|seconds| Instant::now() + Duration::from_secs(seconds));
+    let mut rng = SplitMix64(seed);
+    let mut cluster = start_cluster();
+    let writer = BackgroundWriter::start(&cluster.client_urls());
+    let deadline = env_number("QUORATE_SOAK_SECONDS")
+        .map(|seconds| Instant::now() + Duration::from_secs(seconds));
     for kill in 1.. {
-        if until.map_or(kill > kills, |until| Instant::now() > until) {
+        if deadline.map_or(kill > kills, |deadline| Instant::now() > deadline) {
             break;
         }
-        kill_one(&mut cluster, &mut chance);
+        kill_one(&mut cluster, &mut rng);
         if kill % 10 == 0 {
-            kill_all(&mut cluster, &mut chance);
+            kill_all(&mut cluster, &mut rng);
         }
     }
     cluster.start_all();
@@ -45,19 +45,20 @@ fn acknowledged_writes_outlive_every_kill() {
     let acknowledged = writer.stop();
     println!("{} writes were acknowledged", acknowledged.len());
     assert!(acknowledged.len() as u64 > kills, "the writer hardly wrote: {}", acknowledged.len());
-    acknowledged.assert_kept(&cluster.await_equal(ACKED));
+    acknowledged.assert_stored(&cluster.await_converged(ACKED_DIR));
 }
 
 /// Five members. `QUORATE_SOAK_ETCD` of them run etcd.
-fn cluster() -> Cluster {
-    let wanted = number("QUORATE_SOAK_ETCD").unwrap_or(0);
-    let theirs: Vec<usize> = (0..SIZE).take(usize::try_from(wanted).unwrap_or(SIZE)).collect();
+fn start_cluster() -> Cluster {
+    let etcd_count = env_number("QUORATE_SOAK_ETCD").unwrap_or(0);
+    let etcd_members: Vec<usize> =
+        (0..SIZE).take(usize::try_from(etcd_count).unwrap_or(SIZE)).collect();
     let mut cluster = Cluster::new(SIZE);
-    if !theirs.is_empty() {
-        let old = number("QUORATE_SOAK_OLD").is_some_and(|old| old > 0);
-        let etcd = if old { etcd::old_server() } else { etcd::server() };
+    if !etcd_members.is_empty() {
+        let old = env_number("QUORATE_SOAK_OLD").is_some_and(|old| old > 0);
+        let etcd = if old { etcd::server_2_3() } else { etcd::server() };
         let etcd = etcd.expect("etcd 3.4 is installed, or QUORATE_ETCD_2_3 names 2.3");
-        cluster = cluster.with_etcd(&etcd, &theirs);
+        cluster = cluster.with_etcd(&etcd, &etcd_members);
     }
     cluster.start_all();
     cluster.await_ready();
@@ -65,41 +66,41 @@ fn cluster() -> Cluster {
 }
 
 /// Kills a member. Starts some of the others that are down first, so that a majority stays.
-fn kill_one(cluster: &mut Cluster, chance: &mut Chance) {
-    let down: Vec<usize> = (0..SIZE).filter(|member| !cluster.runs(*member)).collect();
-    let wanted = chance.below(MINORITY);
-    for member in down.iter().take(down.len().saturating_sub(wanted)) {
+fn kill_one(cluster: &mut Cluster, rng: &mut SplitMix64) {
+    let down: Vec<usize> = (0..SIZE).filter(|member| !cluster.is_running(*member)).collect();
+    let keep_down = rng.below(MINORITY);
+    for member in down.iter().take(down.len().saturating_sub(keep_down)) {
         cluster.start(*member);
-        if chance.below(2) == 0 {
+        if rng.below(2) == 0 {
             cluster.await_member(*member);
         }
     }
     let running = cluster.running();
     assert!(SIZE - running.len() < MINORITY, "a majority stays");
-    cluster.kill(running[chance.below(running.len())]);
-    settle(cluster, chance);
+    cluster.kill(running[rng.below(running.len())]);
+    await_ready_or_sleep(cluster, rng);
 }
 
 /// Waits until the running members have a leader again, or only for a short time.
-fn settle(cluster: &mut Cluster, chance: &mut Chance) {
-    if chance.below(2) == 0 {
+fn await_ready_or_sleep(cluster: &mut Cluster, rng: &mut SplitMix64) {
+    if rng.below(2) == 0 {
         cluster.await_ready();
     } else {
-        pause(chance, 500);
+        random_sleep(rng, 500);
     }
 }
 
-fn pause(chance: &mut Chance, below_ms: usize) {
-    sleep(Duration::from_millis(chance.below(below_ms) as u64));
+fn random_sleep(rng: &mut SplitMix64, max_ms: usize) {
+    sleep(Duration::from_millis(rng.below(max_ms) as u64));
 }
 
 /// Kills all running members, and starts all again. The next kill may hit them while they start.
-fn kill_all(cluster: &mut Cluster, chance: &mut Chance) {
+fn kill_all(cluster: &mut Cluster, rng: &mut SplitMix64) {
     cluster.kill_all();
-    let first = chance.below(SIZE);
+    let first = rng.below(SIZE);
     for offset in 0..SIZE {
         cluster.start((first + offset) % SIZE);
-        pause(chance, 30);
+        random_sleep(rng, 30);
     }
-    settle(cluster, chance);
+    await_ready_or_sleep(cluster, rng);
 }

@@ -4,9 +4,9 @@ use std::process::Command;
 use std::thread::sleep;
 use std::time::Duration;
 
-use crate::support::client::{Answer, Client};
+use crate::support::client::{Client, TestResponse};
 use crate::support::cluster::{self, Cluster};
-use crate::support::identity::{Identity, recorded};
+use crate::support::identity::{ClusterIds, recorded};
 use crate::support::process::Process;
 use crate::support::wait::wait_for;
 use crate::support::{QUORATE, sandbox};
@@ -15,26 +15,26 @@ use serde_json::Value;
 #[test]
 #[ignore = "slow: runs in the gate"]
 fn three_members_form_in_any_order() {
-    for (order, pause) in [([0, 1, 2], 0), ([2, 0, 1], 700), ([1, 2, 0], 1500)] {
-        forms_in(&order, Duration::from_millis(pause));
+    for (order, delay) in [([0, 1, 2], 0), ([2, 0, 1], 700), ([1, 2, 0], 1500)] {
+        form_in_order(&order, Duration::from_millis(delay));
     }
 }
 
 #[test]
 #[ignore = "slow: runs in the gate"]
 fn five_members_form_in_any_order() {
-    for (order, pause) in [([4, 2, 0, 3, 1], 0), ([1, 3, 0, 4, 2], 500)] {
-        forms_in(&order, Duration::from_millis(pause));
+    for (order, delay) in [([4, 2, 0, 3, 1], 0), ([1, 3, 0, 4, 2], 500)] {
+        form_in_order(&order, Duration::from_millis(delay));
     }
 }
 
 /// No cluster forms before the last member has started.
-fn forms_in(order: &[usize], pause: Duration) {
+fn form_in_order(order: &[usize], delay: Duration) {
     let mut cluster = Cluster::new(order.len());
     let (last, others) = order.split_last().expect("somebody starts");
     for member in others {
         cluster.start(*member);
-        sleep(pause);
+        sleep(delay);
     }
     cluster.start(*last);
     cluster.await_ready();
@@ -44,17 +44,17 @@ fn forms_in(order: &[usize], pause: Duration) {
 }
 
 #[test]
-fn nobody_forms_a_cluster_without_the_others() {
+fn cluster_does_not_form_until_all_members_start() {
     let mut cluster = Cluster::new(3);
     cluster.start(0);
     cluster.start(1);
-    let said = wait_for("somebody is waited for", || {
+    let warning = wait_for("somebody is waited for", || {
         let log = cluster.process(0).log();
         log.lines()
             .find(|line| line.contains("waiting to form") && line.contains("infra2"))
             .map(str::to_owned)
     });
-    assert!(!said.contains("infra0 ("), "it does not wait for itself: {said}");
+    assert!(!warning.contains("infra0 ("), "it does not wait for itself: {warning}");
     for member in [0, 1] {
         assert!(!cluster.process(member).log().contains("became the leader"));
         assert!(!cluster.data_dir(member).join("quorate/wal").exists(), "no log without a cluster");
@@ -66,7 +66,7 @@ fn nobody_forms_a_cluster_without_the_others() {
 
 /// Several addresses for peers and for clients. All are in the list, and all answer.
 #[test]
-fn a_member_listens_on_and_advertises_several_addresses() {
+fn member_listens_on_and_advertises_several_addresses() {
     let mut cluster = Cluster::new(2);
     let (first, second) = (cluster.peer_url(0), cluster.peer_url(1));
     let both =
@@ -84,7 +84,7 @@ fn a_member_listens_on_and_advertises_several_addresses() {
         if member == 0 {
             command.args(["-listen-client-urls", &clients, "-advertise-client-urls", &clients]);
         }
-        cluster.start_as(member, command);
+        cluster.start_with(member, command);
     }
     cluster.await_ready();
     cluster.put(1, "/a", "1");
@@ -114,19 +114,19 @@ fn assert_reads_everywhere(cluster: &Cluster) {
 }
 
 fn cluster_id(cluster: &Cluster, member: usize) -> String {
-    let answer = cluster.get_local(member, "/");
-    answer.header("X-Etcd-Cluster-ID").expect("keys say the cluster").to_owned()
+    let response = cluster.get_local(member, "/");
+    response.header("X-Etcd-Cluster-ID").expect("keys say the cluster").to_owned()
 }
 
 /// The addresses and the token that replace those in the guide's commands. The IDs for them were
 /// recorded.
-struct Guide {
+struct GuideSetup {
     token: &'static str,
     /// Peer and client URL of each.
     members: [(&'static str, &'static str); 3],
 }
 
-impl Guide {
+impl GuideSetup {
     fn list(&self) -> String {
         let pair = |(number, (peer, _)): (usize, &(&str, &str))| format!("infra{number}={peer}");
         self.members.iter().enumerate().map(pair).collect::<Vec<_>>().join(",")
@@ -159,7 +159,7 @@ impl Guide {
 }
 
 /// Starts the guide's three commands with `program` before each, and checks the cluster.
-fn run_guide(guide: &Guide, local: Option<&str>, program: impl Fn(usize) -> Command) {
+fn run_guide(guide: &GuideSetup, local: Option<&str>, program: impl Fn(usize) -> Command) {
     let dir = tempfile::tempdir().expect("a directory for the test");
     let _members: Vec<Process> = (0..3)
         .map(|number| {
@@ -191,15 +191,16 @@ fn run_guide(guide: &Guide, local: Option<&str>, program: impl Fn(usize) -> Comm
 }
 
 /// Waits until all members of the guide have published themselves, and compares the IDs.
-fn assert_identity(client: &Client, url: &str, expected: &Identity) {
+fn assert_identity(client: &Client, url: &str, expected: &ClusterIds) {
     let members = wait_for("all members have a name", || {
-        let answer = client.get(&format!("{url}/v2/members")).ok()?;
-        let named = |member: &Value| member["name"] != "";
-        let members = answer.at("/members");
+        let response = client.get(&format!("{url}/v2/members")).ok()?;
+        let has_name = |member: &Value| member["name"] != "";
+        let members = response.at("/members");
         let members = members.as_array()?;
-        (members.len() == expected.members.len() && members.iter().all(named)).then_some(answer)
+        (members.len() == expected.members.len() && members.iter().all(has_name))
+            .then_some(response)
     });
-    let cluster = |answer: &Answer| answer.header("X-Etcd-Cluster-ID").map(str::to_owned);
+    let cluster = |response: &TestResponse| response.header("X-Etcd-Cluster-ID").map(str::to_owned);
     assert_eq!(cluster(&members).as_ref(), Some(&expected.cluster));
     let keys = client.get(&format!("{url}/v2/keys/?quorum=true")).expect("answered").ok();
     assert_eq!(cluster(&keys).as_ref(), Some(&expected.cluster));
@@ -215,8 +216,8 @@ fn assert_identity(client: &Client, url: &str, expected: &Identity) {
 }
 
 #[test]
-fn the_guides_commands_moved_to_loopback() {
-    let guide = Guide {
+fn guide_static_commands_form_a_cluster_on_loopback() {
+    let guide = GuideSetup {
         token: "etcd-cluster-1",
         members: [
             ("http://127.0.1.10:21380", "http://127.0.1.10:21379"),
@@ -227,16 +228,21 @@ fn the_guides_commands_moved_to_loopback() {
     let urls = guide.members.iter().flat_map(|(peer, client)| [peer, client]);
     let addresses: Vec<_> = urls.map(|url| url.trim_start_matches("http://")).collect();
     // The IDs depend on the addresses, so these are fixed.
-    let _fixed = match crate::support::address::Fixed::claim(&addresses) {
+    let _fixed = match crate::support::address::FixedAddressLock::acquire(&addresses) {
         Ok(fixed) => fixed,
-        Err(why) => return crate::support::left_out("the_guides_commands_moved_to_loopback", why),
+        Err(why) => {
+            return crate::support::report_skipped(
+                "guide_static_commands_form_a_cluster_on_loopback",
+                why,
+            );
+        }
     };
     run_guide(&guide, None, |_| Command::new(QUORATE));
 }
 
 #[test]
-fn the_guides_commands_with_its_own_addresses() {
-    let guide = Guide {
+fn guide_static_commands_form_a_cluster_at_the_guide_addresses() {
+    let guide = GuideSetup {
         token: "etcd-cluster-1",
         members: [
             ("http://10.0.1.10:2380", "http://10.0.1.10:2379"),
@@ -245,8 +251,8 @@ fn the_guides_commands_with_its_own_addresses() {
         ],
     };
     assert_eq!(recorded(&guide.list(), guide.token).cluster, "acccc8912db0cd57");
-    let name = "the_guides_commands_with_its_own_addresses";
-    if !sandbox::inside(module_path!(), name, &["--net", "--mount"], &["ip", "nsenter", "mount"]) {
+    let name = "guide_static_commands_form_a_cluster_at_the_guide_addresses";
+    if !sandbox::enter(module_path!(), name, &["--net", "--mount"], &["ip", "nsenter", "mount"]) {
         return;
     }
     sandbox::make_machines(3);

@@ -5,33 +5,38 @@ use std::collections::BTreeMap;
 use serde_json::json;
 
 use crate::support::browser::Browser;
-use crate::support::client::Answer;
+use crate::support::client::TestResponse;
 use crate::support::cluster::Cluster;
 use crate::support::wait::{wait_for, wait_until};
-use crate::v3_users::ask;
+use crate::v3_users::v3_post;
 
 /// Asks like a browser, with the header for a name and a password if it has one.
-fn look(cluster: &Cluster, member: usize, path: &str, credentials: Option<&str>) -> Answer {
+fn get_html(
+    cluster: &Cluster,
+    member: usize,
+    path: &str,
+    credentials: Option<&str>,
+) -> TestResponse {
     let mut headers = BTreeMap::from([("Accept".to_owned(), "text/html,*/*;q=0.8".to_owned())]);
     headers.extend(credentials.map(|basic| ("Authorization".to_owned(), basic.to_owned())));
     cluster.client.request("GET", &cluster.url(member, path), &headers, None).expect("answered")
 }
 
 /// Names that a browser would run, or show as something else, if they were no text.
-const NAMES: [&str; 3] =
+const UNSAFE_NAMES: [&str; 3] =
     ["<script>document.body.remove()</script>", "a\"'><i>b</i>", "c&lt;\u{202e}é"];
 
 #[test]
-fn names_stay_text_and_the_page_says_what_is_wrong_without_a_quorum() {
+fn status_page_escapes_names_and_reports_quorum_loss() {
     let Some(browser) = Browser::for_test("the status page in a browser") else { return };
     let mut cluster = Cluster::new(3);
-    let list = NAMES.iter().enumerate();
+    let list = UNSAFE_NAMES.iter().enumerate();
     let list: Vec<_> =
         list.map(|(member, name)| format!("{name}={}", cluster.peer_url(member))).collect();
-    for (member, name) in NAMES.iter().enumerate() {
+    for (member, name) in UNSAFE_NAMES.iter().enumerate() {
         let mut command = cluster.command(member);
         command.args(["-name", name, "-initial-cluster", &list.join(",")]);
-        cluster.start_as(member, command);
+        cluster.start_with(member, command);
     }
     cluster.await_ready();
     let page = wait_for("all is well", || {
@@ -61,7 +66,7 @@ fn names_stay_text_and_the_page_says_what_is_wrong_without_a_quorum() {
 }
 
 #[test]
-fn members_that_demand_certificates_show_theirs_to_each_other() {
+fn status_page_reaches_members_that_require_client_certificates() {
     let mut cluster = Cluster::new(3).with_tls();
     cluster.start_all();
     cluster.await_ready();
@@ -69,18 +74,18 @@ fn members_that_demand_certificates_show_theirs_to_each_other() {
         let report = cluster.client.get(&cluster.url(0, "/quorate/status")).expect("answered").ok();
         report.at("/report/well") == true
     });
-    assert!(look(&cluster, 0, "/", None).ok().body.contains("<!DOCTYPE html>"));
+    assert!(get_html(&cluster, 0, "/", None).ok().body.contains("<!DOCTYPE html>"));
 }
 
 #[test]
-fn the_page_can_be_off_and_needs_root_if_the_v3_api_has_users() {
-    let without = Cluster::new(1).with_flags(&["-status-page=false"]);
-    let with = Cluster::new(1);
-    for (mut cluster, status) in [(without, 404), (with, 200)] {
+fn status_page_can_be_disabled_and_requires_root_with_v3_auth() {
+    let disabled = Cluster::new(1).with_flags(&["-status-page=false"]);
+    let enabled = Cluster::new(1);
+    for (mut cluster, status) in [(disabled, 404), (enabled, 200)] {
         cluster.start_all();
         cluster.await_ready();
-        assert_eq!(look(&cluster, 0, "/", None).status, status);
-        assert_eq!(look(&cluster, 0, "/quorate/status", None).status, status);
+        assert_eq!(get_html(&cluster, 0, "/", None).status, status);
+        assert_eq!(get_html(&cluster, 0, "/quorate/status", None).status, status);
         assert_eq!(cluster.client.get(&cluster.url(0, "/")).expect("answered").status, 404);
         if status == 404 {
             continue;
@@ -91,17 +96,19 @@ fn the_page_can_be_off_and_needs_root_if_the_v3_api_has_users() {
             ("auth/user/grant", json!({"user": "root", "role": "root"})),
             ("auth/enable", json!({})),
         ] {
-            wait_until("the v3 API is there", || ask(&cluster, 0, "", path, &body).status == 200);
+            wait_until("the v3 API is there", || {
+                v3_post(&cluster, 0, "", path, &body).status == 200
+            });
         }
         for path in ["/", "/quorate/status"] {
-            let refused = look(&cluster, 0, path, None);
+            let refused = get_html(&cluster, 0, path, None);
             assert_eq!(refused.status, 401);
             assert!(refused.header("WWW-Authenticate").is_some(), "a browser asks for a password");
             // Of ann:pw, root:no and root:pw.
             for (basic, status) in [("YW5uOnB3", 401), ("cm9vdDpubw==", 401), ("cm9vdDpwdw==", 200)]
             {
-                let seen = look(&cluster, 0, path, Some(&format!("Basic {basic}")));
-                assert_eq!(seen.status, status, "{path} {basic}");
+                let response = get_html(&cluster, 0, path, Some(&format!("Basic {basic}")));
+                assert_eq!(response.status, status, "{path} {basic}");
             }
         }
     }

@@ -7,13 +7,13 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 
 use crate::support::QUORATE;
-use crate::support::client::Answer;
+use crate::support::client::TestResponse;
 use crate::support::cluster::{Cluster, isolate};
 use crate::support::wait::wait_until;
-use crate::support::{left_out, sandbox};
+use crate::support::{report_skipped, sandbox};
 
 /// The segments of a log in a directory.
-fn segments(dir: &Path) -> usize {
+fn count_segments(dir: &Path) -> usize {
     let Ok(entries) = fs::read_dir(dir) else { return 0 };
     let names = entries.map(|entry| entry.expect("an entry").file_name());
     names.filter(|name| name.to_string_lossy().ends_with(".wal")).count()
@@ -22,25 +22,30 @@ fn segments(dir: &Path) -> usize {
 /// Starts a member with its log in `wal_dir`, or in its data directory.
 fn start(cluster: &mut Cluster, member: usize, wal_dir: Option<&Path>) {
     let mut command = cluster.command(member);
-    command.args(["-initial-cluster", &cluster.list()]);
+    command.args(["-initial-cluster", &cluster.initial_cluster()]);
     if let Some(dir) = wal_dir {
         command.arg("-wal-dir").arg(dir);
     }
-    cluster.start_as(member, command);
+    cluster.start_with(member, command);
 }
 
 /// Checks that a start is refused with these words. Returns all of its output.
-fn refused(cluster: &mut Cluster, member: usize, wal_dir: Option<&Path>, words: &str) -> String {
+fn start_refused(
+    cluster: &mut Cluster,
+    member: usize,
+    wal_dir: Option<&Path>,
+    message: &str,
+) -> String {
     start(cluster, member, wal_dir);
     let status = cluster.process(member).wait();
-    let said = cluster.process(member).log();
-    assert_eq!(status.code(), Some(1), "{said}");
-    assert!(said.contains(words) && said.contains("  hint: "), "{words}: {said}");
-    cluster.forget(member);
-    said
+    let output = cluster.process(member).log();
+    assert_eq!(status.code(), Some(1), "{output}");
+    assert!(output.contains(message) && output.contains("  hint: "), "{message}: {output}");
+    cluster.mark_exited(member);
+    output
 }
 
-fn ready_with(cluster: &mut Cluster, wal_dir: Option<&Path>, value: &str) {
+fn assert_starts_with(cluster: &mut Cluster, wal_dir: Option<&Path>, value: &str) {
     start(cluster, 0, wal_dir);
     cluster.await_ready();
     assert_eq!(cluster.get_quorum(0, "/kept").at("/node/value"), value);
@@ -57,51 +62,51 @@ fn move_log(from: &Path, to: &Path) {
 
 #[test]
 #[ignore = "slow: runs in the gate"]
-fn a_log_has_a_directory_of_its_own_and_can_be_moved() {
-    let mut cluster = Cluster::new(2).listing(&[0]);
-    let (apart, other) = (cluster.dir().join("log"), cluster.dir().join("other"));
-    let within = cluster.data_dir(0).join("quorate/wal");
-    start(&mut cluster, 0, Some(&apart));
+fn wal_dir_can_be_separate_and_moved() {
+    let mut cluster = Cluster::new(2).with_initial(&[0]);
+    let (separate, other) = (cluster.dir().join("log"), cluster.dir().join("other"));
+    let default = cluster.data_dir(0).join("quorate/wal");
+    start(&mut cluster, 0, Some(&separate));
     cluster.await_ready();
     cluster.put(0, "/kept", "yes");
-    assert_eq!((segments(&apart), segments(&within)), (1, 0));
-    refused(&mut cluster, 1, Some(&apart), "quorate-wal.lock: held by another process");
+    assert_eq!((count_segments(&separate), count_segments(&default)), (1, 0));
+    start_refused(&mut cluster, 1, Some(&separate), "quorate-wal.lock: held by another process");
     cluster.terminate(0);
 
-    let shown = apart.display().to_string();
-    let said = refused(&mut cluster, 0, None, "there is no log in");
-    assert!(said.contains(&format!("start with -wal-dir {shown}")), "{said}");
-    let said = refused(&mut cluster, 0, Some(&other), "there is no log in -wal-dir");
-    assert!(said.contains(&format!("it was in {shown} before")), "{said}");
-    refused(&mut cluster, 1, Some(&apart), "holds no member");
-    ready_with(&mut cluster, Some(&apart), "yes");
+    let path = separate.display().to_string();
+    let output = start_refused(&mut cluster, 0, None, "there is no log in");
+    assert!(output.contains(&format!("start with -wal-dir {path}")), "{output}");
+    let output = start_refused(&mut cluster, 0, Some(&other), "there is no log in -wal-dir");
+    assert!(output.contains(&format!("it was in {path} before")), "{output}");
+    start_refused(&mut cluster, 1, Some(&separate), "holds no member");
+    assert_starts_with(&mut cluster, Some(&separate), "yes");
 
     // The disk of the log is not mounted.
     let aside = cluster.dir().join("aside");
-    fs::rename(&apart, &aside).expect("it is moved");
-    refused(&mut cluster, 0, Some(&apart), "the log of this member is missing");
-    fs::rename(&aside, &apart).expect("it is moved back");
+    fs::rename(&separate, &aside).expect("it is moved");
+    start_refused(&mut cluster, 0, Some(&separate), "the log of this member is missing");
+    fs::rename(&aside, &separate).expect("it is moved back");
 
-    move_log(&apart, &within);
-    ready_with(&mut cluster, None, "yes");
-    let said = refused(&mut cluster, 0, Some(&apart), "there is no log in -wal-dir");
-    assert!(said.contains("to move it: mkdir -p"), "{said}");
-    move_log(&within, &apart);
-    ready_with(&mut cluster, Some(&apart), "yes");
+    move_log(&separate, &default);
+    assert_starts_with(&mut cluster, None, "yes");
+    let output = start_refused(&mut cluster, 0, Some(&separate), "there is no log in -wal-dir");
+    assert!(output.contains("to move it: mkdir -p"), "{output}");
+    move_log(&default, &separate);
+    assert_starts_with(&mut cluster, Some(&separate), "yes");
 
-    let copy = Command::new("cp").arg("-a").arg(&apart).arg(&within).status();
+    let copy = Command::new("cp").arg("-a").arg(&separate).arg(&default).status();
     assert!(copy.is_ok_and(|status| status.success()));
-    if segments(&within) == 0 {
-        move_log(&within.join("log"), &within);
+    if count_segments(&default) == 0 {
+        move_log(&default.join("log"), &default);
     }
-    refused(&mut cluster, 0, Some(&apart), "there are two logs");
+    start_refused(&mut cluster, 0, Some(&separate), "there are two logs");
 }
 
 /// A member keeps as many files as configured, and still reads what it needs at a start.
 #[test]
-fn files_that_are_not_needed_are_kept_if_asked_for() {
-    let keeps = ["-snapshot-count", "20", "-max-snapshots", "0", "-max-wals", "5"];
-    let mut cluster = Cluster::new(1).with_flags(&keeps);
+fn max_snapshots_zero_retains_all_snapshots() {
+    let flags = ["-snapshot-count", "20", "-max-snapshots", "0", "-max-wals", "5"];
+    let mut cluster = Cluster::new(1).with_flags(&flags);
     cluster.start(0);
     cluster.await_ready();
     for key in 0..200 {
@@ -127,20 +132,20 @@ fn run(args: &[&str], paths: &[(&str, &Path)]) -> Output {
     command.output().expect("the program can be started")
 }
 
-fn assert_done(output: &Output) {
+fn assert_success(output: &Output) {
     assert!(output.status.success(), "{output:?}");
 }
 
-fn recorded_etcd() -> PathBuf {
+fn etcd_fixture() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../../core/tests/data/etcd-3.4.23/plain")
 }
 
 /// The recorded data of a member of etcd, with its log in a separate directory.
-fn etcd_with_log_apart(dir: &Path) -> (PathBuf, PathBuf) {
+fn etcd_with_wal_dir(dir: &Path) -> (PathBuf, PathBuf) {
     let (data, log) = (dir.join("etcd"), dir.join("etcd-wal"));
     fs::create_dir_all(data.join("member/snap")).expect("a directory is made");
     fs::create_dir_all(&log).expect("a directory is made");
-    for entry in walk(&recorded_etcd()) {
+    for entry in walk(&etcd_fixture()) {
         if entry.extension().is_some_and(|extension| extension == "wal") {
             fs::copy(&entry, log.join(entry.file_name().expect("a name"))).expect("it is copied");
         }
@@ -154,18 +159,18 @@ fn walk(dir: &Path) -> Vec<PathBuf> {
 }
 
 #[test]
-fn an_import_finds_logs_that_are_apart_and_puts_one_apart() {
+fn import_reads_and_writes_separate_wal_dirs() {
     let mut cluster = Cluster::new(1);
-    let (from, from_log) = etcd_with_log_apart(cluster.dir());
+    let (from, from_log) = etcd_with_wal_dir(cluster.dir());
     let (to, log) = (cluster.data_dir(0), cluster.dir().join("log"));
     let without = run(&["import"], &[("-from", &from), ("-data-dir", &to)]);
     assert!(String::from_utf8_lossy(&without.stderr).contains("-from-wal-dir"), "{without:?}");
     let paths: [(&str, &Path); 4] =
         [("-from", &from), ("-from-wal-dir", &from_log), ("-data-dir", &to), ("-wal-dir", &log)];
-    assert_done(&run(&["import"], &paths));
-    assert_done(&run(&["import", "-check"], &paths));
-    assert_eq!(segments(&log), 1);
-    refused(&mut cluster, 0, None, "there is no log in");
+    assert_success(&run(&["import"], &paths));
+    assert_success(&run(&["import", "-check"], &paths));
+    assert_eq!(count_segments(&log), 1);
+    start_refused(&mut cluster, 0, None, "there is no log in");
     start(&mut cluster, 0, Some(&log));
     cluster.await_ready();
     assert_eq!(cluster.get_quorum(0, "/count").at("/node/value"), "12");
@@ -174,13 +179,13 @@ fn an_import_finds_logs_that_are_apart_and_puts_one_apart() {
 /// An existing data directory stays what it is: a symbolic link, or a volume with `lost+found`.
 #[test]
 #[ignore = "slow: runs in the gate"]
-fn a_data_directory_is_made_where_one_is_linked_or_mounted() {
-    let name = "a_data_directory_is_made_where_one_is_linked_or_mounted";
-    if !sandbox::inside(module_path!(), name, &["--mount"], &["mount"]) {
+fn import_and_restore_accept_a_symlinked_or_mounted_data_dir() {
+    let name = "import_and_restore_accept_a_symlinked_or_mounted_data_dir";
+    if !sandbox::enter(module_path!(), name, &["--mount"], &["mount"]) {
         return;
     }
     let mut cluster = Cluster::new(1);
-    let (from, from_log) = etcd_with_log_apart(cluster.dir());
+    let (from, from_log) = etcd_with_wal_dir(cluster.dir());
     let volume = cluster.dir().join("volume");
     fs::create_dir(&volume).expect("a directory is made");
     let mounted = Command::new("mount").args(["-t", "tmpfs", "none"]).arg(&volume).status();
@@ -192,17 +197,17 @@ fn a_data_directory_is_made_where_one_is_linked_or_mounted() {
     let import = |to: &Path| {
         run(&["import"], &[("-from", &from), ("-from-wal-dir", &from_log), ("-data-dir", to)])
     };
-    assert_done(&import(&link));
+    assert_success(&import(&link));
     assert!(link.is_symlink() && !volume.join("quorate.importing").exists());
     start(&mut cluster, 0, None);
     cluster.await_ready();
     assert_eq!(cluster.get_quorum(0, "/count").at("/node/value"), "12");
     let file = cluster.dir().join("file");
     let url = cluster.url(0, "");
-    assert_done(&run(&["backup", "-endpoints", &url], &[("-to", &file)]));
+    assert_success(&run(&["backup", "-endpoints", &url], &[("-to", &file)]));
     cluster.terminate(0);
-    let taken = import(&volume);
-    assert!(String::from_utf8_lossy(&taken.stderr).contains("is not empty"), "{taken:?}");
+    let occupied = import(&volume);
+    assert!(String::from_utf8_lossy(&occupied.stderr).contains("is not empty"), "{occupied:?}");
 
     for entry in fs::read_dir(&volume).expect("it is there").map(|entry| entry.expect("one").path())
     {
@@ -212,10 +217,10 @@ fn a_data_directory_is_made_where_one_is_linked_or_mounted() {
             false => fs::remove_file(entry).expect("it is removed"),
         }
     }
-    let (list, peer) = (cluster.list(), cluster.peer_url(0));
+    let (list, peer) = (cluster.initial_cluster(), cluster.peer_url(0));
     let member = ["-initial-cluster", &list, "-initial-advertise-peer-urls", &peer];
     let args = [&["restore", "-name", "infra0"], &member[..]].concat();
-    assert_done(&run(&args, &[("-from", &file), ("-data-dir", &volume)]));
+    assert_success(&run(&args, &[("-from", &file), ("-data-dir", &volume)]));
     start(&mut cluster, 0, None);
     cluster.await_ready();
     assert_eq!(cluster.get_quorum(0, "/count").at("/node/value"), "12");
@@ -225,18 +230,19 @@ fn form(len: usize) -> String {
     format!("value={}", "x".repeat(len))
 }
 
-fn write(cluster: &Cluster, key: &str, len: usize) -> Answer {
+fn write(cluster: &Cluster, key: &str, len: usize) -> TestResponse {
     cluster.client.put(&cluster.url(0, &format!("/v2/keys{key}")), &form(len)).expect("an answer")
 }
 
 #[test]
-fn a_full_store_refuses_what_makes_it_larger_and_recovers() {
+fn full_v2_store_refuses_growth_and_recovers_after_deletes() {
     let mut cluster = Cluster::new(1).with_flags(&["-quota-backend-bytes", "1000000"]);
     cluster.start(0);
     cluster.await_ready();
-    let taken = (0..).take_while(|key| write(&cluster, &format!("/{key}"), 100_000).status == 201);
-    let taken = taken.count();
-    assert!((5..10).contains(&taken), "{taken}");
+    let accepted =
+        (0..).take_while(|key| write(&cluster, &format!("/{key}"), 100_000).status == 201);
+    let accepted = accepted.count();
+    assert!((5..10).contains(&accepted), "{accepted}");
     let refused = write(&cluster, "/more", 100_000);
     assert_eq!(refused.status, 500);
     assert!(refused.body.contains("no space, the store has reached"), "{refused:?}");
@@ -260,19 +266,19 @@ fn a_full_store_refuses_what_makes_it_larger_and_recovers() {
 /// This happens if a terminal is closed, the disk for the log output is full, or the journal is
 /// gone.
 #[test]
-fn words_that_nobody_takes_are_no_reason_to_end() {
+fn member_keeps_running_when_log_output_fails() {
     let mut cluster = Cluster::new(1);
     let full = || File::options().write(true).open("/dev/full").expect("Linux has it");
     let mut process = {
         let mut command = cluster.command(0);
-        command.args(["-initial-cluster", &cluster.list(), "-debug"]);
+        command.args(["-initial-cluster", &cluster.initial_cluster(), "-debug"]);
         command.stdin(Stdio::null()).stdout(full()).stderr(full());
         command.spawn().expect("the program can be started")
     };
     wait_until("it serves", || {
         assert!(process.try_wait().expect("it can be asked").is_none(), "it has ended");
         let url = cluster.url(0, "/v2/keys/a");
-        cluster.client.put(&url, "value=1").is_ok_and(|answer| answer.status < 300)
+        cluster.client.put(&url, "value=1").is_ok_and(|response| response.status < 300)
     });
     process.kill().expect("it can be killed");
     process.wait().expect("it can be waited for");
@@ -285,27 +291,34 @@ fn words_that_nobody_takes_are_no_reason_to_end() {
     wait_until("it serves", || {
         assert!(process.try_wait().expect("it can be asked").is_none(), "it has ended");
         let url = cluster.url(0, "/v2/keys/a");
-        cluster.client.put(&url, "value=1").is_ok_and(|answer| answer.status < 300)
+        cluster.client.put(&url, "value=1").is_ok_and(|response| response.status < 300)
     });
     process.kill().expect("it can be killed");
     process.wait().expect("it can be waited for");
 
-    let told = |out: Stdio| {
+    let version_status = |out: Stdio| {
         let mut command = Command::new(QUORATE);
         command.arg("-version").stdout(out).stderr(full());
         command.status().expect("the program can be started").code()
     };
-    assert_eq!(told(full().into()), Some(1), "it was asked for words, and there are none");
+    assert_eq!(
+        version_status(full().into()),
+        Some(1),
+        "it was asked for words, and there are none"
+    );
     cluster.start(0);
     cluster.await_ready();
 }
 
 /// A handled signal interrupts the system call that reserves space.
 #[test]
-fn signals_do_not_disturb_the_disk() {
-    let name = "signals_do_not_disturb_the_disk";
+fn signals_do_not_fail_wal_preallocation() {
+    let name = "signals_do_not_fail_wal_preallocation";
     if !Path::new("/dev/shm").is_dir() {
-        return left_out(name, "there is no /dev/shm, where reserving space can be interrupted");
+        return report_skipped(
+            name,
+            "there is no /dev/shm, where reserving space can be interrupted",
+        );
     }
     let dir = tempfile::tempdir_in("/dev/shm").expect("a directory");
     let mut cluster = Cluster::new(1);
@@ -320,10 +333,10 @@ fn signals_do_not_disturb_the_disk() {
         .spawn()
         .expect("there is a shell");
     for _ in 0..100 {
-        let answer = cluster.client.put(&url, &form(1 << 20)).expect("an answer");
-        assert!(answer.status < 300, "{answer:?}");
+        let response = cluster.client.put(&url, &form(1 << 20)).expect("an answer");
+        assert!(response.status < 300, "{response:?}");
     }
     signals.kill().expect("it can be killed");
     signals.wait().expect("it can be waited for");
-    assert!(segments(&dir.path().join("quorate/wal")) > 1, "space was reserved meanwhile");
+    assert!(count_segments(&dir.path().join("quorate/wal")) > 1, "space was reserved meanwhile");
 }

@@ -7,49 +7,49 @@
 
 pub(crate) mod address;
 pub(crate) mod backup;
+pub(crate) mod blackhole;
 pub(crate) mod browser;
 pub(crate) mod certificates;
-pub(crate) mod chance;
 pub(crate) mod client;
 pub(crate) mod cluster;
 pub(crate) mod connection;
-pub(crate) mod cut_off;
-pub(crate) mod damage;
+pub(crate) mod corruption;
 pub(crate) mod dataset;
 pub(crate) mod dns;
 pub(crate) mod etcd;
 pub(crate) mod generated;
 pub(crate) mod grpc;
 pub(crate) mod identity;
+pub(crate) mod interrupt;
 pub(crate) mod lag;
-pub(crate) mod left_out;
 pub(crate) mod link;
-pub(crate) mod manager;
 pub(crate) mod membership;
 pub(crate) mod postgres;
 pub(crate) mod process;
 pub(crate) mod proxy;
-pub(crate) mod pulse;
 pub(crate) mod raftpb;
 pub(crate) mod raw;
 pub(crate) mod recorded_discovery;
 pub(crate) mod recorded_v3;
 pub(crate) mod refusal;
+pub(crate) mod rng;
 pub(crate) mod sandbox;
 pub(crate) mod scenario;
 pub(crate) mod service;
-pub(crate) mod silent;
+pub(crate) mod service_manager;
+pub(crate) mod skip;
+pub(crate) mod systemd_unit;
 pub(crate) mod template;
 pub(crate) mod token;
 pub(crate) mod transcript;
 pub(crate) mod tunnel;
-pub(crate) mod unit;
 pub(crate) mod wait;
+pub(crate) mod write_gaps;
 pub(crate) mod writer;
 
 use std::path::PathBuf;
 
-pub(crate) use left_out::{Missing, left_out};
+pub(crate) use skip::{SkipReason, report_skipped};
 
 /// Path of the binary that cargo built.
 pub(crate) const QUORATE: &str = env!("CARGO_BIN_EXE_quorate");

@@ -2,15 +2,15 @@
 
 use std::fs;
 
-use crate::support::cluster::{Cluster, contents, name};
-use crate::support::membership::{id_of, listed};
-use crate::support::refusal::Ended;
+use crate::support::cluster::{Cluster, dir_contents, name};
+use crate::support::membership::{id_of, list_members};
+use crate::support::refusal::ProcessExit;
 use crate::support::wait::wait_until;
 
 /// The two members whose directories are swapped, each with the other one.
-const EXCHANGED: [[usize; 2]; 2] = [[1, 2], [2, 1]];
+const SWAPPED: [[usize; 2]; 2] = [[1, 2], [2, 1]];
 
-fn exchange(cluster: &Cluster) {
+fn swap_dirs(cluster: &Cluster) {
     let aside = cluster.dir().join("aside");
     for (from, to) in [
         (cluster.data_dir(1), aside.clone()),
@@ -26,7 +26,7 @@ fn exchange(cluster: &Cluster) {
 fn swapped_directories_are_refused_by_name() {
     let mut cluster = Cluster::started(3);
     wait_until("all know all by name", || {
-        (0..3).all(|asked| listed(&cluster, asked).iter().all(|member| member["name"] != ""))
+        (0..3).all(|via| list_members(&cluster, via).iter().all(|member| member["name"] != ""))
     });
     for member in 0..3 {
         cluster.put(member, &format!("/kept{member}"), "yes");
@@ -34,42 +34,42 @@ fn swapped_directories_are_refused_by_name() {
     let ids: Vec<String> = (0..3).map(|member| id_of(&cluster, 0, member)).collect();
     assert_eq!(cluster.terminate(1).code(), Some(0));
     cluster.kill(2);
-    exchange(&cluster);
-    let before = EXCHANGED.map(|[member, _]| contents(&cluster.data_dir(member)));
-    for [member, _] in EXCHANGED {
+    swap_dirs(&cluster);
+    let before = SWAPPED.map(|[member, _]| dir_contents(&cluster.data_dir(member)));
+    for [member, _] in SWAPPED {
         cluster.start(member);
     }
-    for [member, other] in EXCHANGED {
+    for [member, other] in SWAPPED {
         let status = cluster.process(member).wait().code();
-        let ended = Ended { status, output: cluster.process(member).log() };
-        let (dir, own, theirs) = (cluster.data_dir(member), &ids[member], &ids[other]);
+        let exit = ProcessExit { status, output: cluster.process(member).log() };
+        let (dir, own_id, other_id) = (cluster.data_dir(member), &ids[member], &ids[other]);
         let (member_name, other_name) = (name(member), name(other));
-        ended.assert_refused(
+        exit.assert_refused(
             1,
             &format!(
-                "the data directory {} belongs to member {other_name} ({theirs}), but -name \
-                 {member_name} belongs to member {own}",
+                "the data directory {} belongs to member {other_name} ({other_id}), but -name \
+                 {member_name} belongs to member {own_id}",
                 dir.display()
             ),
         );
-        let hints = ended.hints().join("\n");
-        for way_out in [
+        let hints = exit.hints().join("\n");
+        for remedy in [
             "start each member on its own directory",
             &format!("start it with -name {other_name}"),
-            &format!("remove {own} from the cluster and add it again"),
+            &format!("remove {own_id} from the cluster and add it again"),
         ] {
-            assert!(hints.contains(way_out), "{way_out}: {hints}");
+            assert!(hints.contains(remedy), "{remedy}: {hints}");
         }
-        cluster.forget(member);
+        cluster.mark_exited(member);
     }
-    let after = EXCHANGED.map(|[member, _]| contents(&cluster.data_dir(member)));
+    let after = SWAPPED.map(|[member, _]| dir_contents(&cluster.data_dir(member)));
     assert!(after == before, "a refused start has changed the files");
-    assert!(cluster.process(0).runs());
+    assert!(cluster.process(0).is_running());
     assert_eq!(cluster.get_local(0, "/kept2").ok().at("/node/value"), "yes");
     let alone = cluster.client.put(&cluster.url(0, "/v2/keys/alone"), "value=1");
-    assert!(alone.is_ok_and(|answer| answer.status >= 500), "there is no quorum");
+    assert!(alone.is_ok_and(|response| response.status >= 500), "there is no quorum");
 
-    exchange(&cluster);
+    swap_dirs(&cluster);
     cluster.start_all();
     cluster.await_ready();
     for (member, id) in ids.iter().enumerate() {
@@ -77,5 +77,5 @@ fn swapped_directories_are_refused_by_name() {
         assert_eq!(id_of(&cluster, 0, member), *id);
         assert_eq!(cluster.get_quorum(member, "/kept0").ok().at("/node/value"), "yes");
     }
-    cluster.await_equal("/");
+    cluster.await_converged("/");
 }

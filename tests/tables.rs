@@ -4,86 +4,86 @@ use std::fmt::Write as _;
 use std::fs;
 use std::path::Path;
 
-use crate::guide::{check, held};
+use crate::guide::{assert_tests_exist, parse_coverage};
 use crate::support::generated::{assert_generated, defined_tests, root};
-use quorate_core::boot::table::{COLUMNS, Cell, Column, ROWS, Row, cell};
+use quorate_core::node::boot::table::{BootAction, COLUMNS, DirKind, ROWS, StartMode, cell};
 
 #[test]
-fn the_boot_table_is_the_one_in_the_code() {
+fn generated_boot_table_is_up_to_date() {
     let mut text = String::from("| data directory |");
-    text.extend(COLUMNS.map(|column| format!(" {} |", asked(column))));
+    text.extend(COLUMNS.map(|column| format!(" {} |", column_label(column))));
     text.push_str("\n|---|");
     text.push_str(&"---|".repeat(COLUMNS.len()));
     for row in ROWS {
-        text.push_str(&format!("\n| {} |", found(row)));
-        text.extend(COLUMNS.map(|column| format!(" {} |", follows(cell(row, column)))));
+        text.push_str(&format!("\n| {} |", row_label(row)));
+        text.extend(COLUMNS.map(|column| format!(" {} |", cell_label(cell(row, column)))));
     }
     assert_generated("generated/boot-table.md", "boot-table", &text);
 }
 
-const fn found(row: Row) -> &'static str {
+const fn row_label(row: DirKind) -> &'static str {
     match row {
-        Row::Empty => "empty",
-        Row::BesideEtcd => "empty, etcd's beside",
-        Row::Member => "a member",
-        Row::Proxy => "a proxy",
-        Row::Etcd => "etcd's",
-        Row::Foreign => "foreign",
+        DirKind::Empty => "empty",
+        DirKind::BesideEtcd => "empty, etcd's beside",
+        DirKind::Member => "a member",
+        DirKind::Proxy => "a proxy",
+        DirKind::Etcd => "etcd's",
+        DirKind::Foreign => "foreign",
     }
 }
 
-const fn asked(column: Column) -> &'static str {
+const fn column_label(column: StartMode) -> &'static str {
     match column {
-        Column::New => "state `new`",
-        Column::Existing => "state `existing`",
-        Column::Auto => "state `auto`",
-        Column::Discovery => "`-discovery`",
-        Column::Srv => "`-discovery-srv`",
-        Column::Unreadable => "malformed or conflicting",
-        Column::Proxy => "`-proxy`",
-        Column::ForceNewCluster => "`-force-new-cluster`",
+        StartMode::New => "state `new`",
+        StartMode::Existing => "state `existing`",
+        StartMode::Auto => "state `auto`",
+        StartMode::Discovery => "`-discovery`",
+        StartMode::Srv => "`-discovery-srv`",
+        StartMode::Unreadable => "malformed or conflicting",
+        StartMode::Proxy => "`-proxy`",
+        StartMode::ForceNewCluster => "`-force-new-cluster`",
     }
 }
 
-const fn follows(cell: Cell) -> &'static str {
+const fn cell_label(cell: BootAction) -> &'static str {
     match cell {
-        Cell::Form => "**form**",
-        Cell::Join => "**join**",
-        Cell::FormOrJoin => "**form** or **join**",
-        Cell::Discover => "**discover**",
-        Cell::LookUp => "**look up**, then form or join",
-        Cell::Proxy => "**proxy**",
-        Cell::Restart => "**restart**",
-        Cell::Force => "**restart** alone",
-        Cell::RefuseFlags => "refuse: says what is wrong",
-        Cell::RefuseNoData => "refuse: no data",
-        Cell::RefuseBeside => "refuse: choose",
-        Cell::RefuseEtcd => "refuse: etcd's data",
-        Cell::RefuseForeign => "refuse: not ours",
+        BootAction::Form => "**form**",
+        BootAction::Join => "**join**",
+        BootAction::FormOrJoin => "**form** or **join**",
+        BootAction::Discover => "**discover**",
+        BootAction::LookUp => "**look up**, then form or join",
+        BootAction::Proxy => "**proxy**",
+        BootAction::Restart => "**restart**",
+        BootAction::Force => "**restart** alone",
+        BootAction::RefuseFlags => "refuse: says what is wrong",
+        BootAction::RefuseNoData => "refuse: no data",
+        BootAction::RefuseBeside => "refuse: choose",
+        BootAction::RefuseEtcd => "refuse: etcd's data",
+        BootAction::RefuseForeign => "refuse: not ours",
     }
 }
 
 #[test]
 fn promises_have_tests() {
     let rows = include_str!("data/promises.txt");
-    assert_held("promises", &["promise"], rows);
+    assert_covered("promises", &["promise"], rows);
 }
 
 #[test]
 fn differences_from_etcd_have_tests() {
     let rows = include_str!("data/differences.txt");
-    assert_held("differences", &["case", "etcd", "Quorate"], rows);
+    assert_covered("differences", &["case", "etcd", "Quorate"], rows);
 }
 
 /// Checks a page with one table under each heading. The last column has the tests that cover the
 /// row.
-fn assert_held(page: &str, columns: &[&str], rows: &str) {
+fn assert_covered(page: &str, columns: &[&str], rows: &str) {
     let tests = defined_tests();
     let head =
         format!("| {} | held by |\n|{}", columns.join(" | "), "---|".repeat(columns.len() + 1));
     let mut text = String::new();
-    for (row, by) in held(rows) {
-        check(row, by, &tests);
+    for (row, by) in parse_coverage(rows) {
+        assert_tests_exist(row, by, &tests);
         let _ = match by {
             "heading" => writeln!(text, "\n## {row}\n\n{head}"),
             by => writeln!(text, "| {row} | `{}` |", by.replace(", ", "`, `")),
@@ -94,7 +94,7 @@ fn assert_held(page: &str, columns: &[&str], rows: &str) {
 
 /// Each part of a message in the first column of the page must be in the sources.
 #[test]
-fn the_messages_of_the_troubleshooting_page_exist() {
+fn troubleshooting_messages_exist_in_the_source() {
     let mut sources = String::new();
     for dir in ["core/src", "shell/driver/src", "shell/daemon/src"] {
         read_sources(&root().join(dir), &mut sources);
@@ -102,8 +102,8 @@ fn the_messages_of_the_troubleshooting_page_exist() {
     let page = fs::read_to_string(root().join("docs/troubleshooting.md")).expect("a page is text");
     let messages = page.lines().filter_map(|line| line.strip_prefix("| `")?.split(" | ").next());
     for message in messages.flat_map(|cell| cell.split('`').step_by(2)) {
-        for piece in message.split('…').map(str::trim).filter(|piece| piece.len() > 3) {
-            assert!(sources.contains(piece), "no message has {piece:?} of {message:?}");
+        for fragment in message.split('…').map(str::trim).filter(|fragment| fragment.len() > 3) {
+            assert!(sources.contains(fragment), "no message has {fragment:?} of {message:?}");
         }
     }
 }

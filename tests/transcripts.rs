@@ -5,22 +5,22 @@ use std::fmt::Write as _;
 use std::process::Command;
 
 use crate::support::QUORATE;
-use crate::support::address::Fixed;
+use crate::support::address::FixedAddressLock;
 use crate::support::cluster::isolate;
-use crate::support::dns::NameServer;
+use crate::support::dns::MockDnsServer;
 use crate::support::generated::{assert_generated, defined_tests};
 use crate::support::process::Process;
 use crate::support::recorded_discovery::DISCOVERY;
-use crate::support::refusal::Ended;
-use crate::support::scenario::{Outcome, Scenario, ids, recorded};
+use crate::support::refusal::ProcessExit;
+use crate::support::scenario::{BootstrapScenario, StartOutcome, parse_ids, recorded};
 use crate::support::wait::wait_for;
 
 /// How a scenario is covered.
-enum Kind {
+enum Coverage {
     /// It is run, with the same outcome.
     Equal,
     /// It is run, with another outcome.
-    Differs { ours: Outcome, reason: &'static str },
+    Differs { ours: StartOutcome, reason: &'static str },
     /// It needs more than a command line, so another test covers it.
     Elsewhere { test: &'static str, differs: Option<&'static str> },
     /// It waits for a feature.
@@ -30,62 +30,66 @@ enum Kind {
 /// Scenarios that only make sense after others: the title, the test, and the reason if Quorate
 /// differs.
 const ELSEWHERE: &[(&str, &str, Option<&str>)] = &[
-    ("guide: static three members (infra0 log)", "the_guides_commands_moved_to_loopback", None),
+    (
+        "guide: static three members (infra0 log)",
+        "guide_static_commands_form_a_cluster_on_loopback",
+        None,
+    ),
     (
         "guide: cluster ID mismatch, newcomer infra3 (default token, ran 7s)",
-        "a_member_with_another_list_is_refused",
+        "member_with_a_different_initial_cluster_is_refused",
         Some("as the guide says, it exits with status 1 and both IDs; etcd logs for ever"),
     ),
     (
         "cluster ID mismatch, same token so infra0/infra1 IDs equal",
-        "a_member_with_another_list_is_refused",
+        "member_with_a_different_initial_cluster_is_refused",
         Some("as the guide says, it exits with status 1 and both IDs; etcd logs for ever"),
     ),
     (
         "wiped member restarts with state new: already bootstrapped",
-        "a_member_whose_directory_was_emptied_is_refused",
+        "wiped_member_is_refused_as_already_bootstrapped",
         None,
     ),
     (
         "restart with data dir: bogus -initial-cluster* are ignored",
-        "a_member_with_data_starts_whatever_the_flags_of_the_first_start_say",
+        "member_with_data_ignores_bootstrap_flags",
         None,
     ),
     (
         "restart with data dir: unparsable -initial-cluster",
-        "a_member_with_data_starts_whatever_the_flags_of_the_first_start_say",
+        "member_with_data_ignores_bootstrap_flags",
         Some("as the guide says, the flags are ignored on subsequent runs, also malformed ones"),
     ),
     (
         "guide warning: discovery token ignored (data exists)",
-        "a_member_with_data_starts_whatever_the_flags_of_the_first_start_say",
+        "member_with_data_ignores_bootstrap_flags",
         Some("the warning is the guide's: it names the data directory, without quotes"),
     ),
     (
         "guide warning: restart with data and the token",
-        "a_member_with_data_starts_whatever_the_flags_of_the_first_start_say",
+        "member_with_data_ignores_bootstrap_flags",
         Some("the warning is the guide's: it names the data directory, without quotes"),
     ),
-    ("restart with another -name", "a_member_may_be_renamed", None),
+    ("restart with another -name", "member_can_be_renamed_at_restart", None),
     (
         "existing without member add (extra member in list)",
-        "a_list_that_is_not_the_clusters_is_refused",
+        "join_is_refused_when_the_member_list_differs",
         None,
     ),
     (
         "existing, unmatched urls (infra3 instead of infra2)",
-        "a_list_that_is_not_the_clusters_is_refused",
+        "join_is_refused_when_the_member_list_differs",
         None,
     ),
-    ("existing, no peer reachable", "nobody_to_join", None),
+    ("existing, no peer reachable", "join_is_refused_when_no_peer_is_reachable", None),
     (
         "existing, local name missing",
-        "a_list_that_is_not_the_clusters_is_refused",
+        "join_is_refused_when_the_member_list_differs",
         Some("the words are the guide's"),
     ),
     (
         "wiped member restarts with state existing (rejoins with its old ID)",
-        "a_member_that_lost_its_data_is_replaced",
+        "member_that_lost_its_data_is_replaced",
         Some(
             "it is refused and has to be replaced: with its old ID it could vote against what it \
              has acknowledged",
@@ -93,35 +97,35 @@ const ELSEWHERE: &[(&str, &str, Option<&str>)] = &[
     ),
     (
         "infra2 removed, re-added and started with state existing (new ID)",
-        "a_member_that_lost_its_data_is_replaced",
+        "member_that_lost_its_data_is_replaced",
         None,
     ),
-    ("member add then join with state existing", "a_cluster_grows_from_one_to_three", None),
-    ("-force-new-cluster on infra0 data", "one_member_is_made_a_cluster", None),
-    ("removed member", "a_removed_member_stops_and_stays_away", None),
-    ("removed member restarted on its old data", "a_removed_member_stops_and_stays_away", None),
-    ("-proxy on over a member data dir", "a_member_stays_one_whatever_proxy_says", None),
+    ("member add then join with state existing", "cluster_grows_from_one_to_three", None),
+    ("-force-new-cluster on infra0 data", "force_new_cluster_keeps_acknowledged_writes", None),
+    ("removed member", "removed_member_exits_and_cannot_restart", None),
+    ("removed member restarted on its old data", "removed_member_exits_and_cannot_restart", None),
+    ("-proxy on over a member data dir", "member_with_data_ignores_the_proxy_flag", None),
     (
         "data dir has member and proxy",
-        "directories_of_others",
+        "foreign_data_dir_is_refused_and_left_unchanged",
         Some("a directory that etcd wrote is refused, whatever is in it, and not touched"),
     ),
     (
         "member/wal exists but holds no *.wal",
-        "directories_of_others",
+        "foreign_data_dir_is_refused_and_left_unchanged",
         Some("a directory that etcd wrote is refused, whatever is in it, and not touched"),
     ),
     (
         "second process on the data dir of a running member",
-        "a_directory_that_another_process_uses",
+        "data_dir_locked_by_another_process_is_refused",
         Some("the data directory itself is locked, and the message names it and the way out"),
     ),
-    ("port in use", "a_port_in_use", None),
-    ("guide: proxy on with SRV", "the_guides_commands_with_its_own_records", None),
-    ("proxy restart", "the_guides_commands_with_its_own_records", None),
+    ("port in use", "start_is_refused_when_a_port_is_in_use", None),
+    ("guide: proxy on with SRV", "guide_dns_commands_form_a_cluster_with_dnsmasq", None),
+    ("proxy restart", "guide_dns_commands_form_a_cluster_with_dnsmasq", None),
     (
         "restart on existing data with -discovery-srv that has no records",
-        "a_member_with_data_starts_whatever_the_flags_of_the_first_start_say",
+        "member_with_data_ignores_bootstrap_flags",
         Some("as the guide says, the flags are ignored on subsequent runs; nothing is looked up"),
     ),
 ];
@@ -133,11 +137,11 @@ const DNS_SUITE: &str = "d_dns";
 const OPEN: &[(&str, &[&str])] = &[];
 
 /// Which outcomes a reason explains.
-type Explains = fn(&Scenario, &Outcome) -> bool;
+type ReasonPredicate = fn(&BootstrapScenario, &StartOutcome) -> bool;
 
 /// Why Quorate differs. The first reason that explains an outcome counts, so those of single
 /// scenarios come first.
-const REASONS: &[(&str, Explains)] = &[
+const REASONS: &[(&str, ReasonPredicate)] = &[
     (
         "the guide's command reaches the guide's error: the list is judged before any certificate \
          is looked for",
@@ -177,15 +181,18 @@ const REASONS: &[(&str, Explains)] = &[
         },
     ),
     ("equal texts are equal, whether the name resolves or not, as in etcd 3.4", |s, ours| {
-        matches!(ours, Outcome::Runs(_)) && s.title.contains("nohost.invalid")
+        matches!(ours, StartOutcome::Running(_)) && s.title.contains("nohost.invalid")
     }),
     ("the words are the guide's", |_, ours| {
-        says(ours, " not listed in the initial cluster config")
+        exits_with(ours, " not listed in the initial cluster config")
     }),
     ("the words are the guide's; the hints show both sides and the difference", |_, ours| {
-        says(ours, " has different advertised URLs in the cluster and advertised peer URLs list")
+        exits_with(
+            ours,
+            " has different advertised URLs in the cluster and advertised peer URLs list",
+        )
     }),
-    ("the same URL twice is told as such", |_, ours| says(ours, " has duplicate url")),
+    ("the same URL twice is told as such", |_, ours| exits_with(ours, " has duplicate url")),
     ("as the guide says, the records of TLS count alone where there are some", |s, _| {
         s.title.starts_with("both")
     }),
@@ -196,7 +203,7 @@ const REASONS: &[(&str, Explains)] = &[
     ),
     (
         "records are waited for; then the hints have the table of what was found",
-        |_, ours| matches!(ours, Outcome::Ended(_, line) if line.contains("no list of members in DNS under ")),
+        |_, ours| matches!(ours, StartOutcome::Exited(_, line) if line.contains("no list of members in DNS under ")),
     ),
     ("provisional names are those of the records: no -name is one of them", |s, _| {
         s.title.starts_with("name collides with a generated name")
@@ -206,8 +213,8 @@ const REASONS: &[(&str, Explains)] = &[
     }),
 ];
 
-fn says(outcome: &Outcome, words: &str) -> bool {
-    matches!(outcome, Outcome::Ended(_, line) if line.ends_with(words))
+fn exits_with(outcome: &StartOutcome, message: &str) -> bool {
+    matches!(outcome, StartOutcome::Exited(_, line) if line.ends_with(message))
 }
 
 #[test]
@@ -227,23 +234,27 @@ fn every_recorded_command_line_is_classified() {
         "127.0.0.1:2380",
     ];
     // The IDs depend on the addresses, so these are fixed.
-    let _fixed = match Fixed::claim(&addresses) {
+    let _fixed = match FixedAddressLock::acquire(&addresses) {
         Ok(fixed) => fixed,
         Err(why) => {
-            return crate::support::left_out("every_recorded_command_line_is_classified", why);
+            return crate::support::report_skipped(
+                "every_recorded_command_line_is_classified",
+                why,
+            );
         }
     };
     let scenarios = recorded();
-    let names = recorded_zones();
-    let kinds: Vec<Kind> = scenarios.iter().map(|scenario| classify(scenario, &names)).collect();
+    let dns = recorded_zones();
+    let kinds: Vec<Coverage> = scenarios.iter().map(|scenario| classify(scenario, &dns)).collect();
     let tests = defined_tests();
     for kind in &kinds {
-        if let Kind::Elsewhere { test, .. } = kind {
+        if let Coverage::Elsewhere { test, .. } = kind {
             assert!(tests.contains(*test), "there is no test {test}");
         }
     }
     for (reason, _) in REASONS {
-        let used = |kind: &Kind| matches!(kind, Kind::Differs { reason: r, .. } if r == reason);
+        let used =
+            |kind: &Coverage| matches!(kind, Coverage::Differs { reason: r, .. } if r == reason);
         assert!(kinds.iter().any(used), "nothing differs because {reason}");
     }
     let titles = ELSEWHERE.iter().chain(DISCOVERY).map(|(title, ..)| title);
@@ -254,28 +265,28 @@ fn every_recorded_command_line_is_classified() {
     assert_generated("generated/start-ups.md", "start-ups", &render(&all));
 }
 
-fn classify(scenario: &Scenario, names: &NameServer) -> Kind {
+fn classify(scenario: &BootstrapScenario, dns: &MockDnsServer) -> Coverage {
     let title = scenario.title.as_str();
     let mut elsewhere = ELSEWHERE.iter().chain(DISCOVERY);
     if let Some((_, test, differs)) = elsewhere.find(|(known, ..)| *known == title) {
-        return Kind::Elsewhere { test, differs: *differs };
+        return Coverage::Elsewhere { test, differs: *differs };
     }
     if let Some((feature, _)) = OPEN.iter().find(|(_, titles)| titles.contains(&title)) {
-        return Kind::Open(feature);
+        return Coverage::Open(feature);
     }
-    let ours = start(scenario, names);
-    if ours.same(&scenario.etcd) {
-        return Kind::Equal;
+    let ours = start(scenario, dns);
+    if ours.matches(&scenario.etcd) {
+        return Coverage::Equal;
     }
-    let reason = REASONS.iter().find(|(_, of)| of(scenario, &ours));
+    let reason = REASONS.iter().find(|(_, explains)| explains(scenario, &ours));
     let (reason, _) = reason.unwrap_or_else(|| {
         panic!("{title}: {:?}\n  etcd {}\n  here {ours}", scenario.args, scenario.etcd)
     });
-    Kind::Differs { ours, reason }
+    Coverage::Differs { ours, reason }
 }
 
 /// Runs the command line until the process has exited, or has logged its IDs.
-fn start(scenario: &Scenario, names: &NameServer) -> Outcome {
+fn start(scenario: &BootstrapScenario, dns: &MockDnsServer) -> StartOutcome {
     let dir = tempfile::tempdir().expect("a directory for the test");
     let log = tempfile::tempdir().expect("a directory for the output");
     let mut command = Command::new(QUORATE);
@@ -283,33 +294,34 @@ fn start(scenario: &Scenario, names: &NameServer) -> Outcome {
     command.args(&scenario.args).envs(scenario.environment.iter().cloned());
     if scenario.suite == DNS_SUITE {
         let down = scenario.title == "DNS server down";
-        let resolver = if down { "127.0.0.1:1".to_owned() } else { names.address() };
+        let resolver = if down { "127.0.0.1:1".to_owned() } else { dns.address() };
         command.args(["-discovery-srv-resolver", &resolver, "-discovery-srv-timeout", "300"]);
     }
     command.current_dir(dir.path());
     let mut process = Process::start(command, &log.path().join("output"));
-    let ended = |process: &mut Process| {
-        (!process.runs()).then(|| {
+    let try_exit = |process: &mut Process| {
+        (!process.is_running()).then(|| {
             let status = process.wait().code();
-            Outcome::of(&Ended { status, output: process.log() })
+            StartOutcome::of(&ProcessExit { status, output: process.log() })
         })
     };
     wait_for("it ends, or decides who it is", || {
-        ended(&mut process).or_else(|| Some(Outcome::Runs(Some(ids(process.log().lines())?))))
+        try_exit(&mut process)
+            .or_else(|| Some(StartOutcome::Running(Some(parse_ids(process.log().lines())?))))
     })
 }
 
 /// The zones with which the series about DNS was recorded.
-fn recorded_zones() -> NameServer {
-    let server = NameServer::start();
+fn recorded_zones() -> MockDnsServer {
+    let server = MockDnsServer::start();
     let zone = |domain: &str, service: &str, hosts: &[&str], port: u16| {
         let records: Vec<(&str, u16)> = hosts.iter().map(|host| (*host, port)).collect();
-        server.services(&format!("{service}._tcp.{domain}"), &records);
+        server.set_srv(&format!("{service}._tcp.{domain}"), &records);
     };
     let hosts = |domain: &str| {
         let hosts = [0, 1, 2].map(|number| {
             let host = format!("infra{number}.{domain}");
-            server.host(&host, &[&format!("127.0.1.1{number}")]);
+            server.set_host(&host, &[&format!("127.0.1.1{number}")]);
             host
         });
         hosts.map(|host| -> &'static str { host.leak() })
@@ -325,15 +337,16 @@ fn recorded_zones() -> NameServer {
     zone("part.test", plain, &part[..2], 21380);
     zone("one.test", plain, &one[..1], 21380);
     zone("gone.test", plain, &[example[0], "nowhere.gone.test"], 21380);
-    server.host("again.dupsrv.test", &["127.0.1.10"]);
+    server.set_host("again.dupsrv.test", &["127.0.1.10"]);
     zone("dupsrv.test", plain, &[example[0], "again.dupsrv.test"], 21380);
     server
 }
 
-fn render(all: &[(&Scenario, &Kind)]) -> String {
-    let count = |of: fn(&Kind) -> bool| all.iter().filter(|(_, kind)| of(kind)).count();
-    let equal = count(|kind| matches!(kind, Kind::Equal | Kind::Elsewhere { differs: None, .. }));
-    let open = count(|kind| matches!(kind, Kind::Open(_)));
+fn render(all: &[(&BootstrapScenario, &Coverage)]) -> String {
+    let count = |filter: fn(&Coverage) -> bool| all.iter().filter(|(_, kind)| filter(kind)).count();
+    let equal =
+        count(|kind| matches!(kind, Coverage::Equal | Coverage::Elsewhere { differs: None, .. }));
+    let open = count(|kind| matches!(kind, Coverage::Open(_)));
     let mut text = format!(
         "Of {} recorded command lines {equal} do the same, {} differ, and {open} wait for a \
          feature.\n\n| recorded | etcd 2.3.8 | Quorate | why |\n|---|---|---|---|\n",
@@ -342,8 +355,8 @@ fn render(all: &[(&Scenario, &Kind)]) -> String {
     );
     for (scenario, kind) in all {
         let (ours, why) = match kind {
-            Kind::Differs { ours, reason } => (ours.to_string(), *reason),
-            Kind::Elsewhere { test, differs: Some(why) } => (format!("see `{test}`"), *why),
+            Coverage::Differs { ours, reason } => (ours.to_string(), *reason),
+            Coverage::Elsewhere { test, differs: Some(why) } => (format!("see `{test}`"), *why),
             _ => continue,
         };
         let cells = [&scenario.title, &scenario.etcd.to_string(), &ours, why].map(cell);
@@ -352,7 +365,7 @@ fn render(all: &[(&Scenario, &Kind)]) -> String {
     text.push_str("\n| waits for | recorded |\n|---|---|\n");
     let mut features: Vec<&str> = Vec::new();
     for (_, kind) in all {
-        if let Kind::Open(feature) = kind
+        if let Coverage::Open(feature) = kind
             && !features.contains(feature)
         {
             features.push(feature);
@@ -361,7 +374,7 @@ fn render(all: &[(&Scenario, &Kind)]) -> String {
     for feature in features {
         let titles: Vec<String> = all
             .iter()
-            .filter(|(_, kind)| matches!(kind, Kind::Open(other) if *other == feature))
+            .filter(|(_, kind)| matches!(kind, Coverage::Open(other) if *other == feature))
             .map(|(scenario, _)| cell(&scenario.title))
             .collect();
         let _ = writeln!(text, "| {feature} ({}) | {} |", titles.len(), titles.join("; "));

@@ -4,30 +4,30 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::backup::restored;
+use crate::backup::restore_ok;
 use crate::support::backup::backup_command;
 use crate::support::cluster::Cluster;
 use crate::support::dataset::{self, Dataset, PacedWriter};
 use crate::support::wait::wait_until;
-use crate::support::writer::{ACKED, Writer};
-use crate::support::{binary, left_out};
+use crate::support::writer::{ACKED_DIR, BackgroundWriter};
+use crate::support::{binary, report_skipped};
 
 const MEMBERS: [usize; 3] = [0, 1, 2];
 /// More bytes than a leader keeps for slow followers. A follower that misses them gets a snapshot.
 const LAG_BYTES: u64 = 48_000_000;
 
-pub(crate) fn earlier_release(test: &str) -> Option<PathBuf> {
+pub(crate) fn previous_binary(test: &str) -> Option<PathBuf> {
     let earlier = std::env::var_os("QUORATE_EARLIER").map(PathBuf::from);
     if earlier.is_none() {
-        left_out(test, "QUORATE_EARLIER does not name the program of an earlier release");
+        report_skipped(test, "QUORATE_EARLIER does not name the program of an earlier release");
     }
     earlier
 }
 
 fn start(cluster: &mut Cluster, member: usize, program: &Path) {
-    let mut command = cluster.command_of(program, member);
-    command.args(["-initial-cluster", &cluster.list()]);
-    cluster.start_as(member, command);
+    let mut command = cluster.command_for(program, member);
+    command.args(["-initial-cluster", &cluster.initial_cluster()]);
+    cluster.start_with(member, command);
 }
 
 fn started(size: usize, program: &Path) -> Cluster {
@@ -56,46 +56,46 @@ fn replace_after_lag(cluster: &mut Cluster, member: usize, program: &Path, data:
 
 /// Whether the release that the first member runs has the v3 API, enabled or not.
 fn has_v3(cluster: &Cluster) -> bool {
-    let answer = cluster.client.post_json(&cluster.url(0, "/v3/kv/range"), r#"{"key":"aw=="}"#);
-    answer.expect("the member responds").status != 404
+    let response = cluster.client.post_json(&cluster.url(0, "/v3/kv/range"), r#"{"key":"aw=="}"#);
+    response.expect("the member responds").status != 404
 }
 
 /// Whether a member takes a write of the v3 API.
-fn takes_v3(cluster: &Cluster, member: usize) -> bool {
+fn accepts_v3(cluster: &Cluster, member: usize) -> bool {
     // The key is `k`, and the value `v`.
     let put = r#"{"key":"aw==","value":"dg=="}"#;
-    let answer = cluster.client.post_json(&cluster.url(member, "/v3/kv/put"), put);
-    answer.is_ok_and(|answer| answer.status == 200)
+    let response = cluster.client.post_json(&cluster.url(member, "/v3/kv/put"), put);
+    response.is_ok_and(|response| response.status == 200)
 }
 
 #[test]
 #[ignore = "slow: needs QUORATE_EARLIER, which the gate does not set"]
-fn an_earlier_release_is_replaced_one_by_one_under_a_continuous_writer() {
-    let test = "an_earlier_release_is_replaced_one_by_one_under_a_continuous_writer";
-    let Some(earlier) = earlier_release(test) else { return };
-    let today = &binary();
+fn rolling_upgrade_from_an_earlier_release_loses_no_writes() {
+    let test = "rolling_upgrade_from_an_earlier_release_loses_no_writes";
+    let Some(earlier) = previous_binary(test) else { return };
+    let current = &binary();
     let mut cluster = started(3, &earlier);
     let earlier_has_v3 = has_v3(&cluster);
-    let writer = Writer::start(&cluster.client_urls());
+    let writer = BackgroundWriter::start(&cluster.client_urls());
     cluster.put(0, "/before", "yes");
     for member in MEMBERS {
         // Until the last member was replaced, there is a way back.
-        replace(&mut cluster, member, today);
+        replace(&mut cluster, member, current);
         if member < 2 {
             assert!(
-                earlier_has_v3 || !takes_v3(&cluster, member),
+                earlier_has_v3 || !accepts_v3(&cluster, member),
                 "an earlier release cannot apply that"
             );
             replace(&mut cluster, member, &earlier);
-            replace(&mut cluster, member, today);
+            replace(&mut cluster, member, current);
         }
     }
-    wait_until("the cluster takes requests of the v3 API", || takes_v3(&cluster, 0));
+    wait_until("the cluster takes requests of the v3 API", || accepts_v3(&cluster, 0));
     let acknowledged = writer.stop();
     assert!(acknowledged.len() > 50, "{}", acknowledged.len());
     for member in MEMBERS {
-        acknowledged.assert_kept(
-            &cluster.get_local(member, &format!("{ACKED}?recursive=true&quorum=true")),
+        acknowledged.assert_stored(
+            &cluster.get_local(member, &format!("{ACKED_DIR}?recursive=true&quorum=true")),
         );
         assert_eq!(cluster.get_quorum(member, "/before").at("/node/value"), "yes");
     }
@@ -105,11 +105,11 @@ fn an_earlier_release_is_replaced_one_by_one_under_a_continuous_writer() {
 #[ignore = "slow: needs QUORATE_EARLIER, which the gate does not set"]
 fn releases_exchange_snapshots_during_an_upgrade_under_v3_load() {
     let test = "releases_exchange_snapshots_during_an_upgrade_under_v3_load";
-    let Some(earlier) = earlier_release(test) else { return };
-    let today = binary();
+    let Some(earlier) = previous_binary(test) else { return };
+    let current = binary();
     let mut cluster = started(3, &earlier);
     if !has_v3(&cluster) {
-        return left_out(test, "the earlier release has no v3 API");
+        return report_skipped(test, "the earlier release has no v3 API");
     }
     let mut data = Dataset::new("data", LAG_BYTES);
     let writer = PacedWriter::start(cluster.client_urls(), 500_000);
@@ -117,13 +117,13 @@ fn releases_exchange_snapshots_during_an_upgrade_under_v3_load() {
     let [first, last] = [1, 2].map(|offset| (leader + offset) % 3);
 
     // Both other members run the earlier release, so its leader sends this snapshot.
-    replace_after_lag(&mut cluster, first, &today, &mut data);
+    replace_after_lag(&mut cluster, first, &current, &mut data);
     data.assert_stored(&cluster.url(first, ""));
-    replace(&mut cluster, leader, &today);
+    replace(&mut cluster, leader, &current);
     // Now both other members run this release.
     replace_after_lag(&mut cluster, last, &earlier, &mut data);
     data.assert_stored(&cluster.url(last, ""));
-    replace(&mut cluster, last, &today);
+    replace(&mut cluster, last, &current);
 
     let written = writer.stop();
     for url in cluster.client_urls() {
@@ -135,15 +135,15 @@ fn releases_exchange_snapshots_during_an_upgrade_under_v3_load() {
 
 #[test]
 #[ignore = "slow: needs QUORATE_EARLIER, which the gate does not set"]
-fn directory_and_backup_of_an_earlier_release_open_whole() {
-    let test = "directory_and_backup_of_an_earlier_release_open_whole";
-    let Some(earlier) = earlier_release(test) else { return };
+fn data_dir_and_backup_of_an_earlier_release_load_completely() {
+    let test = "data_dir_and_backup_of_an_earlier_release_load_completely";
+    let Some(earlier) = previous_binary(test) else { return };
     let mut cluster = started(1, &earlier);
     let url = cluster.url(0, "");
     for key in 0..250 {
         cluster.put(0, &format!("/key{key}"), "value");
     }
-    let v2_keys = cluster.await_equal("/").body;
+    let v2_keys = cluster.await_converged("/").body;
     let v3 = has_v3(&cluster).then(|| {
         let mut data = Dataset::new("data", LAG_BYTES);
         data.write_all(&url);
@@ -158,11 +158,11 @@ fn directory_and_backup_of_an_earlier_release_open_whole() {
 
     replace(&mut cluster, 0, &binary());
     let mut from_backup = Cluster::new(1);
-    restored(&from_backup, 0, &file);
+    restore_ok(&from_backup, 0, &file);
     from_backup.start(0);
     from_backup.await_ready();
     for cluster in [cluster, from_backup] {
-        assert_eq!(cluster.await_equal("/").body, v2_keys);
+        assert_eq!(cluster.await_converged("/").body, v2_keys);
         if let Some((data, hash)) = &v3 {
             data.assert_stored(&cluster.url(0, ""));
             assert_eq!(dataset::hash(&cluster.url(0, ""), 0), *hash);

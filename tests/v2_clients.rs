@@ -6,7 +6,7 @@ use std::process::{Command, Stdio};
 use crate::support::cluster::{Cluster, isolate};
 use crate::support::process::Process;
 use crate::support::wait::{wait_for, wait_until};
-use crate::support::{Missing, etcd, left_out};
+use crate::support::{SkipReason, etcd, report_skipped};
 
 /// The commands for etcdctl, in this order.
 const SESSION: &[&str] = &[
@@ -91,11 +91,11 @@ fn etcdctl(program: &Path, cluster: &Cluster) -> Command {
 fn outcome(program: &Path, cluster: &Cluster, line: &str) -> String {
     let mut command = etcdctl(program, cluster);
     let output = command.args(line.split(' ')).stdin(Stdio::null()).output().expect("it runs");
-    let said =
+    let outputs =
         [output.stdout, output.stderr].map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
     let members = cluster.client.get(&cluster.url(0, "/v2/members")).expect("answered");
     let id = members.at("/members/0/id").as_str().expect("an ID").to_owned();
-    let masked = said.map(|text| {
+    let masked = outputs.map(|text| {
         let text =
             text.replace(&cluster.url(0, ""), "CLIENT").replace(&cluster.peer_url(0), "PEER");
         text.replace(&id, "ID")
@@ -103,27 +103,27 @@ fn outcome(program: &Path, cluster: &Cluster, line: &str) -> String {
     format!("{line}: {:?} {masked:?}", output.status.code())
 }
 
-fn ready(cluster: &mut Cluster) {
+fn await_version(cluster: &mut Cluster) {
     cluster.await_ready();
     wait_until("the version of the cluster is decided", || {
-        let answer = cluster.client.get(&cluster.url(0, "/version")).expect("answered");
-        !answer.body.contains("not_decided")
+        let response = cluster.client.get(&cluster.url(0, "/version")).expect("answered");
+        !response.body.contains("not_decided")
     });
 }
 
 #[test]
 #[ignore = "slow: runs in the gate"]
-fn etcdctl_says_the_same_as_with_etcd() {
-    let Some(server) = etcd::server_for("etcdctl") else { return };
-    let Some(program) = etcd::client_for("etcdctl") else { return };
+fn etcdctl_v2_output_matches_etcd() {
+    let Some(server) = etcd::server_or_skip("etcdctl") else { return };
+    let Some(program) = etcd::client_or_skip("etcdctl") else { return };
     let mut theirs = Cluster::new(1);
-    let mut command = theirs.command_of(&server, 0);
-    command.args(["-enable-v2", "-initial-cluster", &theirs.list()]);
-    theirs.start_as(0, command);
+    let mut command = theirs.command_for(&server, 0);
+    command.args(["-enable-v2", "-initial-cluster", &theirs.initial_cluster()]);
+    theirs.start_with(0, command);
     let mut ours = Cluster::new(1);
     ours.start_all();
-    ready(&mut theirs);
-    ready(&mut ours);
+    await_version(&mut theirs);
+    await_version(&mut ours);
     for line in SESSION {
         assert_eq!(outcome(&program, &ours, line), outcome(&program, &theirs, line));
     }
@@ -131,47 +131,47 @@ fn etcdctl_says_the_same_as_with_etcd() {
 
 /// `exec-watch` runs a program for every event.
 #[test]
-fn etcdctl_runs_programs_for_events() {
-    let Some(program) = etcd::client_for("etcdctl exec-watch") else { return };
+fn etcdctl_exec_watch_runs_a_command_for_each_event() {
+    let Some(program) = etcd::client_or_skip("etcdctl exec-watch") else { return };
     let cluster = Cluster::started(3);
-    let begun = cluster.put(0, "/watched/a", "1").index();
+    let first = cluster.put(0, "/watched/a", "1").index();
     cluster.put(1, "/watched/b", "2");
     wait_until("member 0 has both", || cluster.get_local(0, "/watched/b").status == 200);
     let mut command = etcdctl(&program, &cluster);
     let script = "echo $ETCD_WATCH_ACTION $ETCD_WATCH_KEY $ETCD_WATCH_VALUE";
-    command.args(["exec-watch", "--recursive", "--after-index", &(begun - 1).to_string()]);
+    command.args(["exec-watch", "--recursive", "--after-index", &(first - 1).to_string()]);
     // The key comes last, whatever the help says.
     command.args(["sh", "-c", script, "/watched"]);
     let log = cluster.dir().join("exec-watch");
     let mut watcher = Process::start(command, &log);
-    let seen = |watcher: &Process, line: &str| watcher.log().lines().any(|other| other == line);
+    let has_line = |watcher: &Process, line: &str| watcher.log().lines().any(|other| other == line);
     wait_until("what has happened is seen", || {
-        assert!(watcher.runs(), "{}", watcher.log());
-        seen(&watcher, "set /watched/a 1") && seen(&watcher, "set /watched/b 2")
+        assert!(watcher.is_running(), "{}", watcher.log());
+        has_line(&watcher, "set /watched/a 1") && has_line(&watcher, "set /watched/b 2")
     });
     // New events are seen sooner or later: etcdctl starts a new watch after each event.
     wait_for("what happens is seen", || {
         cluster.put(2, "/watched/c", "3");
-        seen(&watcher, "set /watched/c 3").then_some(())
+        has_line(&watcher, "set /watched/c 3").then_some(())
     });
 }
 
 #[test]
-fn python_etcd_finds_its_way() {
+fn python_etcd_client_works() {
     const PYTHON: &str = "/usr/bin/python3";
     let library = Command::new(PYTHON).args(["-c", "import etcd"]).stderr(Stdio::null()).status();
     if !library.is_ok_and(|status| status.success()) {
-        return left_out("python-etcd", Missing::Program("python3-etcd".to_owned()));
+        return report_skipped("python-etcd", SkipReason::Program("python3-etcd".to_owned()));
     }
     let mut cluster = Cluster::new(1);
     cluster.start_all();
-    ready(&mut cluster);
+    await_version(&mut cluster);
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/data/python_etcd.py");
     let url = cluster.url(0, "");
     let (host, port) =
         url.trim_start_matches("http://").split_once(':').expect("a host and a port");
     let output = Command::new(PYTHON).args([script, host, port]).output().expect("it runs");
-    let errors = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "{errors}");
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "{stderr}");
     assert_eq!(String::from_utf8_lossy(&output.stdout), "all of it holds\n");
 }

@@ -5,26 +5,26 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::thread;
 use std::time::Duration;
 
-use crate::support::client::{Answer, Client, Watch};
+use crate::support::client::{Client, TestResponse, WatchStream};
 use crate::support::cluster::Cluster;
-use crate::support::wait::{PATIENCE, wait_until};
-use crate::support::{etcd, left_out};
+use crate::support::wait::{WAIT_TIMEOUT, wait_until};
+use crate::support::{etcd, report_skipped};
 use proptest::prelude::*;
 use proptest::sample::select;
 use proptest::test_runner::{Config, TestCaseError, TestRunner};
 use serde_json::Value;
 
 /// The variable with the number of requests. A soak makes 100,000.
-const COUNT: &str = "QUORATE_DIFFERENTIAL";
+const COUNT_VAR: &str = "QUORATE_DIFFERENTIAL";
 const DEFAULT_COUNT: u32 = 1500;
 /// The most requests of one sequence.
-const LENGTH: usize = 30;
+const MAX_SEQUENCE_LEN: usize = 30;
 /// A watch counts as silent if both servers send nothing for so long.
-const SILENCE: Duration = Duration::from_millis(100);
+const IDLE_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// One request.
 #[derive(Clone, Debug)]
-struct Ask {
+struct V2Request {
     method: &'static str,
     /// The path below `/v2/keys` and the directory of the sequence. After a `=`, the whole path.
     path: String,
@@ -94,7 +94,7 @@ fn key() -> impl Strategy<Value = String> {
     })
 }
 
-fn keys() -> impl Strategy<Value = Ask> {
+fn key_request() -> impl Strategy<Value = V2Request> {
     let method = prop_oneof![
         6 => Just("PUT"), 5 => Just("GET"), 3 => Just("DELETE"), 3 => Just("POST"),
         1 => Just("HEAD"), 1 => select(vec!["OPTIONS", "PATCH"]),
@@ -106,11 +106,17 @@ fn keys() -> impl Strategy<Value = Ask> {
     ];
     let parameters = || prop::collection::vec(parameter(), 0..3);
     (method, key(), parameters(), parameters(), content_type).prop_map(
-        |(method, path, query, form, content_type)| Ask { method, path, query, form, content_type },
+        |(method, path, query, form, content_type)| V2Request {
+            method,
+            path,
+            query,
+            form,
+            content_type,
+        },
     )
 }
 
-fn others() -> impl Strategy<Value = Ask> {
+fn other_request() -> impl Strategy<Value = V2Request> {
     let path = select(vec![
         "=/v2/keys",
         "=/v2/keys/",
@@ -137,36 +143,39 @@ fn others() -> impl Strategy<Value = Ask> {
     let method = select(vec!["GET", "HEAD", "OPTIONS", "PATCH", "GET"]);
     (method, path).prop_map(|(method, path)| {
         let (query, form) = (Vec::new(), Vec::new());
-        Ask { method, path: path.to_owned(), query, form, content_type: "" }
+        V2Request { method, path: path.to_owned(), query, form, content_type: "" }
     })
 }
 
-fn sequence() -> impl Strategy<Value = Vec<Ask>> {
-    prop::collection::vec(prop_oneof![12 => keys(), 1 => others()], 1..LENGTH)
+fn sequence() -> impl Strategy<Value = Vec<V2Request>> {
+    prop::collection::vec(
+        prop_oneof![12 => key_request(), 1 => other_request()],
+        1..MAX_SEQUENCE_LEN,
+    )
 }
 
 /// Both servers, and clients that keep their connections.
-struct Pair {
+struct ServerPair {
     clusters: [Cluster; 2],
     client: Client,
     sequences: u32,
     requests: u32,
 }
 
-impl Pair {
+impl ServerPair {
     /// Starts both servers without data. `None` if etcd is not installed.
     fn start() -> Option<Self> {
         let clusters = etcd::side_by_side(&[], &["-cors", "*"])?;
         for cluster in &clusters {
             wait_until("the version of the cluster is decided", || index_of(cluster) == 3);
         }
-        let client = Client::keeping_connections();
+        let client = Client::pooled();
         Some(Self { clusters, client, sequences: 0, requests: 0 })
     }
 
     /// Makes the requests of a sequence, in a directory of its own. If an earlier difference has
     /// left the servers with different indexes, both are replaced first.
-    fn run(&mut self, asks: &[Ask]) -> Result<(), TestCaseError> {
+    fn run(&mut self, requests: &[V2Request]) -> Result<(), TestCaseError> {
         let [theirs, ours] = self.clusters.each_ref().map(index_of);
         if theirs != ours {
             let sequences = self.sequences;
@@ -174,58 +183,61 @@ impl Pair {
             self.sequences = sequences;
         }
         self.sequences += 1;
-        let begun = index_of(&self.clusters[0]);
-        for (number, ask) in asks.iter().enumerate() {
+        let base = index_of(&self.clusters[0]);
+        for (number, request) in requests.iter().enumerate() {
             self.requests += 1;
-            let ask = ask.placed(self.sequences, begun);
-            let difference = if ask.waits() { self.watch(&ask) } else { self.compare(&ask) };
+            let request = request.resolve(self.sequences, base);
+            let difference =
+                if request.is_watch() { self.watch(&request) } else { self.compare(&request) };
             if let Err(difference) = difference {
-                let text = format!("request {number}: {ask:#?}\n{difference}");
+                let text = format!("request {number}: {request:#?}\n{difference}");
                 return Err(TestCaseError::fail(text));
             }
         }
         Ok(())
     }
 
-    fn compare(&self, ask: &Ask) -> Result<(), String> {
+    fn compare(&self, request: &V2Request) -> Result<(), String> {
         let [theirs, ours] = self.clusters.each_ref().map(|cluster| {
             let headers =
-                BTreeMap::from([("Content-Type".to_owned(), ask.content_type.to_owned())]);
-            let headers = if ask.content_type.is_empty() { BTreeMap::new() } else { headers };
-            let body = ask.body();
+                BTreeMap::from([("Content-Type".to_owned(), request.content_type.to_owned())]);
+            let headers = if request.content_type.is_empty() { BTreeMap::new() } else { headers };
+            let body = request.body();
             self.client.request(
-                ask.method,
-                &cluster.url(0, &ask.target()),
+                request.method,
+                &cluster.url(0, &request.target()),
                 &headers,
                 body.as_deref(),
             )
         });
         match (theirs, ours) {
-            (Ok(theirs), Ok(ours)) => same(&seen(&theirs), &seen(&ours)),
+            (Ok(theirs), Ok(ours)) => {
+                check_equal(&format_response(&theirs), &format_response(&ours))
+            }
             (Err(_), Err(_)) => Ok(()),
             (theirs, ours) => Err(format!("etcd: {theirs:?}\nhere: {ours:?}")),
         }
     }
 
     /// Starts a watch, and compares the first event if one has already happened.
-    fn watch(&self, ask: &Ask) -> Result<(), String> {
-        let begun = self.clusters.each_ref().map(|cluster| {
-            let url = cluster.url(0, &ask.target());
-            self.client.begin(ask.method, &url, &BTreeMap::new()).expect("an answer")
+    fn watch(&self, request: &V2Request) -> Result<(), String> {
+        let watches = self.clusters.each_ref().map(|cluster| {
+            let url = cluster.url(0, &request.target());
+            self.client.open_stream(request.method, &url, &BTreeMap::new()).expect("an answer")
         });
-        let [(their_head, theirs), (our_head, ours)] = begun.map(follow);
-        same(&heading(&their_head), &heading(&our_head))?;
-        let (theirs, ours) = match theirs.recv_timeout(SILENCE) {
-            Ok(line) => (line, ours.recv_timeout(PATIENCE).ok()),
-            Err(_) => match ours.recv_timeout(SILENCE) {
+        let [(their_head, theirs), (our_head, ours)] = watches.map(first_line);
+        check_equal(&format_head(&their_head), &format_head(&our_head))?;
+        let (theirs, ours) = match theirs.recv_timeout(IDLE_TIMEOUT) {
+            Ok(line) => (line, ours.recv_timeout(WAIT_TIMEOUT).ok()),
+            Err(_) => match ours.recv_timeout(IDLE_TIMEOUT) {
                 Err(RecvTimeoutError::Timeout) => return Ok(()),
-                line => match theirs.recv_timeout(PATIENCE) {
+                line => match theirs.recv_timeout(WAIT_TIMEOUT) {
                     Ok(theirs) => (theirs, line.ok()),
                     Err(_) => return Err(format!("etcd is silent\nhere: {line:?}")),
                 },
             },
         };
-        let read = |line: &Option<String>| line.as_deref().map(normal);
+        let read = |line: &Option<String>| line.as_deref().map(normalize);
         match ours {
             None => Err(format!("etcd: {theirs:?}\nhere it is silent")),
             Some(ours) if read(&theirs) == read(&ours) => Ok(()),
@@ -238,23 +250,23 @@ fn index_of(cluster: &Cluster) -> u64 {
     cluster.client.get(&cluster.url(0, "/v2/keys/")).expect("answered").index()
 }
 
-impl Ask {
-    fn placed(&self, sequence: u32, begun: u64) -> Self {
-        let place = |parameters: &[(&'static str, String)]| {
-            let mut placed = parameters.to_vec();
-            for (_, value) in &mut placed {
+impl V2Request {
+    fn resolve(&self, sequence: u32, base: u64) -> Self {
+        let rebase = |parameters: &[(&'static str, String)]| {
+            let mut resolved = parameters.to_vec();
+            for (_, value) in &mut resolved {
                 if let Some(number) = value.strip_prefix('+') {
                     let number: u64 = number.parse().expect("a number");
-                    *value = (begun + number).to_string();
+                    *value = (base + number).to_string();
                 }
             }
-            placed
+            resolved
         };
         let path = match self.path.strip_prefix('=') {
             Some(path) => path.to_owned(),
             None => format!("/v2/keys/s{sequence}{}", self.path),
         };
-        Self { path, query: place(&self.query), form: place(&self.form), ..self.clone() }
+        Self { path, query: rebase(&self.query), form: rebase(&self.form), ..self.clone() }
     }
 
     fn target(&self) -> String {
@@ -263,11 +275,11 @@ impl Ask {
     }
 
     fn body(&self) -> Option<String> {
-        let has = ["PUT", "POST", "PATCH"].contains(&self.method) || !self.form.is_empty();
-        (has && !["GET", "HEAD", "OPTIONS"].contains(&self.method)).then(|| pairs(&self.form))
+        let has_body = ["PUT", "POST", "PATCH"].contains(&self.method) || !self.form.is_empty();
+        (has_body && !["GET", "HEAD", "OPTIONS"].contains(&self.method)).then(|| pairs(&self.form))
     }
 
-    fn waits(&self) -> bool {
+    fn is_watch(&self) -> bool {
         self.method == "GET" && self.query.iter().any(|(name, _)| *name == "wait")
     }
 }
@@ -278,42 +290,42 @@ fn pairs(parameters: &[(&str, String)]) -> String {
 }
 
 /// The compared headers: those with a value to compare, and those that only have to be present.
-const COMPARED: [&str; 5] =
+const COMPARED_HEADERS: [&str; 5] =
     ["Content-Type", "X-Etcd-Index", "Allow", "Location", "Access-Control-Allow-Origin"];
-const PRESENT: [&str; 3] = ["X-Raft-Index", "X-Raft-Term", "X-Etcd-Cluster-ID"];
+const PRESENCE_HEADERS: [&str; 3] = ["X-Raft-Index", "X-Raft-Term", "X-Etcd-Cluster-ID"];
 
-fn heading(answer: &Answer) -> String {
-    let mut text = format!("{}\n", answer.status);
-    for name in COMPARED {
-        text += &format!("{name}: {:?}\n", answer.header(name));
+fn format_head(response: &TestResponse) -> String {
+    let mut text = format!("{}\n", response.status);
+    for name in COMPARED_HEADERS {
+        text += &format!("{name}: {:?}\n", response.header(name));
     }
-    for name in PRESENT {
-        text += &format!("{name}: {}\n", answer.header(name).is_some());
+    for name in PRESENCE_HEADERS {
+        text += &format!("{name}: {}\n", response.header(name).is_some());
     }
     text
 }
 
-fn seen(answer: &Answer) -> String {
-    format!("{}{}", heading(answer), normal(&answer.body))
+fn format_response(response: &TestResponse) -> String {
+    format!("{}{}", format_head(response), normalize(&response.body))
 }
 
-fn same(theirs: &str, ours: &str) -> Result<(), String> {
+fn check_equal(theirs: &str, ours: &str) -> Result<(), String> {
     if theirs == ours { Ok(()) } else { Err(format!("etcd: {theirs}\nhere: {ours}")) }
 }
 
 /// A body without what is random: the order of children without `sorted`, and the exact times of
 /// keys that expire. Text that is not JSON stays as it is.
-fn normal(body: &str) -> String {
+fn normalize(body: &str) -> String {
     match serde_json::from_str::<Value>(body) {
         Ok(mut value) => {
-            settle(&mut value);
+            normalize_json(&mut value);
             value.to_string()
         }
         Err(_) => body.to_owned(),
     }
 }
 
-fn settle(value: &mut Value) {
+fn normalize_json(value: &mut Value) {
     match value {
         Value::Object(fields) => {
             // The two servers may round to different seconds, and claim different patches of 3.4.
@@ -322,10 +334,10 @@ fn settle(value: &mut Value) {
                     *field = Value::Bool(true);
                 }
             }
-            fields.values_mut().for_each(settle);
+            fields.values_mut().for_each(normalize_json);
         }
         Value::Array(items) => {
-            items.iter_mut().for_each(settle);
+            items.iter_mut().for_each(normalize_json);
             items.sort_by_key(|item| item["key"].as_str().unwrap_or_default().to_owned());
         }
         _ => {}
@@ -333,9 +345,9 @@ fn settle(value: &mut Value) {
 }
 
 /// Reads the first line of a watch on another thread. `None` marks the end.
-fn follow(watch: Watch) -> (Answer, Receiver<Option<String>>) {
+fn first_line(watch: WatchStream) -> (TestResponse, Receiver<Option<String>>) {
     let (sender, events) = channel();
-    let Watch { head, mut lines } = watch;
+    let WatchStream { head, mut lines } = watch;
     thread::spawn(move || {
         let next = lines.next().and_then(Result::ok);
         // The test may have ended, and no longer listen.
@@ -346,21 +358,23 @@ fn follow(watch: Watch) -> (Answer, Receiver<Option<String>>) {
 
 #[test]
 #[ignore = "slow: runs in the gate"]
-fn random_requests_have_the_answers_of_etcd() {
-    let Some(pair) = Pair::start() else {
-        left_out("random requests", etcd::missing("etcd"));
+fn random_v2_requests_get_the_same_responses_as_from_etcd() {
+    let Some(pair) = ServerPair::start() else {
+        report_skipped("random requests", etcd::missing("etcd"));
         return;
     };
     let pair = std::cell::RefCell::new(pair);
-    let count = std::env::var(COUNT).map_or(DEFAULT_COUNT, |text| text.parse().expect("a number"));
-    let average = u32::try_from(LENGTH / 2).expect("it is small");
+    let count =
+        std::env::var(COUNT_VAR).map_or(DEFAULT_COUNT, |text| text.parse().expect("a number"));
+    let average = u32::try_from(MAX_SEQUENCE_LEN / 2).expect("it is small");
     let config = Config {
         cases: count / average,
         failure_persistence: None,
         max_shrink_iters: 2000,
         ..Config::default()
     };
-    let result = TestRunner::new(config).run(&sequence(), |asks| pair.borrow_mut().run(&asks));
+    let result =
+        TestRunner::new(config).run(&sequence(), |requests| pair.borrow_mut().run(&requests));
     if let Err(difference) = result {
         panic!("{difference}");
     }

@@ -9,11 +9,11 @@ use crate::support::cluster::{Cluster, isolate};
 use crate::support::process::{Process, Signal};
 use crate::support::refusal::run;
 use crate::support::wait::{wait_for, wait_until};
-use crate::support::{QUORATE, address, left_out};
+use crate::support::{QUORATE, address, report_skipped};
 use serde_json::json;
 
 #[test]
-fn every_verb_of_keys() {
+fn v2_keys_support_put_get_head_and_delete() {
     let cluster = Cluster::started(1);
     let (http, at) = (&cluster.client, |path: &str| cluster.url(0, path));
     let created = http.put(&at("/v2/keys/dir/a"), "value=one").expect("answered");
@@ -77,7 +77,7 @@ fn posted_keys_are_in_order() {
 }
 
 #[test]
-fn keys_expire_and_say_so() {
+fn expired_key_is_deleted_with_an_expire_event() {
     let cluster = Cluster::started(3);
     let url = cluster.url(0, "/v2/keys/short");
     let mut watch = cluster.client.watch(&cluster.url(1, "/v2/keys/short?wait=true&stream=true"));
@@ -99,7 +99,7 @@ fn keys_expire_and_say_so() {
 
 /// A watch gets its headers before anything happens, and ends with the first event.
 #[test]
-fn a_long_poll_waits_for_one_event() {
+fn long_poll_waits_for_one_event() {
     let cluster = Cluster::started(3);
     let before = cluster.put(0, "/watched/a", "1").index();
     wait_until("member 2 has it", || cluster.get_local(2, "/watched/a").status == 200);
@@ -119,7 +119,7 @@ fn a_long_poll_waits_for_one_event() {
 }
 
 #[test]
-fn a_stream_gives_every_event_in_order() {
+fn streaming_watch_delivers_every_event_in_order() {
     const EVENTS: usize = 50;
     let cluster = Cluster::started(3);
     let url = cluster.url(1, "/v2/keys/stream?wait=true&recursive=true&stream=true");
@@ -139,7 +139,7 @@ fn a_stream_gives_every_event_in_order() {
 }
 
 #[test]
-fn the_rest_of_the_front_door() {
+fn version_health_machines_and_leader_endpoints_respond() {
     let cluster = Cluster::started(1);
     let get = |path: &str| cluster.client.get(&cluster.url(0, path)).expect("answered");
     let decided = r#"{"etcdserver":"3.4.45","etcdcluster":"3.4.0"}"#;
@@ -156,37 +156,37 @@ fn the_rest_of_the_front_door() {
 }
 
 /// The addresses of `quorate dev`. They never change, so that examples can be copied.
-const DEV: [[&str; 2]; 3] = [
+const DEV_ADDRS: [[&str; 2]; 3] = [
     ["127.0.0.1:2379", "127.0.0.1:2380"],
     ["127.0.0.1:22379", "127.0.0.1:22380"],
     ["127.0.0.1:32379", "127.0.0.1:32380"],
 ];
 
 #[test]
-fn dev_on_a_busy_port_says_so_in_place_of_its_welcome() {
-    let fixed = address::Fixed::claim(DEV.as_flattened());
+fn dev_reports_a_busy_port_instead_of_its_banner() {
+    let fixed = address::FixedAddressLock::acquire(DEV_ADDRS.as_flattened());
     let busy = fixed.and_then(|fixed| {
-        let bound = TcpListener::bind(DEV[1][0]).map_err(|error| error.to_string())?;
+        let bound = TcpListener::bind(DEV_ADDRS[1][0]).map_err(|error| error.to_string())?;
         Ok((fixed, bound))
     });
     let _busy = match busy {
         Ok(busy) => busy,
-        Err(why) => return left_out("dev_on_a_busy_port", why),
+        Err(why) => return report_skipped("", why),
     };
     let dir = tempfile::tempdir().expect("a directory for the test");
     let mut command = Command::new(QUORATE);
     command.args(["dev", "-dir"]).arg(dir.path().join("data"));
-    let ended = run(command);
-    let words = format!("listen tcp {}: bind: address already in use", DEV[1][0]);
-    ended.assert_refused(1, &words);
-    assert!(!ended.output.contains("A cluster of three members"), "{ended:?}");
+    let exit = run(command);
+    let message = format!("listen tcp {}: bind: address already in use", DEV_ADDRS[1][0]);
+    exit.assert_refused(1, &message);
+    assert!(!exit.output.contains("A cluster of three members"), "{exit:?}");
 }
 
 #[test]
-fn dev_is_a_whole_cluster() {
-    let _fixed = match address::Fixed::claim(DEV.as_flattened()) {
+fn dev_runs_a_persistent_three_member_cluster() {
+    let _fixed = match address::FixedAddressLock::acquire(DEV_ADDRS.as_flattened()) {
         Ok(fixed) => fixed,
-        Err(why) => return left_out("dev_is_a_whole_cluster", why),
+        Err(why) => return report_skipped("dev_runs_a_persistent_three_member_cluster", why),
     };
     let dir = tempfile::tempdir().expect("a directory for the test");
     let data = dir.path().join("data");
@@ -198,36 +198,36 @@ fn dev_is_a_whole_cluster() {
     };
     let mut dev = start();
     let client = Client::new();
-    for [endpoint, _] in DEV {
+    for [endpoint, _] in DEV_ADDRS {
         let url = format!("http://{endpoint}/v2/keys/?quorum=true");
         wait_for("the member answers", || {
-            assert!(dev.runs(), "{}", dev.log());
-            client.get(&url).ok().filter(|answer| answer.status == 200)
+            assert!(dev.is_running(), "{}", dev.log());
+            client.get(&url).ok().filter(|response| response.status == 200)
         });
     }
     let printed = wait_for("the welcome is printed", || {
         Some(dev.log()).filter(|log| log.contains("Press Ctrl-C to stop it"))
     });
-    for [endpoint, _] in DEV {
+    for [endpoint, _] in DEV_ADDRS {
         assert!(printed.contains(&format!("  http://{endpoint}\n")), "{printed}");
     }
     let curl = printed.lines().find(|line| line.contains("curl ") && line.contains("-XPUT"));
-    let words: Vec<&str> = curl.expect("a first command is shown").split_whitespace().collect();
-    assert_eq!((words[0], words[2], words[3]), ("curl", "-XPUT", "-d"), "{curl:?}");
-    client.put(words[1], words[4]).expect("the shown command works").ok();
-    let path = words[1].split_once("/v2").expect("it is about a key").1;
-    let url = format!("http://{}/v2{path}?quorum=true", DEV[2][0]);
+    let args: Vec<&str> = curl.expect("a first command is shown").split_whitespace().collect();
+    assert_eq!((args[0], args[2], args[3]), ("curl", "-XPUT", "-d"), "{curl:?}");
+    client.put(args[1], args[4]).expect("the shown command works").ok();
+    let path = args[1].split_once("/v2").expect("it is about a key").1;
+    let url = format!("http://{}/v2{path}?quorum=true", DEV_ADDRS[2][0]);
     let read = |url: &str| client.get(url).expect("answered").ok().at("/node/value");
-    assert_eq!(format!("value={}", read(&url).as_str().unwrap_or("")), words[4]);
-    let members = client.get(&format!("http://{}/v2/members", DEV[1][0])).expect("answered");
+    assert_eq!(format!("value={}", read(&url).as_str().unwrap_or("")), args[4]);
+    let members = client.get(&format!("http://{}/v2/members", DEV_ADDRS[1][0])).expect("answered");
     assert_eq!(members.at("/members").as_array().map(Vec::len), Some(3));
 
     dev.signal(Signal::INT);
     assert_eq!(dev.wait().code(), Some(0), "one Ctrl-C stops it: {}", dev.log());
     let mut dev = start();
     wait_for("the key is there again", || {
-        let answer = client.get(&url).ok().filter(|answer| answer.status == 200)?;
-        (format!("value={}", answer.at("/node/value").as_str()?) == words[4]).then_some(())
+        let response = client.get(&url).ok().filter(|response| response.status == 200)?;
+        (format!("value={}", response.at("/node/value").as_str()?) == args[4]).then_some(())
     });
     dev.signal(Signal::TERM);
     assert_eq!(dev.wait().code(), Some(0), "{}", dev.log());

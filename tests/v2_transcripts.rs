@@ -6,25 +6,25 @@ use std::sync::Mutex;
 use std::thread;
 
 use crate::support::cluster::Cluster;
-use crate::support::template::{Variables, differs};
-use crate::support::transcript::{Replay, Step, wanted};
+use crate::support::template::{Variables, first_mismatch};
+use crate::support::transcript::{V2Replayer, V2Step, expected};
 use crate::support::wait::wait_until;
 
 /// How many scenarios are replayed at the same time. They mostly wait.
-const AT_ONCE: usize = 4;
+const CONCURRENCY: usize = 4;
 
 /// A fresh server like the recorded one: named `n1`, and with all origins allowed.
-fn server() -> (Cluster, Replay) {
+fn server() -> (Cluster, V2Replayer) {
     let mut cluster = Cluster::new(1).with_flags(&["-name", "n1", "-cors", "*"]);
     let mut command = cluster.command(0);
     command.args(["-initial-cluster", &format!("n1={}", cluster.peer_url(0))]);
-    cluster.start_as(0, command);
+    cluster.start_with(0, command);
     cluster.await_ready();
     // Three writes come before the first one of a client. The last of them is the version of the
     // cluster.
     wait_until("the cluster version is decided", || {
-        let answer = cluster.client.get(&cluster.url(0, "/version")).expect("answered");
-        !answer.body.contains("not_decided")
+        let response = cluster.client.get(&cluster.url(0, "/version")).expect("answered");
+        !response.body.contains("not_decided")
     });
     let members = cluster.client.get(&cluster.url(0, "/v2/members")).expect("answered");
     let mut variables = Variables::default();
@@ -32,45 +32,46 @@ fn server() -> (Cluster, Replay) {
     variables.set("peer_url", &cluster.peer_url(0));
     variables.set("member_id", members.at("/members/0/id").as_str().expect("an ID"));
     variables.set("long", &"x".repeat(3000));
-    let replay = Replay::new(cluster.url(0, ""), variables);
+    let replay = V2Replayer::new(cluster.url(0, ""), variables);
     (cluster, replay)
 }
 
 /// The first difference, if there is one. Later ones in the same scenario say little.
-fn replay(steps: &[Step]) -> Result<(), String> {
+fn replay(steps: &[V2Step]) -> Result<(), String> {
     let (_cluster, mut replay) = server();
     steps.iter().try_for_each(|step| replay.step(step))
 }
 
 #[test]
 #[ignore = "slow: runs in the gate"]
-fn every_recorded_request_has_the_same_answer() {
-    let scenarios = Mutex::new(wanted().into_iter());
-    let found = Mutex::new(BTreeMap::new());
+fn every_recorded_v2_request_gets_the_same_response() {
+    let scenarios = Mutex::new(expected().into_iter());
+    let results = Mutex::new(BTreeMap::new());
     thread::scope(|scope| {
-        for _ in 0..AT_ONCE {
+        for _ in 0..CONCURRENCY {
             scope.spawn(|| {
                 loop {
                     let next = scenarios.lock().expect("nobody panics with it").next();
                     let Some((name, steps)) = next else { return };
                     let result = replay(&steps);
-                    found.lock().expect("nobody panics with it").insert(name, result);
+                    results.lock().expect("nobody panics with it").insert(name, result);
                 }
             });
         }
     });
-    let found = found.into_inner().expect("nobody panics with it");
-    assert!(found.len() > 20, "only {} scenarios", found.len());
-    let wrong: Vec<String> = found.into_values().filter_map(Result::err).collect();
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+    let results = results.into_inner().expect("nobody panics with it");
+    assert!(results.len() > 20, "only {} scenarios", results.len());
+    let failures: Vec<String> = results.into_values().filter_map(Result::err).collect();
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
 
 /// A comparison that cannot fail would prove nothing.
 #[test]
-fn differences_are_seen() {
+fn template_comparison_detects_differences() {
     let template = r#"{"a":"x","n":"<uint>","expiration":"<expiration>","ttl":5,"id":"<hex>"}"#;
-    let fits = r#"{"a":"x","n":12,"expiration":"2026-11-26T02:47:16.5Z","ttl":4,"id":"8e9e05"}"#;
-    assert_eq!(differs(template, fits), None);
+    let matching =
+        r#"{"a":"x","n":12,"expiration":"2026-11-26T02:47:16.5Z","ttl":4,"id":"8e9e05"}"#;
+    assert_eq!(first_mismatch(template, matching), None);
     for (from, to) in [
         ("\"x\"", "\"y\""),
         ("12", "\"12\""),
@@ -80,6 +81,9 @@ fn differences_are_seen() {
         ("}", "}\n"),
         ("{", ""),
     ] {
-        assert!(differs(template, &fits.replacen(from, to, 1)).is_some(), "{from} to {to}");
+        assert!(
+            first_mismatch(template, &matching.replacen(from, to, 1)).is_some(),
+            "{from} to {to}"
+        );
     }
 }

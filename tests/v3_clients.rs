@@ -5,7 +5,7 @@ use std::process::{Command, Stdio};
 use std::thread;
 
 use crate::support::cluster::Cluster;
-use crate::support::{Missing, left_out};
+use crate::support::{SkipReason, report_skipped};
 
 /// Where distributions install libraries for Python.
 const PYTHON: &str = "/usr/bin/python3";
@@ -13,7 +13,7 @@ const PYTHON: &str = "/usr/bin/python3";
 const NODE: &str = "node";
 
 /// A session that a script has with a cluster.
-struct Session {
+struct ClientScript {
     program: &'static str,
     script: &'static str,
     /// What the program answers if it has the library.
@@ -21,14 +21,14 @@ struct Session {
     library: &'static str,
 }
 
-impl Session {
+impl ClientScript {
     /// Runs the script without TLS and with TLS. It gets `addresses` of the cluster.
-    fn holds(&self, members: usize, addresses: fn(&Cluster) -> Vec<String>) {
+    fn check(&self, members: usize, addresses: fn(&Cluster) -> Vec<String>) {
         let mut probe = Command::new(self.program);
         probe.args(self.probe).stdout(Stdio::null()).stderr(Stdio::null());
         if !probe.status().is_ok_and(|status| status.success()) {
             let library = format!("the library {} for {}", self.library, self.program);
-            return left_out(self.script, Missing::Program(library));
+            return report_skipped(self.script, SkipReason::Program(library));
         }
         thread::scope(|scope| {
             scope.spawn(|| self.run(Cluster::new(members), addresses, false));
@@ -52,10 +52,10 @@ impl Session {
                 .args(["ca.pem", "member.pem", "member.key"].map(|file| cluster.dir().join(file)));
         }
         let output = command.output().expect("it runs");
-        let [said, errors] = [output.stdout, output.stderr]
+        let [stdout, stderr] = [output.stdout, output.stderr]
             .map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
-        assert!(output.status.success(), "with TLS: {with_tls}\n{errors}");
-        assert_eq!(said, "all of it holds\n");
+        assert!(output.status.success(), "with TLS: {with_tls}\n{stderr}");
+        assert_eq!(stdout, "all of it holds\n");
     }
 }
 
@@ -66,22 +66,22 @@ fn host_and_port(cluster: &Cluster) -> Vec<String> {
 }
 
 #[test]
-fn etcd3_for_python_finds_its_way() {
+fn python_etcd3_client_works() {
     let probe = ["-c", "import etcd3"];
-    Session { program: PYTHON, script: "v3_etcd3.py", probe, library: "etcd3" }
-        .holds(1, host_and_port);
+    ClientScript { program: PYTHON, script: "v3_etcd3.py", probe, library: "etcd3" }
+        .check(1, host_and_port);
 }
 
 #[test]
-fn etcd3gw_for_python_finds_its_way() {
+fn python_etcd3gw_client_works() {
     let probe = ["-c", "import etcd3gw"];
-    Session { program: PYTHON, script: "v3_etcd3gw.py", probe, library: "etcd3gw" }
-        .holds(1, host_and_port);
+    ClientScript { program: PYTHON, script: "v3_etcd3gw.py", probe, library: "etcd3gw" }
+        .check(1, host_and_port);
 }
 
 #[test]
-fn etcd3_for_node_finds_its_way() {
+fn node_etcd3_client_works() {
     let probe = ["-e", "require('etcd3')"];
-    Session { program: NODE, script: "v3_etcd3.js", probe, library: "etcd3" }
-        .holds(3, |cluster| vec![cluster.client_urls().join(",")]);
+    ClientScript { program: NODE, script: "v3_etcd3.js", probe, library: "etcd3" }
+        .check(3, |cluster| vec![cluster.client_urls().join(",")]);
 }

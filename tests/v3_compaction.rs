@@ -2,11 +2,11 @@
 
 use serde_json::json;
 
-use crate::support::client::Answer;
+use crate::support::client::TestResponse;
 use crate::support::cluster::Cluster;
 use crate::support::wait::{wait_for, wait_until};
 
-fn ask(cluster: &Cluster, path: &str, body: &str) -> Answer {
+fn post(cluster: &Cluster, path: &str, body: &str) -> TestResponse {
     let url = cluster.url(0, &format!("/v3/kv/{path}"));
     cluster.client.post_json(&url, body).expect("answered")
 }
@@ -14,8 +14,8 @@ fn ask(cluster: &Cluster, path: &str, body: &str) -> Answer {
 /// Writes a key some times. Returns the revision of the first write.
 fn write(cluster: &Cluster, times: usize) -> u64 {
     let put = || {
-        let answer = ask(cluster, "put", r#"{"key":"aw==","value":"dg=="}"#);
-        (answer.status == 200).then_some(answer)
+        let response = post(cluster, "put", r#"{"key":"aw==","value":"dg=="}"#);
+        (response.status == 200).then_some(response)
     };
     let first = wait_for("the cluster serves the v3 API", put);
     for _ in 1..times {
@@ -26,21 +26,21 @@ fn write(cluster: &Cluster, times: usize) -> u64 {
 }
 
 /// Waits until a read at an old revision gets etcd's error. The newest state stays.
-fn await_end_of(cluster: &Cluster, revision: u64) {
+fn await_compacted(cluster: &Cluster, revision: u64) {
     let old = json!({"key": "aw==", "revision": revision}).to_string();
     wait_until("the old revision is compacted", || {
-        let answer = ask(cluster, "range", &old);
-        if answer.status == 200 {
+        let response = post(cluster, "range", &old);
+        if response.status == 200 {
             return false;
         }
         let error = "etcdserver: mvcc: required revision has been compacted";
-        assert_eq!((answer.status, answer.at("/error")), (400, json!(error)));
+        assert_eq!((response.status, response.at("/error")), (400, json!(error)));
         true
     });
-    assert_eq!(ask(cluster, "range", r#"{"key":"aw=="}"#).ok().at("/count"), json!("1"));
+    assert_eq!(post(cluster, "range", r#"{"key":"aw=="}"#).ok().at("/count"), json!("1"));
 }
 
-fn keeping(mode: &str, retention: &str) -> Cluster {
+fn with_retention(mode: &str, retention: &str) -> Cluster {
     let flags = ["-auto-compaction-mode", mode, "-auto-compaction-retention", retention];
     let mut cluster = Cluster::new(1).with_flags(&flags);
     cluster.start_all();
@@ -49,21 +49,21 @@ fn keeping(mode: &str, retention: &str) -> Cluster {
 }
 
 #[test]
-fn a_time_of_history_is_kept() {
-    let cluster = keeping("periodic", "1s");
+fn periodic_auto_compaction_drops_old_revisions() {
+    let cluster = with_retention("periodic", "1s");
     let first = write(&cluster, 2);
-    await_end_of(&cluster, first);
+    await_compacted(&cluster, first);
 }
 
 /// Revisions are counted every five minutes, and when a member becomes the leader.
 #[test]
-fn a_number_of_revisions_is_kept() {
-    let mut cluster = keeping("revision", "5");
+fn revision_auto_compaction_retains_recent_revisions() {
+    let mut cluster = with_retention("revision", "5");
     let first = write(&cluster, 20);
     cluster.kill(0);
     cluster.start(0);
     cluster.await_ready();
-    await_end_of(&cluster, first);
-    let kept = json!({"key": "aw==", "revision": first + 15}).to_string();
-    ask(&cluster, "range", &kept).ok();
+    await_compacted(&cluster, first);
+    let retained = json!({"key": "aw==", "revision": first + 15}).to_string();
+    post(&cluster, "range", &retained).ok();
 }

@@ -14,20 +14,20 @@ use std::hash::{BuildHasher as _, RandomState};
 
 use proptest::test_runner::{Config, RngAlgorithm, TestCaseError, TestError, TestRng, TestRunner};
 
-use crate::support::chance::number;
-use crate::support::{etcd, left_out};
-use pair::Pair;
+use crate::support::rng::env_number;
+use crate::support::{etcd, report_skipped};
+use pair::ServerPair;
 use requests::sequences;
 
 /// The variable with the number of requests. A soak makes 100,000.
-const COUNT: &str = "QUORATE_V3_DIFFERENTIAL";
+const COUNT_VAR: &str = "QUORATE_V3_DIFFERENTIAL";
 /// The variable with the seed of the first sequence. The next one has the next number.
-const SEED: &str = "QUORATE_V3_DIFFERENTIAL_SEED";
+const SEED_VAR: &str = "QUORATE_V3_DIFFERENTIAL_SEED";
 const DEFAULT_COUNT: u64 = 1000;
 /// The most requests of one sequence.
-const LENGTH: usize = 60;
+const MAX_SEQUENCE_LEN: usize = 60;
 /// After so many differences, the test ends.
-const MOST_DIFFERENCES: usize = 5;
+const MAX_DIFFERENCES: usize = 5;
 
 /// The random choices of a seed.
 fn runner(seed: u64) -> TestRunner {
@@ -45,26 +45,26 @@ fn runner(seed: u64) -> TestRunner {
 
 #[test]
 #[ignore = "slow: runs in the gate"]
-fn random_requests_of_v3_have_the_answers_of_etcd() {
-    let Some(pair) = Pair::start() else {
-        left_out("random requests of the v3 API", etcd::missing("etcd"));
+fn random_v3_requests_get_the_same_responses_as_from_etcd() {
+    let Some(pair) = ServerPair::start() else {
+        report_skipped("random requests of the v3 API", etcd::missing("etcd"));
         return;
     };
     let pair = RefCell::new(pair);
-    let count = number(COUNT).unwrap_or(DEFAULT_COUNT);
-    let mut seed = number(SEED).unwrap_or_else(|| RandomState::new().hash_one(0) >> 16);
-    println!("{COUNT}={count} {SEED}={seed}");
-    let (sequences, mut found) = (sequences(LENGTH), Vec::new());
-    while pair.borrow().requests < count && found.len() < MOST_DIFFERENCES {
+    let count = env_number(COUNT_VAR).unwrap_or(DEFAULT_COUNT);
+    let mut seed = env_number(SEED_VAR).unwrap_or_else(|| RandomState::new().hash_one(0) >> 16);
+    println!("{COUNT_VAR}={count} {SEED_VAR}={seed}");
+    let (sequences, mut failed) = (sequences(MAX_SEQUENCE_LEN), Vec::new());
+    while pair.borrow().requests < count && failed.len() < MAX_DIFFERENCES {
         let result = runner(seed).run(&sequences, |sequence| {
             pair.borrow_mut().run(&sequence).map_err(TestCaseError::fail)
         });
         if let Err(TestError::Fail(why, _)) = result {
-            println!("\n{SEED}={seed}\n{why}");
-            found.push(seed);
+            println!("\n{SEED_VAR}={seed}\n{why}");
+            failed.push(seed);
         }
         seed += 1;
     }
-    assert!(found.is_empty(), "the answers to the sequences of these seeds differ: {found:?}");
+    assert!(failed.is_empty(), "the answers to the sequences of these seeds differ: {failed:?}");
     println!("{} requests without a difference", pair.borrow().requests);
 }

@@ -12,7 +12,7 @@ use crate::support::wait::{wait_for, wait_until};
 
 /// The commands for one member, in this order. What follows `<` is the input, with `;` for line
 /// breaks. `LEASE` is the lease that was granted last.
-const ALONE: &str = r#"
+const SINGLE_MEMBER_SESSION: &str = r#"
 put foo bar
 put foo bar2 --prev-kv
 put foo --ignore-lease x
@@ -112,7 +112,7 @@ role delete r
 "#;
 
 /// The commands for three members.
-const TOGETHER: &str = "
+const CLUSTER_SESSION: &str = "
 put a 1
 move-leader ID0
 move-leader ID1
@@ -132,14 +132,14 @@ member remove ID2
 ";
 
 /// A cluster, and what commands and comparisons need to know of it.
-struct Subject {
+struct CtlTarget {
     cluster: Cluster,
     /// The IDs of the members.
     ids: Vec<String>,
     lease: String,
 }
 
-impl Subject {
+impl CtlTarget {
     fn new(mut cluster: Cluster) -> Self {
         cluster.await_ready();
         let listed = cluster.client.get(&cluster.url(0, "/v2/members")).expect("answered").json();
@@ -149,17 +149,17 @@ impl Subject {
             found.and_then(|found| found["id"].as_str()).expect("an ID").to_owned()
         };
         let ids = (0..cluster.size()).map(id).collect();
-        let subject = Self { cluster, ids, lease: String::new() };
+        let target = Self { cluster, ids, lease: String::new() };
         wait_until("the cluster serves the v3 API", || {
-            let put = subject.cluster.url(0, "/v3/kv/put");
-            let answer = subject.cluster.client.post_json(&put, r#"{"key":"eA=="}"#);
-            answer.is_ok_and(|answer| answer.status == 200)
+            let put = target.cluster.url(0, "/v3/kv/put");
+            let response = target.cluster.client.post_json(&put, r#"{"key":"eA=="}"#);
+            response.is_ok_and(|response| response.status == 200)
         });
-        subject
+        target
     }
 
     /// Names in commands and outputs, with what they stand for here.
-    fn names(&self) -> Vec<(String, String)> {
+    fn placeholders(&self) -> Vec<(String, String)> {
         let mut names = Vec::new();
         for (member, id) in self.ids.iter().enumerate() {
             let number = u64::from_str_radix(id, 16).expect("an ID is a number");
@@ -183,7 +183,7 @@ impl Subject {
         // A machine with much to do may need longer than the client waits by default.
         command.args(["--dial-timeout=30s", "--command-timeout=30s"]);
         let line = self
-            .names()
+            .placeholders()
             .into_iter()
             .fold(line.to_owned(), |line, (name, value)| line.replace(&name, &value));
         command.args(line.split(' '));
@@ -192,35 +192,36 @@ impl Subject {
 
     /// The output and exit status of a command, without the values that only this cluster has.
     fn outcome(&mut self, program: &Path, line: &str) -> String {
-        let (words, input) = line.split_once(" < ").unwrap_or((line, ""));
+        let (args, input) = line.split_once(" < ").unwrap_or((line, ""));
         let input_file = self.cluster.dir().join("input");
         std::fs::write(&input_file, input.replace(';', "\n")).expect("a file is written");
         let input = std::fs::File::open(&input_file).expect("a file is read");
         let output =
-            self.etcdctl(program, words).stdin(Stdio::from(input)).output().expect("it runs");
-        let [said, errors] = [output.stdout, output.stderr]
+            self.etcdctl(program, args).stdin(Stdio::from(input)).output().expect("it runs");
+        let [stdout, stderr] = [output.stdout, output.stderr]
             .map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
-        if let Some(lease) = said.strip_prefix("lease ").filter(|_| said.contains(" granted ")) {
+        if let Some(lease) = stdout.strip_prefix("lease ").filter(|_| stdout.contains(" granted "))
+        {
             self.lease = lease.split(' ').next().unwrap_or_default().to_owned();
         }
         // Members are listed in the order of their IDs, which are random.
         let mut lines: Vec<String> =
-            said.lines().chain(errors.lines()).map(|line| self.masked(line)).collect();
+            stdout.lines().chain(stderr.lines()).map(|line| self.mask(line)).collect();
         if self.cluster.size() > 1 {
             lines.sort();
         }
         format!("{line}: {:?}\n{}", output.status.code(), lines.join("\n"))
     }
 
-    fn masked(&self, line: &str) -> String {
+    fn mask(&self, line: &str) -> String {
         // Notes of the client about its retries have times and random names.
-        if let Ok(Value::Object(note)) = serde_json::from_str(line)
-            && let Some(error) = note.get("error")
+        if let Ok(Value::Object(entry)) = serde_json::from_str(line)
+            && let Some(error) = entry.get("error")
         {
             return format!("retried after {error}");
         }
         let line = self
-            .names()
+            .placeholders()
             .into_iter()
             .fold(line.to_owned(), |line, (name, value)| line.replace(&value, &name));
         // The width of columns depends on the address.
@@ -237,50 +238,50 @@ impl Subject {
 }
 
 fn compare(session: &str, members: usize) {
-    let Some(server) = etcd::server_for("etcdctl") else { return };
-    let Some(program) = etcd::client_for("etcdctl") else { return };
+    let Some(server) = etcd::server_or_skip("etcdctl") else { return };
+    let Some(program) = etcd::client_or_skip("etcdctl") else { return };
     let all: Vec<usize> = (0..members).collect();
     let mut theirs = Cluster::new(members).with_etcd(&server, &all);
     theirs.start_all();
     let mut ours = Cluster::new(members);
     ours.start_all();
-    let (mut theirs, mut ours) = (Subject::new(theirs), Subject::new(ours));
+    let (mut theirs, mut ours) = (CtlTarget::new(theirs), CtlTarget::new(ours));
     for line in session.lines().filter(|line| !line.is_empty()) {
         // etcd changes its members only some seconds after the last one has come.
-        let [wanted, said] = [&mut theirs, &mut ours].map(|subject| {
+        let [expected, actual] = [&mut theirs, &mut ours].map(|target| {
             wait_for(line, || {
-                let outcome = subject.outcome(&program, line);
+                let outcome = target.outcome(&program, line);
                 (!outcome.contains("unhealthy cluster")).then_some(outcome)
             })
         });
         // Any member may have led before. A member of etcd that is removed may end before it answers.
-        if line != "move-leader ID0" && !wanted.contains("server stopped") {
-            assert_eq!(said, wanted);
+        if line != "move-leader ID0" && !expected.contains("server stopped") {
+            assert_eq!(actual, expected);
         }
     }
 }
 
 #[test]
-fn etcdctl_says_the_same_as_with_a_member_of_etcd() {
-    compare(ALONE, 1);
+fn etcdctl_v3_output_matches_etcd_with_one_member() {
+    compare(SINGLE_MEMBER_SESSION, 1);
 }
 
 #[test]
-fn etcdctl_says_the_same_as_with_three_members_of_etcd() {
-    compare(TOGETHER, 3);
+fn etcdctl_v3_output_matches_etcd_with_three_members() {
+    compare(CLUSTER_SESSION, 3);
 }
 
 #[test]
-fn etcdctl_goes_on_until_it_is_stopped() {
-    let Some(program) = etcd::client_for("etcdctl watch") else { return };
-    let mut subject = Subject::new(Cluster::started(3));
-    let copy = Subject::new(Cluster::started(1));
+fn etcdctl_long_running_commands_stream_output() {
+    let Some(program) = etcd::client_or_skip("etcdctl watch") else { return };
+    let mut target = CtlTarget::new(Cluster::started(3));
+    let copy = CtlTarget::new(Cluster::started(1));
     for line in ["put w/a 1", "put w/a 2", "del w/a", "lease grant 60"] {
-        subject.outcome(&program, line);
+        target.outcome(&program, line);
     }
-    let target = copy.cluster.url(0, "");
-    let lease = format!("lease {} keepalived with TTL(60)", subject.lease);
-    for (number, (line, wanted)) in [
+    let mirror_url = copy.cluster.url(0, "");
+    let lease = format!("lease {} keepalived with TTL(60)", target.lease);
+    for (number, (line, expected)) in [
         ("watch w/ --prefix --rev 1", "PUT\nw/a\n1\nPUT\nw/a\n2\nDELETE\nw/a\n\n"),
         ("watch w/a --rev 1 --prev-kv", "DELETE\nw/a\n2\nw/a\n\n"),
         ("watch w/a --rev 1 -- printenv ETCD_WATCH_EVENT_TYPE", "\"PUT\"\n\"PUT\"\n\"DELETE\"\n"),
@@ -291,42 +292,42 @@ fn etcdctl_goes_on_until_it_is_stopped() {
     .into_iter()
     .enumerate()
     {
-        let log = subject.cluster.dir().join(format!("etcdctl-{number}"));
-        let process = Process::start(subject.etcdctl(&program, line), &log);
-        wait_until(line, || process.log().contains(wanted));
+        let log = target.cluster.dir().join(format!("etcdctl-{number}"));
+        let process = Process::start(target.etcdctl(&program, line), &log);
+        wait_until(line, || process.log().contains(expected));
     }
-    let mirror = format!("make-mirror --prefix w --dest-prefix copy {target}");
-    let log = subject.cluster.dir().join("mirror");
-    let mut process = Process::start(subject.etcdctl(&program, &mirror), &log);
+    let mirror = format!("make-mirror --prefix w --dest-prefix copy {mirror_url}");
+    let log = target.cluster.dir().join("mirror");
+    let mut process = Process::start(target.etcdctl(&program, &mirror), &log);
     wait_for("new keys are copied", || {
-        assert!(process.runs(), "{}", process.log());
-        subject.outcome(&program, "put w/b x");
+        assert!(process.is_running(), "{}", process.log());
+        target.outcome(&program, "put w/b x");
         let read = copy.etcdctl(&program, "get copy/b").output().expect("it runs");
         (read.stdout == b"copy/b\nx\n").then_some(())
     });
 }
 
 #[test]
-fn etcdctl_speaks_tls() {
-    let Some(program) = etcd::client_for("etcdctl with TLS") else { return };
+fn etcdctl_connects_with_mutual_tls() {
+    let Some(program) = etcd::client_or_skip("etcdctl with TLS") else { return };
     let mut cluster = Cluster::new(3).with_tls();
     cluster.start_all();
-    let subject = Subject::new(cluster);
-    let file = |name: &str| subject.cluster.dir().join(name).display().to_string();
-    let (authority, certificate, key) = (file("ca.pem"), file("member.pem"), file("member.key"));
-    let shown = format!("--cacert={authority} --cert={certificate} --key={key}");
-    for (line, wanted) in [
+    let target = CtlTarget::new(cluster);
+    let file = |name: &str| target.cluster.dir().join(name).display().to_string();
+    let (ca, certificate, key) = (file("ca.pem"), file("member.pem"), file("member.key"));
+    let tls_flags = format!("--cacert={ca} --cert={certificate} --key={key}");
+    for (line, expected) in [
         ("put a 1", "OK\n"),
         ("get a", "a\n1\n"),
         ("endpoint hashkv --cluster", "https://"),
         ("lock l echo held", "held\n"),
     ] {
         let output =
-            subject.etcdctl(&program, &format!("{shown} {line}")).output().expect("it runs");
-        let said = String::from_utf8_lossy(&output.stdout);
-        assert!(output.status.success() && said.contains(wanted), "{line}: {output:?}");
+            target.etcdctl(&program, &format!("{tls_flags} {line}")).output().expect("it runs");
+        let stdout = String::from_utf8_lossy(&output.stdout);
+        assert!(output.status.success() && stdout.contains(expected), "{line}: {output:?}");
     }
-    let without = format!("--cacert={authority} get a --dial-timeout=1s");
-    let refused = subject.etcdctl(&program, &without).output().expect("it runs");
+    let without = format!("--cacert={ca} get a --dial-timeout=1s");
+    let refused = target.etcdctl(&program, &without).output().expect("it runs");
     assert!(!refused.status.success(), "no certificate was shown: {refused:?}");
 }

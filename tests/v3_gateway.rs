@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use crate::support::cluster::Cluster;
 use crate::support::raw;
-use crate::v3_users::{ask, guard, log_in};
+use crate::v3_users::{enable_auth, log_in, v3_post};
 
 struct WebSocket(BufReader<TcpStream>);
 
@@ -56,9 +56,9 @@ impl WebSocket {
 }
 
 #[test]
-fn websocket_carries_many_watches_with_the_login_of_a_browser() {
+fn websocket_carries_many_watches_with_a_bearer_subprotocol() {
     let cluster = Cluster::started(1);
-    guard(&cluster);
+    enable_auth(&cluster);
     let token = log_in(&cluster, 0, "u0");
     let protocol = format!("Sec-WebSocket-Protocol: Bearer, {token}\r\n");
     let (mut socket, head) = WebSocket::open(&cluster, "/v3/watch", &protocol);
@@ -68,7 +68,7 @@ fn websocket_carries_many_watches_with_the_login_of_a_browser() {
     (0..500).for_each(|_| assert_eq!(socket.message()["result"]["canceled"], Value::Null));
     socket.send(9, "ping");
     assert_eq!(socket.frame(), (10, b"ping".to_vec()));
-    ask(&cluster, 0, &token, "kv/put", &json!({"key": "aw==", "value": "eA=="})).ok();
+    v3_post(&cluster, 0, &token, "kv/put", &json!({"key": "aw==", "value": "eA=="})).ok();
     (0..500)
         .for_each(|_| assert_eq!(socket.message()["result"]["events"][0]["kv"]["value"], "eA=="));
 
@@ -78,7 +78,7 @@ fn websocket_carries_many_watches_with_the_login_of_a_browser() {
 }
 
 #[test]
-fn websocket_is_refused_for_foreign_pages_and_unary_methods() {
+fn websocket_is_refused_for_foreign_origins_and_unary_methods() {
     let cluster = Cluster::started(1);
     for (path, headers, status) in
         [("/v3/watch", "Origin: http://elsewhere\r\n", 403), ("/v3/kv/put", "", 405)]
@@ -90,24 +90,24 @@ fn websocket_is_refused_for_foreign_pages_and_unary_methods() {
 #[test]
 fn token_is_taken_from_grpc_metadata() {
     let cluster = Cluster::started(1);
-    guard(&cluster);
+    enable_auth(&cluster);
     let request = format!(
         "POST /v3/kv/range HTTP/1.0\r\nGrpc-Metadata-Token: {}\r\nContent-Length: 14\r\n\r\n{}",
         log_in(&cluster, 0, "u0"),
         json!({"key": "aw=="})
     );
-    assert_eq!(raw::status(&raw::ask(&cluster.url(0, ""), request.as_bytes())), Some(200));
+    assert_eq!(raw::status(&raw::send(&cluster.url(0, ""), request.as_bytes())), Some(200));
 }
 
 #[test]
-fn long_chunk_extensions_are_refused_and_ambiguous_lengths_close_the_connection() {
+fn gateway_refuses_long_chunk_extensions_and_closes_on_ambiguous_length() {
     let cluster = Cluster::started(1);
     let request = |headers: &str, extension: usize| {
         let head =
             "POST /v3/maintenance/status HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n";
         let request =
             format!("{head}{headers}\r\n2;{}\r\n{{}}\r\n0\r\n\r\n", "x".repeat(extension));
-        raw::ask_and_finish(&cluster.url(0, ""), request.as_bytes())
+        raw::send_and_shutdown(&cluster.url(0, ""), request.as_bytes())
     };
     assert!(request("", 100).starts_with("HTTP/1.1 200") && !request("", 100).contains("close"));
     assert_eq!(raw::status(&request("", 20_000)), Some(400));

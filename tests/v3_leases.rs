@@ -5,12 +5,12 @@ use std::thread;
 
 use serde_json::{Value, json};
 
-use crate::support::client::Answer;
+use crate::support::client::TestResponse;
 use crate::support::cluster::Cluster;
 use crate::support::process::Signal;
 use crate::support::wait::{wait_for, wait_until};
 
-fn post(cluster: &Cluster, member: usize, path: &str, body: &Value) -> Answer {
+fn post(cluster: &Cluster, member: usize, path: &str, body: &Value) -> TestResponse {
     let url = cluster.url(member, &format!("/v3/{path}"));
     cluster.client.post_json(&url, &body.to_string()).expect("the member responds")
 }

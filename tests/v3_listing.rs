@@ -11,11 +11,11 @@ use crate::support::cluster::Cluster;
 use crate::support::wait::{wait_for, wait_until};
 
 const KEYS: usize = 30_000;
-const VALUE: usize = 1000;
+const VALUE_SIZE: usize = 1000;
 
 /// Writes all keys, a hundred at a time.
 fn fill(cluster: &Cluster, member: usize) {
-    let value = STANDARD.encode([b'x'; VALUE]);
+    let value = STANDARD.encode([b'x'; VALUE_SIZE]);
     for first in (0..KEYS).step_by(100) {
         let puts = (first..first + 100).map(|number| {
             let key = STANDARD.encode(format!("/listed/{number:06}"));
@@ -23,14 +23,14 @@ fn fill(cluster: &Cluster, member: usize) {
         });
         let txn = json!({"success": puts.collect::<Vec<Value>>()}).to_string();
         wait_for("the keys are written", || {
-            let answer = cluster.client.post_json(&cluster.url(member, "/v3/kv/txn"), &txn);
-            answer.is_ok_and(|answer| answer.status == 200).then_some(())
+            let response = cluster.client.post_json(&cluster.url(member, "/v3/kv/txn"), &txn);
+            response.is_ok_and(|response| response.status == 200).then_some(())
         });
     }
 }
 
 /// Asks for all keys. Nothing of the answer is read.
-fn ask(cluster: &Cluster, member: usize) -> TcpStream {
+fn start_listing(cluster: &Cluster, member: usize) -> TcpStream {
     let url = cluster.url(member, "");
     let mut stream = TcpStream::connect(url.trim_start_matches("http://")).expect("it listens");
     // A zero byte: all keys.
@@ -48,24 +48,24 @@ fn metric(cluster: &Cluster, member: usize, name: &str) -> f64 {
 }
 
 #[test]
-fn clients_that_list_all_keys_take_neither_memory_nor_the_lead() {
+fn stalled_listings_use_little_memory_and_cause_no_election() {
     let cluster = Cluster::started(3);
     let leader = cluster.leader();
     fill(&cluster, leader);
     let memory = || metric(&cluster, leader, "process_resident_memory_bytes");
     let changes = || metric(&cluster, leader, "etcd_server_leader_changes_seen_total");
-    let (before, led) = (memory(), changes());
+    let (before, elections) = (memory(), changes());
 
-    let mut lists: Vec<TcpStream> = (0..4).map(|_| ask(&cluster, leader)).collect();
+    let mut lists: Vec<TcpStream> = (0..4).map(|_| start_listing(&cluster, leader)).collect();
     for list in &lists {
         wait_until("the answer begins", || list.peek(&mut [0]).expect("it is sent") > 0);
     }
     for number in 0..20 {
         cluster.put(leader, "/meanwhile", &number.to_string());
     }
-    let grown = memory() - before;
-    let answers = (lists.len() * KEYS * VALUE) as f64;
-    assert!(grown < answers / 4.0, "{grown} more bytes for {answers} that nobody reads");
+    let growth = memory() - before;
+    let total_bytes = (lists.len() * KEYS * VALUE_SIZE) as f64;
+    assert!(growth < total_bytes / 4.0, "{growth} more bytes for {total_bytes} that nobody reads");
 
     for list in &mut lists {
         let mut text = Vec::new();
@@ -75,5 +75,5 @@ fn clients_that_list_all_keys_take_neither_memory_nor_the_lead() {
         assert!(text.contains(&format!(r#"],"count":"{KEYS}"}}"#)), "the number is at the end");
     }
     assert_eq!(cluster.leader(), leader);
-    assert_eq!(changes(), led);
+    assert_eq!(changes(), elections);
 }

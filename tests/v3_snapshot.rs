@@ -10,22 +10,22 @@ use serde_json::{Value, json};
 use crate::support::cluster::{Cluster, name};
 use crate::support::etcd::{self, etcdctl};
 use crate::support::wait::wait_until;
-use crate::v3_users::{ask, log_in};
+use crate::v3_users::{log_in, v3_post};
 
 const KEYS: usize = 3000;
 const LEASE: i64 = 77;
 
-fn text(plain: &str) -> String {
+fn b64(plain: &str) -> String {
     STANDARD.encode(plain)
 }
 
 fn key(number: usize) -> String {
-    text(&format!("key{number:05}"))
+    b64(&format!("key{number:05}"))
 }
 
 fn await_v3(cluster: &Cluster) {
     wait_until("the cluster serves the v3 API", || {
-        ask(cluster, 0, "", "kv/put", &json!({"key": text("first")})).status == 200
+        v3_post(cluster, 0, "", "kv/put", &json!({"key": b64("first")})).status == 200
     });
 }
 
@@ -33,20 +33,20 @@ fn await_v3(cluster: &Cluster) {
 /// revision of the compaction.
 fn fill(cluster: &Cluster) -> i64 {
     await_v3(cluster);
-    let write = |path: &str, body: Value| ask(cluster, 0, "", path, &body).ok().json();
+    let write = |path: &str, body: Value| v3_post(cluster, 0, "", path, &body).ok().json();
     write("lease/grant", json!({"ID": LEASE, "TTL": 100_000}));
     let mut compacted = 0;
     for round in 1..=3 {
-        for first in (0..KEYS).step_by(100) {
-            let written = (first..first + 100).filter(|number| number % round == 0);
+        for bootstrap in (0..KEYS).step_by(100) {
+            let written = (bootstrap..bootstrap + 100).filter(|number| number % round == 0);
             let puts = written.map(|number| {
-                let value = text(&"v".repeat(number % 90 + round));
+                let value = b64(&"v".repeat(number % 90 + round));
                 let lease = if number % 100 == 0 { LEASE } else { 0 };
                 json!({"request_put": {"key": key(number), "value": value, "lease": lease}})
             });
-            let deletions = (first..first + 100).skip(round).step_by(20).map(|number| {
-                json!({"request_delete_range": {"key": text(&format!("key{number:05}x"))}})
-            });
+            let deletions = (bootstrap..bootstrap + 100).skip(round).step_by(20).map(
+                |number| json!({"request_delete_range": {"key": b64(&format!("key{number:05}x"))}}),
+            );
             write("kv/txn", json!({"success": puts.chain(deletions).collect::<Value>()}));
         }
         let (from, to) = (key(round * 500), key(round * 500 + 50));
@@ -59,7 +59,7 @@ fn fill(cluster: &Cluster) -> i64 {
         }
     }
     for len in [5000, 100_000, 1_000_000] {
-        let (key, value) = (text(&format!("long{len}")), text(&"x".repeat(len)));
+        let (key, value) = (b64(&format!("long{len}")), b64(&"x".repeat(len)));
         write("kv/put", json!({"key": key, "value": value}));
     }
     write("auth/role/add", json!({"name": "r"}));
@@ -75,43 +75,44 @@ fn fill(cluster: &Cluster) -> i64 {
 }
 
 /// What a command prints in JSON.
-fn told(program: &Path, cluster: &Cluster, line: &[&str]) -> Value {
+fn etcdctl_json(program: &Path, cluster: &Cluster, line: &[&str]) -> Value {
     let output = etcdctl(program, cluster, "root:root", &[line, &["-w", "json"]].concat());
     assert!(output.status.success(), "{output:?}");
     serde_json::from_slice(&output.stdout).expect("JSON")
 }
 
 #[test]
-fn etcd_goes_on_from_a_snapshot() {
-    let Some(server) = etcd::server_for("etcdctl snapshot restore") else { return };
-    let Some(program) = etcd::client_for("etcdctl snapshot save") else { return };
+fn etcd_restores_a_quorate_snapshot_with_the_same_state() {
+    let Some(server) = etcd::server_or_skip("etcdctl snapshot restore") else { return };
+    let Some(program) = etcd::client_or_skip("etcdctl snapshot save") else { return };
     let ours = Cluster::started(1);
     let compacted = fill(&ours);
     let path = |name: &str| ours.dir().join(name).display().to_string();
     let (file, second) = (path("snapshot"), path("second"));
 
     let refused = etcdctl(&program, &ours, "u:u", &["snapshot", "save", &file]);
-    let errors = String::from_utf8_lossy(&refused.stderr);
-    assert!(!refused.status.success() && errors.contains("permission denied"), "{errors}");
+    let stderr = String::from_utf8_lossy(&refused.stderr);
+    assert!(!refused.status.success() && stderr.contains("permission denied"), "{stderr}");
     let saved = etcdctl(&program, &ours, "root:root", &["snapshot", "save", &file]);
     assert!(saved.status.success(), "{saved:?}");
 
-    let hash = |cluster: &Cluster| told(&program, cluster, &["endpoint", "hashkv"])[0].take();
+    let hash =
+        |cluster: &Cluster| etcdctl_json(&program, cluster, &["endpoint", "hashkv"])[0].take();
     let our_hash = hash(&ours)["HashKV"].take();
-    let status = told(&program, &ours, &["snapshot", "status", &file]);
+    let status = etcdctl_json(&program, &ours, &["snapshot", "status", &file]);
     assert_eq!(status["revision"], our_hash["header"]["revision"], "{status}");
     assert!(status["totalKey"].as_u64() > Some(KEYS as u64), "{status}");
 
     let mut theirs = Cluster::new(1);
     let data_dir = theirs.data_dir(0).display().to_string();
-    let (list, peer) = (theirs.list(), theirs.peer_url(0));
+    let (list, peer) = (theirs.initial_cluster(), theirs.peer_url(0));
     let line = ["snapshot", "restore", &file, "--data-dir", &data_dir, "--name", &name(0)];
-    let first = ["--initial-cluster", &list, "--initial-advertise-peer-urls", &peer];
-    let restored = etcdctl(&program, &theirs, "", &[&line[..], &first].concat());
+    let bootstrap = ["--initial-cluster", &list, "--initial-advertise-peer-urls", &peer];
+    let restored = etcdctl(&program, &theirs, "", &[&line[..], &bootstrap].concat());
     assert!(restored.status.success(), "{restored:?}");
-    let mut command = theirs.command_of(&server, 0);
-    command.args(etcd::flags(&server));
-    theirs.start_as(0, command);
+    let mut command = theirs.command_for(&server, 0);
+    command.args(etcd::v2_flags(&server));
+    theirs.start_with(0, command);
     theirs.await_ready();
 
     let their_hash = hash(&theirs)["HashKV"].take();
@@ -120,38 +121,38 @@ fn etcd_goes_on_from_a_snapshot() {
     }
     assert_eq!(their_hash["header"]["revision"], our_hash["header"]["revision"]);
     let tokens = [&ours, &theirs].map(|cluster| log_in(cluster, 0, "root"));
-    let same = |path: &str, body: Value| {
+    let assert_same = |path: &str, body: Value| {
         let [our, their] = [(&ours, &tokens[0]), (&theirs, &tokens[1])].map(|(cluster, token)| {
-            let mut answer = ask(cluster, 0, token, path, &body).ok().json();
-            let fields = answer.as_object_mut().expect("an object");
+            let mut response = v3_post(cluster, 0, token, path, &body).ok().json();
+            let fields = response.as_object_mut().expect("an object");
             fields.retain(|name, _| name != "header" && name != "TTL");
             // etcd shows the keys of a lease in any order.
             if let Some(keys) = fields.get_mut("keys").and_then(Value::as_array_mut) {
                 keys.sort_by_key(Value::to_string);
             }
-            answer
+            response
         });
         assert!(our == their, "{path} {body}");
         their
     };
     for revision in [0, compacted, compacted + 5, compacted + 20] {
         let all = json!({"key": "AA==", "range_end": "AA==", "revision": revision});
-        assert!(same("kv/range", all)["count"].is_string());
+        assert!(assert_same("kv/range", all)["count"].is_string());
     }
-    same("lease/leases", json!({}));
-    let lease = same("lease/timetolive", json!({"ID": LEASE, "keys": true}));
+    assert_same("lease/leases", json!({}));
+    let lease = assert_same("lease/timetolive", json!({"ID": LEASE, "keys": true}));
     assert!(lease["keys"].as_array().is_some_and(|keys| !keys.is_empty()), "{lease}");
-    same("auth/user/list", json!({}));
+    assert_same("auth/user/list", json!({}));
     for user in ["u", "n", "root"] {
-        same("auth/user/get", json!({"name": user}));
+        assert_same("auth/user/get", json!({"name": user}));
     }
-    same("auth/role/get", json!({"role": "r"}));
+    assert_same("auth/role/get", json!({"role": "r"}));
     let user = log_in(&theirs, 0, "u");
-    ask(&theirs, 0, &user, "kv/put", &json!({"key": key(1)})).ok();
-    assert_eq!(ask(&theirs, 0, &user, "kv/put", &json!({"key": key(2)})).status, 403);
+    v3_post(&theirs, 0, &user, "kv/put", &json!({"key": key(1)})).ok();
+    assert_eq!(v3_post(&theirs, 0, &user, "kv/put", &json!({"key": key(2)})).status, 403);
 
     // The gateway sends the same. `etcdctl` checks the SHA-256 at the end.
-    let lines = ask(&ours, 0, &tokens[0], "maintenance/snapshot", &json!({})).ok().body;
+    let lines = v3_post(&ours, 0, &tokens[0], "maintenance/snapshot", &json!({})).ok().body;
     let blobs = lines.lines().map(|line| {
         let line: Value = serde_json::from_str(line).expect("JSON");
         STANDARD.decode(line["result"]["blob"].as_str().expect("a blob")).expect("base64")
@@ -163,8 +164,8 @@ fn etcd_goes_on_from_a_snapshot() {
 }
 
 #[test]
-fn a_member_without_a_quorum_gives_snapshots() {
-    let Some(program) = etcd::client_for("etcdctl snapshot save") else { return };
+fn snapshot_save_works_without_a_quorum() {
+    let Some(program) = etcd::client_or_skip("etcdctl snapshot save") else { return };
     let mut cluster = Cluster::started(3);
     await_v3(&cluster);
     cluster.kill(1);

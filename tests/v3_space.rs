@@ -4,66 +4,66 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 
-use crate::support::client::Answer;
+use crate::support::client::TestResponse;
 use crate::support::cluster::Cluster;
 use crate::support::wait::{wait_for, wait_until};
 
 const QUOTA: &[&str] = &["-quota-backend-bytes", "1000000"];
 
-fn ask(cluster: &Cluster, member: usize, path: &str, body: &Value) -> Answer {
+fn post(cluster: &Cluster, member: usize, path: &str, body: &Value) -> TestResponse {
     let url = cluster.url(member, &format!("/v3/{path}"));
     cluster.client.post_json(&url, &body.to_string()).expect("answered")
 }
 
 /// The text in the form that JSON has for bytes.
-fn bytes(text: &str) -> Value {
+fn b64(text: &str) -> Value {
     STANDARD.encode(text).into()
 }
 
-fn put(cluster: &Cluster, member: usize, key: &str, lease: &str) -> Answer {
-    let value = bytes(&"x".repeat(50_000));
-    ask(cluster, member, "kv/put", &json!({"key": bytes(key), "value": value, "lease": lease}))
+fn put(cluster: &Cluster, member: usize, key: &str, lease: &str) -> TestResponse {
+    let value = b64(&"x".repeat(50_000));
+    post(cluster, member, "kv/put", &json!({"key": b64(key), "value": value, "lease": lease}))
 }
 
 /// Writes keys until there is no room for more. Returns the last revision.
 fn fill(cluster: &Cluster, member: usize) -> String {
     let first = wait_for("the cluster serves the v3 API", || {
-        let answer = put(cluster, member, "/big/first", "0");
-        (answer.status == 200).then_some(answer)
+        let response = put(cluster, member, "/big/first", "0");
+        (response.status == 200).then_some(response)
     });
     let mut last = first;
     for key in 0.. {
-        let answer = put(cluster, member, &format!("/big/{key}"), "0");
-        if answer.status != 200 {
-            assert_eq!(answer.status, 429, "{answer:?}");
-            assert_eq!(answer.at("/error"), "etcdserver: mvcc: database space exceeded");
+        let response = put(cluster, member, &format!("/big/{key}"), "0");
+        if response.status != 200 {
+            assert_eq!(response.status, 429, "{response:?}");
+            assert_eq!(response.at("/error"), "etcdserver: mvcc: database space exceeded");
             assert!((12..20).contains(&key), "{key}");
             break;
         }
-        last = answer;
+        last = response;
     }
     last.at("/header/revision").as_str().expect("a revision").to_owned()
 }
 
 fn alarms(cluster: &Cluster, member: usize) -> Value {
-    ask(cluster, member, "maintenance/alarm", &json!({"action": "GET"})).ok().at("/alarms")
+    post(cluster, member, "maintenance/alarm", &json!({"action": "GET"})).ok().at("/alarms")
 }
 
 /// Deletes the keys, and the history that still has them.
-fn make_room(cluster: &Cluster, member: usize) {
-    let keys = json!({"key": bytes("/big/"), "range_end": bytes("/big0")});
-    let revision = ask(cluster, member, "kv/deleterange", &keys).ok().at("/header/revision");
-    ask(cluster, member, "kv/compaction", &json!({"revision": revision})).ok();
+fn free_space(cluster: &Cluster, member: usize) {
+    let keys = json!({"key": b64("/big/"), "range_end": b64("/big0")});
+    let revision = post(cluster, member, "kv/deleterange", &keys).ok().at("/header/revision");
+    post(cluster, member, "kv/compaction", &json!({"revision": revision})).ok();
 }
 
 #[test]
-fn a_full_store_takes_what_makes_room_and_writes_again_by_itself() {
+fn nospace_alarm_clears_after_delete_and_compaction() {
     let mut cluster = Cluster::new(1).with_flags(QUOTA);
     cluster.start_all();
     cluster.await_ready();
     let lease = wait_for("the cluster serves the v3 API", || {
-        let answer = ask(&cluster, 0, "lease/grant", &json!({"TTL": 600}));
-        (answer.status == 200).then(|| answer.at("/ID").as_str().expect("an ID").to_owned())
+        let response = post(&cluster, 0, "lease/grant", &json!({"TTL": 600}));
+        (response.status == 200).then(|| response.at("/ID").as_str().expect("an ID").to_owned())
     });
     put(&cluster, 0, "/small/leased", &lease).ok();
     let revision = fill(&cluster, 0);
@@ -79,19 +79,19 @@ fn a_full_store_takes_what_makes_room_and_writes_again_by_itself() {
     cluster.start(0);
     cluster.await_ready();
     assert_eq!(put(&cluster, 0, "/big/more", "0").status, 429);
-    ask(&cluster, 0, "lease/revoke", &json!({"ID": lease})).ok();
-    ask(&cluster, 0, "kv/compaction", &json!({"revision": revision})).ok();
+    post(&cluster, 0, "lease/revoke", &json!({"ID": lease})).ok();
+    post(&cluster, 0, "kv/compaction", &json!({"revision": revision})).ok();
     // The API servers of Kubernetes write this key before each compaction.
-    let key = json!({"key": bytes("compact_rev_key"), "value": bytes("17")});
-    ask(&cluster, 0, "kv/txn", &json!({"success": [{"request_put": key}]})).ok();
-    make_room(&cluster, 0);
+    let key = json!({"key": b64("compact_rev_key"), "value": b64("17")});
+    post(&cluster, 0, "kv/txn", &json!({"success": [{"request_put": key}]})).ok();
+    free_space(&cluster, 0);
     wait_until("writes are taken again", || put(&cluster, 0, "/big/again", "0").status == 200);
     assert_eq!(alarms(&cluster, 0), Value::Null);
     cluster.client.get(&cluster.url(0, "/health")).expect("answered").ok();
 }
 
 #[test]
-fn the_alarm_of_a_member_that_is_down_ends_too() {
+fn nospace_alarm_of_a_down_member_clears_too() {
     let mut cluster = Cluster::new(3).with_flags(QUOTA);
     cluster.start_all();
     cluster.await_ready();
@@ -100,18 +100,18 @@ fn the_alarm_of_a_member_that_is_down_ends_too() {
     fill(&cluster, full);
     wait_until("there is an alarm", || alarms(&cluster, leader).as_array().is_some());
     cluster.kill(full);
-    make_room(&cluster, leader);
+    free_space(&cluster, leader);
     wait_until("writes are taken again", || put(&cluster, leader, "/a", "0").status == 200);
 }
 
 #[test]
-fn an_alarm_that_a_client_has_raised_stays() {
+fn alarm_raised_by_a_client_stays_until_deactivated() {
     let cluster = Cluster::started(1);
     wait_until("the cluster serves the v3 API", || put(&cluster, 0, "/a", "0").status == 200);
-    let id = ask(&cluster, 0, "maintenance/status", &json!({})).ok().at("/header/member_id");
+    let id = post(&cluster, 0, "maintenance/status", &json!({})).ok().at("/header/member_id");
     let change = |action: &str| {
-        let asked = json!({"action": action, "memberID": id, "alarm": "NOSPACE"});
-        ask(&cluster, 0, "maintenance/alarm", &asked).ok();
+        let request = json!({"action": action, "memberID": id, "alarm": "NOSPACE"});
+        post(&cluster, 0, "maintenance/alarm", &request).ok();
     };
     change("ACTIVATE");
     for _ in 0..20 {

@@ -11,7 +11,7 @@ use crate::support::cluster::{Cluster, isolate};
 use crate::support::etcd;
 use crate::support::refusal::run;
 use crate::support::wait::wait_until;
-use crate::v3_users::{ask, guard, log_in};
+use crate::v3_users::{enable_auth, log_in, v3_post};
 
 /// Runs one of openssl's commands.
 fn openssl(dir: &Path, arguments: &str) {
@@ -21,8 +21,8 @@ fn openssl(dir: &Path, arguments: &str) {
 }
 
 /// Makes keys in a directory, and returns the flag that names them.
-fn flag(dir: &Path, method: &str, make: &str) -> String {
-    openssl(dir, &make.replace("KEY", "key"));
+fn jwt_flag(dir: &Path, method: &str, keygen: &str) -> String {
+    openssl(dir, &keygen.replace("KEY", "key"));
     let name = |file: &str| dir.join(file).to_string_lossy().into_owned();
     let flag = format!("-auth-token=jwt,sign-method={method},priv-key={}", name("key"));
     if method.starts_with("HS") {
@@ -34,23 +34,24 @@ fn flag(dir: &Path, method: &str, make: &str) -> String {
 
 /// etcd ends such tokens with each change of any user.
 #[test]
-fn a_signed_token_ends_only_with_its_password() {
+fn jwt_is_revoked_only_when_its_user_changes_password() {
     let keys = tempfile::tempdir().expect("a directory for the keys");
-    let flag = flag(keys.path(), "RS256", "genrsa -out KEY 2048");
+    let flag = jwt_flag(keys.path(), "RS256", "genrsa -out KEY 2048");
     let mut cluster = Cluster::new(3).with_flags(&[&flag]);
     cluster.start_all();
     cluster.await_ready();
-    guard(&cluster);
+    enable_auth(&cluster);
     let (root, user) = (log_in(&cluster, 0, "root"), log_in(&cluster, 1, "u1"));
     assert_eq!(user.split('.').count(), 3, "{user}");
     let read = json!({"key": "aw=="});
     let reads = |cluster: &Cluster, token: &str| -> Vec<u16> {
-        (0..3).map(|member| ask(cluster, member, token, "kv/range", &read).status).collect()
+        (0..3).map(|member| v3_post(cluster, member, token, "kv/range", &read).status).collect()
     };
     assert_eq!(reads(&cluster, &user), [200; 3]);
     assert_eq!(reads(&cluster, &format!("Bearer {user}")), [200; 3]);
-    ask(&cluster, 2, &root, "auth/user/add", &json!({"name": "new", "password": "new"})).ok();
-    ask(&cluster, 2, &root, "auth/user/changepw", &json!({"name": "u2", "password": "new"})).ok();
+    v3_post(&cluster, 2, &root, "auth/user/add", &json!({"name": "new", "password": "new"})).ok();
+    v3_post(&cluster, 2, &root, "auth/user/changepw", &json!({"name": "u2", "password": "new"}))
+        .ok();
     assert_eq!(reads(&cluster, &user), [200; 3]);
     cluster.kill_all();
     cluster.start_all();
@@ -58,26 +59,27 @@ fn a_signed_token_ends_only_with_its_password() {
     assert_eq!(reads(&cluster, &user), [200; 3]);
     let forged = format!("{}x", &user[..user.len() - 1]);
     assert_eq!(reads(&cluster, &forged), [401; 3]);
-    if let Some(etcdctl) = etcd::client_for("signed tokens over gRPC") {
+    if let Some(etcdctl) = etcd::client_or_skip("signed tokens over gRPC") {
         let mut get = Command::new(etcdctl);
         isolate(&mut get);
         get.env("ETCDCTL_API", "3").args(["--endpoints", &cluster.client_urls().join(",")]);
-        let got = get.args(["--user", "u1:u1", "get", "k"]).output().expect("it runs");
-        assert!(got.status.success() && got.stdout.starts_with(b"k\n"), "{got:?}");
+        let output = get.args(["--user", "u1:u1", "get", "k"]).output().expect("it runs");
+        assert!(output.status.success() && output.stdout.starts_with(b"k\n"), "{output:?}");
     }
-    ask(&cluster, 2, &root, "auth/user/changepw", &json!({"name": "u1", "password": "new"})).ok();
-    assert_eq!(ask(&cluster, 2, &user, "kv/range", &read).status, 401);
+    v3_post(&cluster, 2, &root, "auth/user/changepw", &json!({"name": "u1", "password": "new"}))
+        .ok();
+    assert_eq!(v3_post(&cluster, 2, &user, "kv/range", &read).status, 401);
 }
 
 #[test]
 fn expired_token_opens_no_watch_on_its_stream() {
-    let Some(etcdctl) = etcd::client_for("watches with an expired token") else { return };
+    let Some(etcdctl) = etcd::client_or_skip("watches with an expired token") else { return };
     let keys = tempfile::tempdir().expect("a directory for the keys");
-    let flag = flag(keys.path(), "HS256", "rand -hex -out KEY 64") + ",ttl=8s";
+    let flag = jwt_flag(keys.path(), "HS256", "rand -hex -out KEY 64") + ",ttl=8s";
     let mut cluster = Cluster::new(1).with_flags(&[&flag]);
     cluster.start_all();
     cluster.await_ready();
-    guard(&cluster);
+    enable_auth(&cluster);
     let output = cluster.dir().join("watched");
     let file = fs::File::create(&output).expect("a file is created");
     let mut command = Command::new(etcdctl);
@@ -88,13 +90,13 @@ fn expired_token_opens_no_watch_on_its_stream() {
     // It exits at the end of its input.
     let mut client = command.spawn().expect("it runs");
     let mut input = client.stdin.take().expect("it is piped");
-    let said = || fs::read_to_string(&output).expect("it is text");
+    let printed = || fs::read_to_string(&output).expect("it is text");
     writeln!(input, "watch --rev 1 k").expect("it is sent");
-    wait_until("the first watch gets the key", || said().contains("PUT"));
+    wait_until("the first watch gets the key", || printed().contains("PUT"));
 
     let later = log_in(&cluster, 0, "u1");
     wait_until("even a later token has expired", || {
-        ask(&cluster, 0, &later, "kv/range", &json!({"key": "aw=="})).status == 401
+        v3_post(&cluster, 0, &later, "kv/range", &json!({"key": "aw=="})).status == 401
     });
     let logins = || {
         let metrics = cluster.client.get(&cluster.url(0, "/metrics")).expect("answered").body;
@@ -104,30 +106,30 @@ fn expired_token_opens_no_watch_on_its_stream() {
     let before = logins();
     writeln!(input, "watch --rev 1 k").expect("it is sent");
     wait_until("the second watch is answered", || {
-        said().contains("invalid auth token") || said().matches("PUT").count() > 1
+        printed().contains("invalid auth token") || printed().matches("PUT").count() > 1
     });
     // Some releases of etcdctl log in again when a watch is refused, and repeat it.
-    assert!(said().matches("PUT").count() == 1 || logins() != before, "{}", said());
+    assert!(printed().matches("PUT").count() == 1 || logins() != before, "{}", printed());
     drop(input);
     client.wait().expect("it exits");
 }
 
 #[test]
-fn tokens_of_etcd_and_quorate_count_at_each_other() {
-    for (method, make) in [
+fn etcd_and_quorate_accept_each_others_jwts() {
+    for (method, keygen) in [
         ("RS384", "genrsa -out KEY 2048"),
         ("PS256", "genrsa -out KEY 2048"),
         ("ES256", "ecparam -name prime256v1 -genkey -noout -out KEY"),
         ("HS256", "rand -hex -out KEY 64"),
     ] {
         let keys = tempfile::tempdir().expect("a directory for the keys");
-        let flag = flag(keys.path(), method, make);
+        let flag = jwt_flag(keys.path(), method, keygen);
         let Some(both) = etcd::side_by_side(&[&flag], &[&flag]) else {
-            return drop(etcd::server_for("signed tokens of etcd"));
+            return drop(etcd::server_or_skip("signed tokens of etcd"));
         };
         let change = |path: &str, body: &Value| {
             for cluster in &both {
-                wait_until(path, || ask(cluster, 0, "", path, body).status == 200);
+                wait_until(path, || v3_post(cluster, 0, "", path, body).status == 200);
             }
         };
         change("auth/user/add", &json!({"name": "root", "password": "root"}));
@@ -136,15 +138,15 @@ fn tokens_of_etcd_and_quorate_count_at_each_other() {
         let [theirs, ours] = both.each_ref().map(|cluster| log_in(cluster, 0, "root"));
         for cluster in &both {
             for token in [&theirs, &ours] {
-                let answer = ask(cluster, 0, token, "kv/range", &json!({"key": "aw=="}));
-                assert_eq!(answer.status, 200, "{method} {answer:?}");
+                let response = v3_post(cluster, 0, token, "kv/range", &json!({"key": "aw=="}));
+                assert_eq!(response.status, 200, "{method} {response:?}");
             }
         }
     }
 }
 
 #[test]
-fn keys_that_cannot_sign_are_refused_by_name() {
+fn unusable_jwt_keys_are_refused_with_the_file_name() {
     let dir = tempfile::tempdir().expect("a directory for the keys");
     let path = |name: &str| dir.path().join(name).to_string_lossy().into_owned();
     openssl(dir.path(), "genrsa -out rsa 2048");
@@ -166,11 +168,11 @@ fn keys_that_cannot_sign_are_refused_by_name() {
     ] {
         let mut command = Cluster::new(1).command(0);
         command.arg(format!("-auth-token=jwt,sign-method={options}"));
-        let ended = run(command);
-        let line = ended.output.lines().find(|line| line.starts_with("quorate: "));
-        let line = line.unwrap_or_else(|| panic!("{ended:#?}"));
+        let exit = run(command);
+        let line = exit.output.lines().find(|line| line.starts_with("quorate: "));
+        let line = line.unwrap_or_else(|| panic!("{exit:#?}"));
         assert!(line.contains("the keys of -auth-token") && line.contains(&cause), "{line}");
-        assert!(ended.status == Some(1) && !ended.hints().is_empty(), "{ended:#?}");
+        assert!(exit.status == Some(1) && !exit.hints().is_empty(), "{exit:#?}");
     }
     let mut command = Cluster::new(1).command(0);
     command.arg("-auth-token=jwt,sign-method=RS256,key=/none");

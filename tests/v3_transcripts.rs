@@ -7,24 +7,24 @@ use std::thread;
 use serde_json::json;
 
 use crate::support::cluster::Cluster;
-use crate::support::recorded_v3::{Op, Replay, Step, recorded, same};
+use crate::support::recorded_v3::{V3Replayer, V3Step, V3StepOp, compare_json, recorded};
 
 /// How many scenarios are replayed at the same time. They mostly wait.
-const AT_ONCE: usize = 4;
+const CONCURRENCY: usize = 4;
 
 fn start(cluster: &mut Cluster) {
     let mut command = cluster.command(0);
     command.args(["-initial-cluster", &format!("n1={}", cluster.peer_url(0))]);
-    cluster.start_as(0, command);
+    cluster.start_with(0, command);
 }
 
 /// The first difference, if there is one. Later ones in the same scenario say little.
-fn replay(steps: &[Step]) -> Result<(), String> {
+fn replay(steps: &[V3Step]) -> Result<(), String> {
     let mut cluster = Cluster::new(1).with_flags(&["-name", "n1"]);
     start(&mut cluster);
-    let mut replay = Replay::new(&cluster.url(0, ""), &cluster.peer_url(0));
+    let mut replay = V3Replayer::new(&cluster.url(0, ""), &cluster.peer_url(0));
     for step in steps {
-        if step.op == Op::Restart {
+        if step.op == V3StepOp::Restart {
             cluster.kill(0);
             start(&mut cluster);
             replay.await_ready();
@@ -36,35 +36,35 @@ fn replay(steps: &[Step]) -> Result<(), String> {
 
 #[test]
 #[ignore = "slow: runs in the gate"]
-fn every_recorded_v3_request_has_the_same_answer() {
+fn every_recorded_v3_request_gets_the_same_response() {
     let scenarios = Mutex::new(recorded().into_iter());
-    let found = Mutex::new(BTreeMap::new());
+    let results = Mutex::new(BTreeMap::new());
     thread::scope(|scope| {
-        for _ in 0..AT_ONCE {
+        for _ in 0..CONCURRENCY {
             scope.spawn(|| {
                 loop {
                     let next = scenarios.lock().expect("nobody panics with it").next();
                     let Some((name, steps)) = next else { return };
                     let result = replay(&steps);
-                    found.lock().expect("nobody panics with it").insert(name, result);
+                    results.lock().expect("nobody panics with it").insert(name, result);
                 }
             });
         }
     });
-    let found = found.into_inner().expect("nobody panics with it");
-    assert!(found.len() >= 17, "only {} scenarios", found.len());
-    let wrong: Vec<String> = found.into_values().filter_map(Result::err).collect();
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+    let results = results.into_inner().expect("nobody panics with it");
+    assert!(results.len() >= 17, "only {} scenarios", results.len());
+    let failures: Vec<String> = results.into_values().filter_map(Result::err).collect();
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
 
 /// A comparison that cannot fail would prove nothing.
 #[test]
-fn differences_in_json_are_seen() {
-    let wanted = json!({
+fn json_comparison_detects_differences() {
+    let expected = json!({
         "a": "<uint>", "b": "<maybe>", "c": [1, 2], "keys": ["x", "y"], "ttl": "<near:9>", "n": 1,
     });
-    let fits = json!({"a": "7", "c": [1, 2], "keys": ["y", "x"], "ttl": "8", "n": 1});
-    assert_eq!(same(&wanted, &fits, "body"), Ok(()));
+    let matching = json!({"a": "7", "c": [1, 2], "keys": ["y", "x"], "ttl": "8", "n": 1});
+    assert_eq!(compare_json(&expected, &matching, "body"), Ok(()));
     for (field, value) in [
         ("a", json!(7)),
         ("c", json!([2, 1])),
@@ -74,11 +74,11 @@ fn differences_in_json_are_seen() {
         ("n", json!("1")),
         ("new", json!(0)),
     ] {
-        let mut other = fits.clone();
+        let mut other = matching.clone();
         other[field] = value;
-        assert!(same(&wanted, &other, "body").is_err(), "{field}");
+        assert!(compare_json(&expected, &other, "body").is_err(), "{field}");
     }
-    let mut less = fits;
-    less.as_object_mut().expect("an object").remove("n");
-    assert!(same(&wanted, &less, "body").is_err());
+    let mut missing = matching;
+    missing.as_object_mut().expect("an object").remove("n");
+    assert!(compare_json(&expected, &missing, "body").is_err());
 }

@@ -6,21 +6,21 @@ use std::thread;
 use serde_json::{Value, json};
 
 use crate::backup::backup;
-use crate::support::client::Answer;
+use crate::support::client::TestResponse;
 use crate::support::cluster::Cluster;
-use crate::support::transcript::follow;
-use crate::support::wait::{PATIENCE, wait_until};
+use crate::support::transcript::spawn_reader;
+use crate::support::wait::{WAIT_TIMEOUT, wait_until};
 
 /// Users besides `root`. Their passwords are their names.
 const USERS: usize = 6;
 
-pub(crate) fn ask(
+pub(crate) fn v3_post(
     cluster: &Cluster,
     member: usize,
     token: &str,
     path: &str,
     body: &Value,
-) -> Answer {
+) -> TestResponse {
     let token = (!token.is_empty()).then(|| ("Authorization".to_owned(), token.to_owned()));
     let url = cluster.url(member, &format!("/v3/{path}"));
     let headers: BTreeMap<_, _> = token.into_iter().collect();
@@ -29,23 +29,23 @@ pub(crate) fn ask(
 
 pub(crate) fn log_in(cluster: &Cluster, member: usize, name: &str) -> String {
     let body = json!({"name": name, "password": name});
-    let answer = ask(cluster, member, "", "auth/authenticate", &body).ok();
-    answer.json()["token"].as_str().expect("a token").to_owned()
+    let response = v3_post(cluster, member, "", "auth/authenticate", &body).ok();
+    response.json()["token"].as_str().expect("a token").to_owned()
 }
 
 /// Three members with authentication.
-fn guarded() -> Cluster {
+fn auth_cluster() -> Cluster {
     let cluster = Cluster::started(3);
-    guard(&cluster);
+    enable_auth(&cluster);
     cluster
 }
 
 /// Turns authentication on. Each user may read and write the key `k`.
-pub(crate) fn guard(cluster: &Cluster) {
+pub(crate) fn enable_auth(cluster: &Cluster) {
     wait_until("the cluster serves the v3 API", || {
-        ask(cluster, 0, "", "kv/put", &json!({"key": "aw=="})).status == 200
+        v3_post(cluster, 0, "", "kv/put", &json!({"key": "aw=="})).status == 200
     });
-    let change = |path: &str, body: Value| drop(ask(cluster, 0, "", path, &body).ok());
+    let change = |path: &str, body: Value| drop(v3_post(cluster, 0, "", path, &body).ok());
     change("auth/role/add", json!({"name": "r"}));
     let perm = json!({"permType": "READWRITE", "key": "aw=="});
     change("auth/role/grant", json!({"name": "r", "perm": perm}));
@@ -59,8 +59,8 @@ pub(crate) fn guard(cluster: &Cluster) {
 }
 
 #[test]
-fn a_login_counts_at_every_member_at_once() {
-    let cluster = guarded();
+fn token_is_valid_at_every_member_immediately() {
+    let cluster = auth_cluster();
     thread::scope(|scope| {
         for client in 0..50 * USERS {
             let cluster = &cluster;
@@ -68,51 +68,51 @@ fn a_login_counts_at_every_member_at_once() {
                 let token = log_in(cluster, client % 3, &format!("u{}", client % USERS));
                 let put = json!({"key": "aw==", "value": "YQ=="});
                 for member in 0..3 {
-                    let answer = ask(cluster, (client + member) % 3, &token, "kv/put", &put);
-                    assert_eq!(answer.status, 200, "{answer:?}");
+                    let response = v3_post(cluster, (client + member) % 3, &token, "kv/put", &put);
+                    assert_eq!(response.status, 200, "{response:?}");
                 }
             });
         }
     });
     let read = json!({"key": "aw=="});
     for member in 0..3 {
-        assert_eq!(ask(&cluster, member, "", "kv/range", &read).status, 400);
-        assert_eq!(ask(&cluster, member, "abc.7", "kv/range", &read).status, 401);
+        assert_eq!(v3_post(&cluster, member, "", "kv/range", &read).status, 400);
+        assert_eq!(v3_post(&cluster, member, "abc.7", "kv/range", &read).status, 401);
     }
 }
 
 #[test]
-fn logins_outlive_the_members_but_not_the_password() {
-    let mut cluster = guarded();
+fn token_survives_restarts_but_not_a_password_change() {
+    let mut cluster = auth_cluster();
     let [root, user] = ["root", "u1"].map(|name| log_in(&cluster, 0, name));
     cluster.kill_all();
     cluster.start_all();
     cluster.await_ready();
     let read = json!({"key": "aw=="});
     for member in 0..3 {
-        ask(&cluster, member, &user, "kv/range", &read).ok();
+        v3_post(&cluster, member, &user, "kv/range", &read).ok();
     }
     let headers = BTreeMap::from([("Authorization".to_owned(), user.clone())]);
     let watch = json!({"create_request": read}).to_string();
     let url = cluster.url(1, "/v3/watch");
-    let watch = cluster.client.post_watch_as(&url, &headers, &watch).expect("answered");
-    let (_, messages) = follow(watch);
-    let next = || messages.recv_timeout(PATIENCE).expect("a message").expect("no end");
+    let watch = cluster.client.post_watch_with(&url, &headers, &watch).expect("answered");
+    let (_, messages) = spawn_reader(watch);
+    let next = || messages.recv_timeout(WAIT_TIMEOUT).expect("a message").expect("no end");
     assert!(next().contains("created"));
     let change = json!({"name": "u1", "password": "new"});
-    ask(&cluster, 2, &root, "auth/user/changepw", &change).ok();
-    let ended = next();
+    v3_post(&cluster, 2, &root, "auth/user/changepw", &change).ok();
+    let canceled = next();
     assert!(
-        ended.contains("canceled") && ended.contains("revision of auth store is old"),
-        "{ended}"
+        canceled.contains("canceled") && canceled.contains("revision of auth store is old"),
+        "{canceled}"
     );
-    assert_eq!(ask(&cluster, 2, &user, "kv/range", &read).status, 401);
+    assert_eq!(v3_post(&cluster, 2, &user, "kv/range", &read).status, 401);
 }
 
 /// A backup has all keys, and the hashes of all passwords.
 #[test]
-fn only_administrators_of_the_v3_api_take_backups_and_change_members() {
-    let cluster = guarded();
+fn backups_and_member_changes_require_root_with_v3_auth() {
+    let cluster = auth_cluster();
     let file = cluster.dir().join("copy");
     for (user, allowed) in
         [("", false), ("u1:u1@", false), ("root:bad@", false), ("root:root@", true)]

@@ -3,7 +3,7 @@
 use std::thread;
 use std::time::Duration;
 
-use crate::support::client::{Answer, Client, NoAnswer, Watch};
+use crate::support::client::{Client, TestResponse, TransportError, WatchStream};
 use crate::support::cluster::Cluster;
 use crate::support::lag::fill_log;
 use crate::support::process::Signal;
@@ -11,12 +11,12 @@ use crate::support::wait::{wait_for, wait_until};
 use serde_json::Value;
 
 /// The member that is away.
-const AWAY: usize = 2;
+const LAGGING: usize = 2;
 
 /// Pauses the member, and restarts the others. That closes the old connections, whose messages
 /// would be delivered later.
 fn pause(cluster: &mut Cluster) {
-    cluster.process(AWAY).signal(Signal::STOP);
+    cluster.process(LAGGING).signal(Signal::STOP);
     for member in [0, 1] {
         cluster.kill(member);
     }
@@ -30,70 +30,81 @@ fn pause(cluster: &mut Cluster) {
 
 /// Lets the member run again, and waits until it has installed a snapshot.
 fn resume(cluster: &mut Cluster) {
-    let installed =
-        |cluster: &mut Cluster| cluster.process(AWAY).log().matches("installed a snapshot").count();
+    let installed = |cluster: &mut Cluster| {
+        cluster.process(LAGGING).log().matches("installed a snapshot").count()
+    };
     let before = installed(cluster);
-    cluster.process(AWAY).signal(Signal::CONT);
+    cluster.process(LAGGING).signal(Signal::CONT);
     wait_until("the snapshot is installed", || installed(cluster) > before);
 }
 
-fn watch(cluster: &Cluster, path: &str) -> Watch {
-    let watch = cluster.client.watch(&cluster.url(AWAY, path)).expect("the head comes at once");
+fn watch(cluster: &Cluster, path: &str) -> WatchStream {
+    let watch = cluster.client.watch(&cluster.url(LAGGING, path)).expect("the head comes at once");
     assert_eq!(watch.head.status, 200);
     watch
 }
 
 /// The next line that a watcher gets.
-fn told(watch: &mut Watch) -> Value {
+fn next_event(watch: &mut WatchStream) -> Value {
     let line = watch.lines.next().expect("something").expect("the answer goes on");
     serde_json::from_str(&line).expect("it is JSON")
 }
 
 /// Fails to change a key that does not exist: an entry in the log, but no event.
-fn fail(client: &Client, url: &str, _: usize, _: usize) -> Result<Answer, NoAnswer> {
+fn failing_write(
+    client: &Client,
+    url: &str,
+    _: usize,
+    _: usize,
+) -> Result<TestResponse, TransportError> {
     client.put(&format!("{url}/v2/keys/none?prevExist=true"), "value=x")
 }
 
-fn write(client: &Client, url: &str, number: usize, round: usize) -> Result<Answer, NoAnswer> {
+fn write(
+    client: &Client,
+    url: &str,
+    number: usize,
+    round: usize,
+) -> Result<TestResponse, TransportError> {
     client.put(&format!("{url}/v2/keys/many{number}"), &format!("value={round}"))
 }
 
 /// In real etcd, watchers wait for ever for events that came with a snapshot.
 #[test]
 #[ignore = "slow: runs in the gate"]
-fn a_snapshot_leaves_no_watcher_in_silence() {
+fn watchers_get_events_or_an_error_after_a_snapshot_install() {
     let mut cluster = Cluster::new(3).with_flags(&["-snapshot-count", "100"]);
     cluster.start_all();
     cluster.await_ready();
     let last = cluster.put(0, "/told/first", "0").index();
-    wait_until("the member has it", || cluster.get_local(AWAY, "/told/first").index() >= last);
+    wait_until("the member has it", || cluster.get_local(LAGGING, "/told/first").index() >= last);
     let mut stream = watch(&cluster, "/v2/keys/told?wait=true&recursive=true&stream=true");
     let mut poll = watch(&cluster, "/v2/keys/told/b?wait=true");
     let future = last + 5_800;
     let mut late =
         watch(&cluster, &format!("/v2/keys/told?wait=true&recursive=true&waitIndex={future}"));
     pause(&mut cluster);
-    fill_log(&cluster, [0, 1], fail);
+    fill_log(&cluster, [0, 1], failing_write);
     for key in ["a", "b", "c"] {
         cluster.put(0, &format!("/told/{key}"), "1");
     }
     resume(&mut cluster);
     for key in ["/told/a", "/told/b", "/told/c"] {
-        assert_eq!(told(&mut stream)["node"]["key"], key);
+        assert_eq!(next_event(&mut stream)["node"]["key"], key);
     }
-    assert_eq!(told(&mut poll)["node"]["key"], "/told/b");
+    assert_eq!(next_event(&mut poll)["node"]["key"], "/told/b");
     assert!(poll.lines.next().is_none(), "a poll ends with its event");
 
     // Far more events than are kept.
     pause(&mut cluster);
     fill_log(&cluster, [0, 1], write);
     resume(&mut cluster);
-    let error = told(&mut stream);
+    let error = next_event(&mut stream);
     assert_eq!(error["errorCode"], 401, "{error}");
     assert!(stream.lines.next().is_none(), "nothing follows what was missed");
 
     // A watch for a future index has missed nothing.
-    let late = thread::spawn(move || told(&mut late));
+    let late = thread::spawn(move || next_event(&mut late));
     wait_until("it comes", || {
         cluster.put(0, "/told/late", "1");
         late.is_finished()
@@ -106,25 +117,29 @@ fn a_snapshot_leaves_no_watcher_in_silence() {
 /// A restarted member does not know what was committed without it. Until it does, it answers no
 /// reads, not even of what it had shown before.
 #[test]
-fn a_restart_shows_nothing_older_than_before() {
+fn restarted_member_serves_no_reads_older_than_before() {
     let mut cluster = Cluster::started(3);
-    let shown = cluster.put(AWAY, "/shown", "1").index();
-    assert_eq!(cluster.get_local(AWAY, "/shown").index(), shown);
+    let index = cluster.put(LAGGING, "/shown", "1").index();
+    assert_eq!(cluster.get_local(LAGGING, "/shown").index(), index);
     cluster.kill_all();
-    cluster.start(AWAY);
-    let hasty = Client::with_patience(Duration::from_millis(200));
-    let url = cluster.url(AWAY, "/v2/keys/shown");
+    cluster.start(LAGGING);
+    let short_timeout = Client::with_timeout(Duration::from_millis(200));
+    let url = cluster.url(LAGGING, "/v2/keys/shown");
     // Asks until the member accepts connections, and a few times more.
-    let mut asked = 0;
+    let mut attempts = 0;
     wait_until("it is asked without a quorum", || {
-        let listens = cluster.client.get(&cluster.url(AWAY, "/nothing")).is_ok();
-        asked += usize::from(listens);
-        assert!(hasty.get(&url).map_or(true, |answer| answer.status >= 500), "it is alone");
-        asked > 5
+        let is_listening = cluster.client.get(&cluster.url(LAGGING, "/nothing")).is_ok();
+        attempts += usize::from(is_listening);
+        assert!(
+            short_timeout.get(&url).map_or(true, |response| response.status >= 500),
+            "it is alone"
+        );
+        attempts > 5
     });
     cluster.start(0);
-    let answer =
-        wait_for("it answers", || hasty.get(&url).ok().filter(|answer| answer.status < 500));
-    assert_eq!((answer.status, answer.at("/node/value")), (200, "1".into()));
-    assert!(answer.index() >= shown, "{answer:?}");
+    let response = wait_for("it answers", || {
+        short_timeout.get(&url).ok().filter(|response| response.status < 500)
+    });
+    assert_eq!((response.status, response.at("/node/value")), (200, "1".into()));
+    assert!(response.index() >= index, "{response:?}");
 }

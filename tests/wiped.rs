@@ -5,14 +5,14 @@ use std::process::Command;
 
 use crate::support::client::Client;
 use crate::support::cluster::{Cluster, isolate, name};
-use crate::support::membership::{add, join, learners, listed};
+use crate::support::membership::{add, join, learner_count, list_members};
 use crate::support::process::Process;
 use crate::support::wait::wait_until;
 use crate::support::{QUORATE, sandbox};
 
 /// A member that took part and has lost its directory cannot start again under its old ID.
 #[test]
-fn a_member_whose_directory_was_emptied_is_refused() {
+fn wiped_member_is_refused_as_already_bootstrapped() {
     let mut cluster = Cluster::started(3);
     cluster.put(2, "/kept", "yes");
     let members = cluster.client.get(&cluster.url(0, "/v2/members")).expect("answered").ok();
@@ -32,14 +32,14 @@ fn a_member_whose_directory_was_emptied_is_refused() {
         "{log}"
     );
     assert!(log.contains("  hint: if its data is lost, remove the member"), "{log}");
-    cluster.forget(2);
+    cluster.mark_exited(2);
 
     // The other remedy: the directory was only elsewhere.
     fs::remove_dir_all(&dir).expect("what the refused start has made is removed");
     fs::rename(&aside, &dir).expect("the directory is put back");
     cluster.start(2);
     cluster.await_ready();
-    assert_eq!(cluster.await_equal("/kept").at("/node/value"), "yes");
+    assert_eq!(cluster.await_converged("/kept").at("/node/value"), "yes");
 }
 
 /// The two of three members that lose their data. Member 0 survives.
@@ -48,7 +48,7 @@ const WIPED: [usize; 2] = [1, 2];
 /// Starts two members with the flags of their first start and empty directories.
 fn start_wiped(cluster: &mut Cluster) {
     for member in WIPED {
-        if cluster.runs(member) {
+        if cluster.is_running(member) {
             cluster.kill(member);
         }
         fs::remove_dir_all(cluster.data_dir(member)).expect("the directory is removed");
@@ -57,45 +57,45 @@ fn start_wiped(cluster: &mut Cluster) {
 }
 
 /// Checks that a member acknowledges no write: it refuses it, or does not answer.
-fn refuses_writes(client: &Client, key: &str) {
-    if let Ok(answer) = client.put(key, "value=1") {
-        assert!(answer.status >= 500, "a write is acknowledged: {answer:?}");
+fn assert_no_write(client: &Client, key: &str) {
+    if let Ok(response) = client.put(key, "value=1") {
+        assert!(response.status >= 500, "a write is acknowledged: {response:?}");
     }
 }
 
 /// Waits until both have exited with the refusal for a member that was there before. Until then
 /// they must acknowledge nothing.
-fn both_are_told(cluster: &mut Cluster) {
+fn await_both_refused(cluster: &mut Cluster) {
     wait_until("both have ended", || {
         WIPED
             .iter()
-            .for_each(|m| refuses_writes(&cluster.client, &cluster.url(*m, "/v2/keys/lost")));
-        WIPED.iter().all(|member| !cluster.process(*member).runs())
+            .for_each(|m| assert_no_write(&cluster.client, &cluster.url(*m, "/v2/keys/lost")));
+        WIPED.iter().all(|member| !cluster.process(*member).is_running())
     });
     for member in WIPED {
         assert_eq!(cluster.process(member).wait().code(), Some(1));
         let log = cluster.process(member).log();
         assert!(log.contains(" has already been bootstrapped\n"), "{log}");
-        cluster.forget(member);
+        cluster.mark_exited(member);
     }
-    assert!(cluster.process(0).runs());
+    assert!(cluster.process(0).is_running());
     // It has no quorum, and no other member gives it one.
-    refuses_writes(&cluster.client, &cluster.url(0, "/v2/keys/alone"));
+    assert_no_write(&cluster.client, &cluster.url(0, "/v2/keys/alone"));
 }
 
 /// Lets a member that has lost its quorum go on alone, with its data.
-fn goes_on_alone(cluster: &mut Cluster, member: usize) {
+fn force_new_cluster(cluster: &mut Cluster, member: usize) {
     cluster.terminate(member);
     let mut command = cluster.command(member);
     command.arg("-force-new-cluster");
-    cluster.start_as(member, command);
+    cluster.start_with(member, command);
     cluster.await_member(member);
     assert_eq!(cluster.get_quorum(member, "/kept").at("/node/value"), "yes");
 }
 
 /// Checks that the survivor still has its data, and can pass it on to another member.
-fn the_survivor_has_everything(cluster: &mut Cluster) {
-    goes_on_alone(cluster, 0);
+fn assert_survivor_has_data(cluster: &mut Cluster) {
+    force_new_cluster(cluster, 0);
     assert_eq!(cluster.get_quorum(0, "/lost").status, 404);
     add(cluster, 0, 1);
     join(cluster, 1, &[0, 1]);
@@ -106,59 +106,59 @@ fn the_survivor_has_everything(cluster: &mut Cluster) {
 /// etcd's issue 12227: two of three members lose their disks, and start with the flags of their
 /// first start. In etcd they form a new cluster, and the third member loses its data.
 #[test]
-fn two_wiped_members_replace_nothing_of_one_that_runs() {
+fn two_wiped_members_cannot_overwrite_a_running_survivor() {
     let mut cluster = Cluster::started(3);
     cluster.put(0, "/kept", "yes");
     start_wiped(&mut cluster);
-    both_are_told(&mut cluster);
+    await_both_refused(&mut cluster);
     assert_eq!(cluster.get_local(0, "/kept").ok().at("/node/value"), "yes");
-    assert_eq!(listed(&cluster, 0).len(), 3);
-    the_survivor_has_everything(&mut cluster);
+    assert_eq!(list_members(&cluster, 0).len(), 3);
+    assert_survivor_has_data(&mut cluster);
 }
 
 /// The same, but the survivor is stopped. The others form nothing without it, and are refused once
 /// it comes back.
 #[test]
 #[ignore = "slow: runs in the gate"]
-fn two_wiped_members_replace_nothing_of_one_that_is_stopped() {
+fn two_wiped_members_cannot_overwrite_a_stopped_survivor() {
     let mut cluster = Cluster::started(3);
     cluster.put(0, "/kept", "yes");
     cluster.terminate(0);
     start_wiped(&mut cluster);
     for member in WIPED {
         wait_until("it says for whom it waits", || {
-            assert!(cluster.process(member).runs(), "member {member} gave up");
+            assert!(cluster.process(member).is_running(), "member {member} gave up");
             cluster.process(member).log().contains("waiting to form the cluster: infra0 (")
         });
-        refuses_writes(&cluster.client, &cluster.url(member, "/v2/keys/lost"));
+        assert_no_write(&cluster.client, &cluster.url(member, "/v2/keys/lost"));
     }
     cluster.start(0);
-    both_are_told(&mut cluster);
-    the_survivor_has_everything(&mut cluster);
+    await_both_refused(&mut cluster);
+    assert_survivor_has_data(&mut cluster);
 }
 
 /// The same, but the survivor runs and cannot be reached.
 #[test]
 #[ignore = "slow: runs in the gate"]
-fn two_wiped_members_replace_nothing_of_one_that_is_cut_off() {
-    let test = "two_wiped_members_replace_nothing_of_one_that_is_cut_off";
-    if !sandbox::inside(module_path!(), test, &["--net", "--mount"], &["ip", "nsenter", "mount"]) {
+fn two_wiped_members_cannot_overwrite_a_partitioned_survivor() {
+    let test = "two_wiped_members_cannot_overwrite_a_partitioned_survivor";
+    if !sandbox::enter(module_path!(), test, &["--net", "--mount"], &["ip", "nsenter", "mount"]) {
         return;
     }
     sandbox::make_machines(3);
     let dir = tempfile::tempdir().expect("a directory for the test");
-    let place = |member: usize, port: u16| format!("http://10.0.1.1{member}:{port}");
+    let url = |member: usize, port: u16| format!("http://10.0.1.1{member}:{port}");
     let pairs: Vec<String> =
-        (0..3).map(|member| format!("{}={}", name(member), place(member, 2380))).collect();
+        (0..3).map(|member| format!("{}={}", name(member), url(member, 2380))).collect();
     let start = |member: usize| {
         let mut command = Command::new("nsenter");
         command.arg(format!("--net=/run/netns/infra{member}")).arg(QUORATE);
         command.args(["-name", &name(member), "-data-dir"]).arg(dir.path().join(name(member)));
         for flag in ["-initial-advertise-peer-urls", "-listen-peer-urls"] {
-            command.args([flag, &place(member, 2380)]);
+            command.args([flag, &url(member, 2380)]);
         }
         for flag in ["-advertise-client-urls", "-listen-client-urls"] {
-            command.args([flag, &place(member, 2379)]);
+            command.args([flag, &url(member, 2379)]);
         }
         command.args(["-initial-cluster", &pairs.join(","), "-initial-cluster-state", "new"]);
         isolate(&mut command);
@@ -168,7 +168,7 @@ fn two_wiped_members_replace_nothing_of_one_that_is_cut_off() {
         let port = format!("port{member}");
         sandbox::run(Command::new("ip").args(["link", "set", &port, state])).expect("it is set");
     };
-    let key = |member: usize, key: &str| format!("{}/v2/keys/{key}", place(member, 2379));
+    let key = |member: usize, key: &str| format!("{}/v2/keys/{key}", url(member, 2379));
     let client = Client::new();
     let mut members: Vec<Process> = (0..3).map(&start).collect();
     for member in &members {
@@ -176,13 +176,13 @@ fn two_wiped_members_replace_nothing_of_one_that_is_cut_off() {
     }
     client.put(&key(0, "kept"), "value=yes").expect("answered").ok();
     wait_until("the survivor has it", || {
-        client.get(&key(0, "kept")).is_ok_and(|answer| answer.status == 200)
+        client.get(&key(0, "kept")).is_ok_and(|response| response.status == 200)
     });
 
     link(0, "down");
     // The others go on without it, until they lose their data.
     wait_until("the others write", || {
-        client.put(&key(1, "kept"), "value=without").is_ok_and(|answer| answer.status < 500)
+        client.put(&key(1, "kept"), "value=without").is_ok_and(|response| response.status < 500)
     });
     for member in [1, 2] {
         members[member].kill();
@@ -193,24 +193,24 @@ fn two_wiped_members_replace_nothing_of_one_that_is_cut_off() {
     }
     for member in WIPED {
         wait_until("it says for whom it waits", || {
-            assert!(members[member].runs(), "member {member} gave up");
+            assert!(members[member].is_running(), "member {member} gave up");
             members[member].log().contains("waiting to form the cluster: infra0 (")
         });
-        refuses_writes(&client, &key(member, "lost"));
+        assert_no_write(&client, &key(member, "lost"));
     }
     link(0, "up");
     wait_until("both have ended", || {
-        WIPED.iter().for_each(|member| refuses_writes(&client, &key(*member, "lost")));
-        WIPED.iter().all(|member| !members[*member].runs())
+        WIPED.iter().for_each(|member| assert_no_write(&client, &key(*member, "lost")));
+        WIPED.iter().all(|member| !members[*member].is_running())
     });
     for member in WIPED {
         assert_eq!(members[member].wait().code(), Some(1));
         let log = members[member].log();
         assert!(log.contains(" has already been bootstrapped\n"), "{log}");
     }
-    assert!(members[0].runs());
+    assert!(members[0].is_running());
     assert_eq!(client.get(&key(0, "kept")).expect("answered").at("/node/value"), "yes");
-    let listed = client.get(&format!("{}/v2/members", place(0, 2379))).expect("answered");
+    let listed = client.get(&format!("{}/v2/members", url(0, 2379))).expect("answered");
     assert_eq!(listed.at("/members").as_array().map(Vec::len), Some(3));
 }
 
@@ -218,15 +218,15 @@ fn two_wiped_members_replace_nothing_of_one_that_is_cut_off() {
 /// of their lists. It contacts them, so they do not form a second cluster beside it.
 #[test]
 #[ignore = "slow: runs in the gate"]
-fn all_of_a_list_form_nothing_beside_one_that_was_added() {
-    let mut cluster = Cluster::new(4).listing(&[0, 1, 2]);
+fn wiped_initial_members_form_no_cluster_beside_an_added_member() {
+    let mut cluster = Cluster::new(4).with_initial(&[0, 1, 2]);
     (0..3).for_each(|member| cluster.start(member));
     (0..3).for_each(|member| cluster.await_member(member));
     cluster.put(0, "/kept", "yes");
     let added = add(&cluster, 0, 3);
     join(&mut cluster, 3, &[0, 1, 2, 3]);
     cluster.await_member(3);
-    wait_until("it has a vote", || learners(&cluster, 3) == 0);
+    wait_until("it has a vote", || learner_count(&cluster, 3) == 0);
     for member in 0..3 {
         cluster.kill(member);
         fs::remove_dir_all(cluster.data_dir(member)).expect("the directory is removed");
@@ -234,8 +234,8 @@ fn all_of_a_list_form_nothing_beside_one_that_was_added() {
     (0..3).for_each(|member| cluster.start(member));
     for member in 0..3 {
         wait_until("it says for whom it waits", || {
-            refuses_writes(&cluster.client, &cluster.url(member, "/v2/keys/lost"));
-            assert!(cluster.process(member).runs(), "member {member} gave up");
+            assert_no_write(&cluster.client, &cluster.url(member, "/v2/keys/lost"));
+            assert!(cluster.process(member).is_running(), "member {member} gave up");
             let log = cluster.process(member).log();
             log.contains(&format!("{added} (it contacted this member for the same cluster"))
         });
@@ -243,13 +243,13 @@ fn all_of_a_list_form_nothing_beside_one_that_was_added() {
     assert_eq!(cluster.get_local(3, "/kept").ok().at("/node/value"), "yes");
 
     // This is the remedy in their log.
-    goes_on_alone(&mut cluster, 3);
+    force_new_cluster(&mut cluster, 3);
 }
 
 /// With etcd's rule, members ask nobody before they form a cluster. So a wiped member starts again
 /// under its old ID. But the others know it by its earlier incarnation.
 #[test]
-fn a_wiped_member_that_asks_nobody_is_known_by_its_directory() {
+fn wiped_member_is_detected_by_incarnation_under_majority_forming() {
     let mut cluster = Cluster::new(3).with_flags(&["-initial-cluster-form", "majority"]);
     cluster.start_all();
     cluster.await_ready();
@@ -261,6 +261,6 @@ fn a_wiped_member_that_asks_nobody_is_known_by_its_directory() {
     let log = cluster.process(2).log();
     assert!(log.contains(" had another data directory before\n"), "{log}");
     assert!(log.contains("  hint: if its data is lost, remove the member"), "{log}");
-    cluster.forget(2);
+    cluster.mark_exited(2);
     assert_eq!(cluster.get_quorum(1, "/kept").at("/node/value"), "yes");
 }

@@ -4,18 +4,18 @@ use std::hint::black_box;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use quorate_core::keyspace::{Image, Keyspace};
-use quorate_core::messages::kv::{CompactionRequest, DeleteRangeRequest, PutRequest, RangeRequest};
+use quorate_core::proto::kv::{CompactionRequest, DeleteRangeRequest, PutRequest, RangeRequest};
+use quorate_core::state::v3::keyspace::{Keyspace, KeyspaceImage};
 
-const KEYS: u64 = 1_000_000;
+const KEY_COUNT: u64 = 1_000_000;
 
 fn main() {
     let mut keys = Keyspace::new();
     let start = Instant::now();
-    for number in 0..KEYS {
+    for number in 0..KEY_COUNT {
         put(&mut keys, key(number));
     }
-    report("write a new key", start.elapsed(), KEYS);
+    report("write a new key", start.elapsed(), KEY_COUNT);
 
     // Readers nearly always share the last version. So the nodes on the path are copied.
     let mut image = keys.image();
@@ -27,7 +27,7 @@ fn main() {
     report("write a key while readers share all", start.elapsed(), 100_000);
     let old = image.revision();
 
-    let page = |image: &Image, revision| {
+    let page = |image: &KeyspaceImage, revision| {
         let start = Instant::now();
         for number in 0..1000 {
             let (key, range_end) = (key(number * 997), "\0".into());
@@ -38,14 +38,14 @@ fn main() {
         start.elapsed()
     };
     let start = Instant::now();
-    for number in 0..KEYS {
+    for number in 0..KEY_COUNT {
         let request = RangeRequest { key: key(number), ..RangeRequest::default() };
         black_box(image.range(&request).expect("a revision that is there"));
     }
-    report("read a key", start.elapsed(), KEYS);
+    report("read a key", start.elapsed(), KEY_COUNT);
     report("read 500 keys", page(&image, 0), 1000);
     for number in 0..100_000 {
-        put(&mut keys, key(KEYS + number % 300_000));
+        put(&mut keys, key(KEY_COUNT + number % 300_000));
         put(&mut keys, key(number * 3));
     }
     let image = keys.image();
@@ -55,7 +55,7 @@ fn main() {
     let section = image.encode();
     report("encode all", start.elapsed(), 1);
     let start = Instant::now();
-    let restored = Image::decode(&section).expect("what was written");
+    let restored = KeyspaceImage::decode(&section).expect("what was written");
     report("decode all", start.elapsed(), 1);
     drop(restored);
     let start = Instant::now();
@@ -65,7 +65,7 @@ fn main() {
 
     let revision = image.revision();
     keys.compact(&CompactionRequest { revision, physical: false }).expect("a past revision");
-    let request = DeleteRangeRequest { key: key(0), range_end: key(KEYS / 2), prev_kv: false };
+    let request = DeleteRangeRequest { key: key(0), range_end: key(KEY_COUNT / 2), prev_kv: false };
     let start = Instant::now();
     black_box(keys.delete_range(&request));
     report("delete half of the keys", start.elapsed(), 1);
@@ -97,6 +97,6 @@ fn key(number: u64) -> Bytes {
     format!("/registry/pods/namespace-{}/name-{mixed:x}", mixed % 100).into()
 }
 
-fn report(what: &str, took: Duration, count: u64) {
-    println!("{:>12.3} µs  {what}", took.as_secs_f64() * 1e6 / count as f64);
+fn report(name: &str, elapsed: Duration, count: u64) {
+    println!("{:>12.3} µs  {name}", elapsed.as_secs_f64() * 1e6 / count as f64);
 }

@@ -7,29 +7,29 @@ use std::hint::black_box;
 use std::time::{Duration, Instant as Clock};
 
 use bytes::Bytes;
-use quorate_core::api::front::{Route, route};
+use quorate_core::api::router::{Route, route};
 use quorate_core::api::v2::keys;
-use quorate_core::api::v2::render::{Context, render};
-use quorate_core::base::disk::{DiskError, DiskErrorKind, Done, Found, Op, Script};
-use quorate_core::base::http::received::{self, Received};
-use quorate_core::base::http::{Head, Method};
-use quorate_core::base::id::{ClientId, ClusterId, LogId, MemberId, Owner};
-use quorate_core::base::time::{Now, Wall};
+use quorate_core::api::v2::render::{RenderContext, render};
+use quorate_core::base::disk::{DiskError, DiskErrorKind, DiskOps, Op, OpOutput, OpResult};
+use quorate_core::base::http::head::{self, RawHead};
+use quorate_core::base::http::{Method, RequestHead};
+use quorate_core::base::id::{ClientId, ClusterId, LogId, LogOwner, MemberId};
+use quorate_core::base::time::{Now, WallTime};
 use quorate_core::config::{Config, Settings};
-use quorate_core::interface::{Request, Response, Stamp};
+use quorate_core::interface::{IndexStamp, Request, Response};
 use quorate_core::raft::{Entry, EntryKind, HardState};
-use quorate_core::storage::wal::{Batch, SEGMENT_BYTES, Wal};
-use quorate_core::store::{Command, Store, Verb};
+use quorate_core::state::v2::store::{Command, Store, Verb};
+use quorate_core::storage::wal::{SEGMENT_BYTES, Wal, WalBatch};
 use quorate_core::{Input, Node, Output};
 
 /// Samples of each line.
 const SAMPLES: usize = 31;
 /// The least time that a sample takes.
-const SAMPLE: Duration = Duration::from_millis(5);
+const MIN_SAMPLE_TIME: Duration = Duration::from_millis(5);
 /// The bytes of a value.
 const VALUE: [u8; 256] = [b'v'; 256];
 /// The requests that a busy member handles in one turn.
-const TOGETHER: u64 = 64;
+const BATCH_SIZE: u64 = 64;
 
 fn main() {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
@@ -37,48 +37,50 @@ fn main() {
     if !arguments.iter().any(|argument| argument == "--bench") {
         return;
     }
-    let words: Vec<&String> = arguments.iter().filter(|word| !word.starts_with("--")).collect();
-    let is_chosen =
-        |what: &str| words.is_empty() || words.iter().any(|word| what.contains(word.as_str()));
-    for (what, calls, prepare) in PARTS {
-        if is_chosen(what) {
-            time(what, *calls, &mut prepare());
+    let filters: Vec<&String> =
+        arguments.iter().filter(|filter| !filter.starts_with("--")).collect();
+    let is_selected = |name: &str| {
+        filters.is_empty() || filters.iter().any(|filter| name.contains(filter.as_str()))
+    };
+    for (name, calls, prepare) in BENCHMARKS {
+        if is_selected(name) {
+            measure(name, *calls, &mut prepare());
         }
     }
 }
 
 /// A part: its name, how many writes a step handles, and what prepares the step.
-type Part = (&'static str, u64, fn() -> Box<dyn FnMut()>);
+type Benchmark = (&'static str, u64, fn() -> Box<dyn FnMut()>);
 
-const PARTS: &[Part] = &[
+const BENCHMARKS: &[Benchmark] = &[
     ("read the head of a PUT", 1, read_head),
     ("parse a PUT", 1, parse),
-    ("render the answer to a PUT", 1, answer),
+    ("render the answer to a PUT", 1, render_response),
     ("encode a write for the log", 1, encode),
     ("decode a write from the log", 1, decode),
     ("apply a write to 100,000 keys", 1, apply),
     ("append a write to the log", 1, || append(1)),
-    ("append one of 64 writes to the log", TOGETHER, || append(TOGETHER)),
+    ("append one of 64 writes to the log", BATCH_SIZE, || append(BATCH_SIZE)),
     ("handle a write, from request to answer", 1, || handle(1)),
-    ("handle one of 64 writes", TOGETHER, || handle(TOGETHER)),
+    ("handle one of 64 writes", BATCH_SIZE, || handle(BATCH_SIZE)),
 ];
 
 /// Prints how long a step takes.
-fn time(what: &str, writes: u64, step: &mut dyn FnMut()) {
+fn measure(name: &str, writes: u64, step: &mut dyn FnMut()) {
     let mut sample = |steps: u32| {
-        let begun = Clock::now();
+        let start = Clock::now();
         (0..steps).for_each(|_| step());
-        begun.elapsed()
+        start.elapsed()
     };
     let mut steps = 1;
-    while sample(steps) < SAMPLE {
+    while sample(steps) < MIN_SAMPLE_TIME {
         steps *= 2;
     }
     let mut samples = [0.0; SAMPLES]
         .map(|_: f64| sample(steps).as_secs_f64() * 1e9 / f64::from(steps) / writes as f64);
     samples.sort_by(f64::total_cmp);
-    let (least, median, most) = (samples[0], samples[SAMPLES / 2], samples[SAMPLES - 1]);
-    println!("{what:<40} {median:>8.0} ns ({least:.0} to {most:.0})");
+    let (min, median, max) = (samples[0], samples[SAMPLES / 2], samples[SAMPLES - 1]);
+    println!("{name:<40} {median:>8.0} ns ({min:.0} to {max:.0})");
 }
 
 fn read_head() -> Box<dyn FnMut()> {
@@ -86,14 +88,14 @@ fn read_head() -> Box<dyn FnMut()> {
         User-Agent: bench\r\nAccept: */*\r\nContent-Length: 262\r\n\
         Content-Type: application/x-www-form-urlencoded\r\n\r\n";
     Box::new(|| {
-        let end = received::end(black_box(text), 0).expect("the head is complete");
-        black_box(Received::parse(&text[..end]).expect("it is valid"));
+        let end = head::head_len(black_box(text), 0).expect("the head is complete");
+        black_box(RawHead::parse(&text[..end]).expect("it is valid"));
     })
 }
 
 fn parse() -> Box<dyn FnMut()> {
     let header = |name: &str, value: &str| (name.to_owned(), value.to_owned());
-    let head = Head {
+    let head = RequestHead {
         method: Method::Put,
         path: "/v2/keys/bench/00000001".into(),
         query: String::new(),
@@ -110,15 +112,15 @@ fn parse() -> Box<dyn FnMut()> {
     })
 }
 
-fn answer() -> Box<dyn FnMut()> {
+fn render_response() -> Box<dyn FnMut()> {
     let mut store = Store::new();
     store.apply(&put(1));
     let event = store.apply(&put(1)).result.expect("a PUT has a result").expect("it succeeds");
-    let stamp = Stamp { store_index: 1_000_000, raft_index: 1_000_000, raft_term: 2 };
+    let stamp = IndexStamp { store_index: 1_000_000, raft_index: 1_000_000, raft_term: 2 };
     let response = Response::Keys { result: Ok(event), stamp };
-    let context = Context {
+    let context = RenderContext {
         cluster: Some(ClusterId(0x1234_5678_9abc_def0)),
-        now: Wall::default(),
+        now: WallTime::default(),
         no_value_on_success: false,
     };
     Box::new(move || _ = black_box(render(black_box(&response), context)))
@@ -148,36 +150,36 @@ fn apply() -> Box<dyn FnMut()> {
 }
 
 fn append(writes: u64) -> Box<dyn FnMut()> {
-    let mut script = Script::default();
-    let owner = Owner { member: MemberId(1), cluster: ClusterId(2) };
+    let mut ops = DiskOps::default();
+    let owner = LogOwner { member: MemberId(1), cluster: ClusterId(2) };
     let (state, base) = (HardState::default(), LogId::default());
-    let mut log = Wal::create(owner, 3, SEGMENT_BYTES, state, base, &mut script);
+    let mut log = Wal::create(owner, 3, SEGMENT_BYTES, state, base, &mut ops);
     let mut index = 0;
     let data = put(1).encode();
     Box::new(move || {
         let entry = |index| Entry { term: 1, index, kind: EntryKind::Normal, data: data.clone() };
         let entries: Vec<Entry> = (index + 1..=index + writes).map(entry).collect();
         index += writes;
-        log.append(&Batch { entries: &entries, ..Batch::default() }, &mut script);
+        log.append(&WalBatch { entries: &entries, ..WalBatch::default() }, &mut ops);
         // The log asks for more once it hears of the end of an operation.
         loop {
-            let done: Vec<Done> = script.drain().filter_map(|op| carry_out(&op)).collect();
+            let done: Vec<OpResult> = ops.drain().filter_map(|op| execute(&op)).collect();
             if done.is_empty() {
                 break;
             }
-            done.iter().for_each(|done| _ = black_box(log.handle(done, &mut script)));
+            done.iter().for_each(|done| _ = black_box(log.handle(done, &mut ops)));
         }
-        log.release(index, &mut script);
+        log.release(index, &mut ops);
     })
 }
 
 fn handle(writes: u64) -> Box<dyn FnMut()> {
     let settings = Settings::default().flag("name", "infra0");
     let config = Config::validate(settings, [7; 32]).expect("the settings are valid");
-    let now = Now { wall: Wall::from_unix_nanos(1_000_000_000), ..Now::default() };
+    let now = Now { wall: WallTime::from_unix_nanos(1_000_000_000), ..Now::default() };
     let node = Node::new(config, [1; 32], now);
-    let mut member = Member { node, now, inputs: Vec::new(), leads: false };
-    while !member.leads {
+    let mut member = Member { node, now, inputs: Vec::new(), is_leader: false };
+    while !member.is_leader {
         if let Some((due, _)) = member.node.deadline().filter(|_| member.inputs.is_empty()) {
             member.now.mono = member.now.mono.max(due);
         }
@@ -190,10 +192,10 @@ fn handle(writes: u64) -> Box<dyn FnMut()> {
             let request = Request::Keys(put(next % 1000));
             member.inputs.push(Input::Client { id: ClientId(next), request });
         }
-        let mut answered = 0;
-        while answered < writes {
+        let mut responses = 0;
+        while responses < writes {
             member.now.mono = member.now.mono + Duration::from_micros(10);
-            answered += member.turn();
+            responses += member.turn();
         }
     })
 }
@@ -203,7 +205,7 @@ struct Member {
     node: Node,
     now: Now,
     inputs: Vec<Input>,
-    leads: bool,
+    is_leader: bool,
 }
 
 impl Member {
@@ -213,31 +215,31 @@ impl Member {
         for input in self.inputs.drain(..).chain([Input::Wake]) {
             self.node.handle(self.now, input, &mut outputs);
         }
-        let mut answered = 0;
+        let mut responses = 0;
         for output in outputs {
             match output {
-                Output::Disk(op) => self.inputs.extend(carry_out(&op).map(Input::Disk)),
+                Output::Disk(op) => self.inputs.extend(execute(&op).map(Input::Disk)),
                 Output::Compute { call, task } => {
                     self.inputs.push(Input::Computed { call, result: task.run() });
                 }
                 Output::Listen { .. } => self.inputs.push(Input::Listening { result: Ok(()) }),
-                Output::Publish(view) => self.leads = view.ready && view.leader.is_some(),
+                Output::Publish(view) => self.is_leader = view.ready && view.leader.is_some(),
                 Output::Reply { response, .. } => {
                     assert!(matches!(*response, Response::Keys { result: Ok(_), .. }));
-                    answered += 1;
+                    responses += 1;
                 }
                 Output::Halt(exit) => panic!("the member ends: {exit:?}"),
                 _ => {}
             }
         }
-        answered
+        responses
     }
 }
 
 /// Answers a disk operation as an empty disk that never fails would.
-fn carry_out(op: &Op) -> Option<Done> {
+fn execute(op: &Op) -> Option<OpResult> {
     let (ticket, result) = match *op {
-        Op::List { ticket, .. } => (ticket, Ok(Found::Entries(Vec::new()))),
+        Op::List { ticket, .. } => (ticket, Ok(OpOutput::Entries(Vec::new()))),
         Op::Read { ticket, .. } => {
             let message = "no such file".to_owned();
             (ticket, Err(DiskError { kind: DiskErrorKind::NotFound, message }))
@@ -245,10 +247,10 @@ fn carry_out(op: &Op) -> Option<Done> {
         Op::Lock { ticket }
         | Op::Preallocate { ticket, .. }
         | Op::Sync { ticket, .. }
-        | Op::SyncDir { ticket, .. } => (ticket, Ok(Found::Nothing)),
+        | Op::SyncDir { ticket, .. } => (ticket, Ok(OpOutput::Nothing)),
         _ => return None,
     };
-    Some(Done { ticket, result })
+    Some(OpResult { ticket, result })
 }
 
 fn put(key: u64) -> Command {

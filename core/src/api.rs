@@ -1,6 +1,6 @@
 //! The client API as pure functions.
 //!
-//! [`front::route`] finds the resource of a request. For `/v2/keys`, the connection's task then
+//! [`router::route`] finds the resource of a request. For `/v2/keys`, the connection's task then
 //! reads the form in the body, if there is one, and calls [`v2::keys::parse`]. The result is a
 //! plain read, which the published [`View`](crate::interface::View) answers, or a [`Request`] for
 //! the node. [`render`](mod@render) turns the node's [`Response`] into a reply. Changes of
@@ -12,8 +12,9 @@
 //! [`Gate`] checks each request first, and keeps out web pages that run in a browser.
 
 pub mod budget;
+pub mod diagnosis;
+pub mod discovery_service;
 pub mod exposure;
-pub mod front;
 pub mod health;
 pub mod limits;
 pub mod log_level;
@@ -21,18 +22,16 @@ pub mod page;
 pub mod password_queue;
 pub mod peer;
 pub mod progress;
+pub mod router;
 pub mod status;
-pub mod tokens;
 pub mod v2;
 pub mod v3;
 
 pub(crate) mod path;
 
-#[doc(hidden)]
 pub use crate::compat::api::*;
-
-pub use front::{Route, route};
 pub use path::ESCAPED;
-pub use v2::keys::{Parsed, Target};
-pub use v2::read::Read;
-pub use v2::render::{Context, Rendered, render};
+pub use router::{Route, route};
+pub use v2::keys::{KeyAction, KeyTarget};
+pub use v2::read::LocalRead;
+pub use v2::render::{RenderContext, Rendered, render};

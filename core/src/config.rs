@@ -5,7 +5,6 @@
 
 pub mod arguments;
 mod bounds;
-mod copied;
 mod descriptors;
 pub mod effective;
 pub mod environment;
@@ -19,39 +18,43 @@ pub mod flags;
 pub mod grammar;
 mod limits;
 pub mod logging;
-mod missing;
 mod notices;
-mod proxying;
+mod proxy;
 mod recording;
 mod refusals;
 mod resources;
+mod sanitize;
 pub mod security;
 mod settings;
 mod signed_tokens;
 mod storage;
 mod suggest;
+mod unsupported;
 mod v3;
 mod validate;
 
-pub use bounds::{Bounds, Reached};
-pub use copied::meant;
+pub use crate::compat::config::*;
+pub use bounds::{Bounds, BoundsReached};
 pub use effective::Origin;
 pub use exposure::Exposure;
 pub(crate) use exposure::V2Keys;
-pub use first_start::{Bootstrap, Discovery, Fallback, Form, Members, Srv, State};
-pub use flag::{Flag, Group, Scope};
-pub use limits::Limits;
-pub use logging::{LogOutput, Logging};
-pub use missing::not_supported;
-pub use proxying::{Mode, Proxying};
-pub use recording::Recording;
+pub use first_start::{
+    Bootstrap, ClusterState, Discovery, Fallback, FormPolicy, MemberSource, SrvDiscovery,
+};
+pub use flag::{Flag, FlagGroup, Scope};
+pub use limits::ClientLimits;
+pub use logging::{LogConfig, LogOutput};
+pub use proxy::{ProxyConfig, ProxyMode};
+pub use recording::RecordingConfig;
 pub use resources::{Keepalive, Resources};
+pub use sanitize::sanitize_value;
 pub use security::Security;
-pub use settings::{Given, Settings, Source, variable};
-pub use signed_tokens::SignedTokens;
-pub use storage::Storage;
+pub use settings::{GivenValue, Settings, ValueSource, variable_name};
+pub use signed_tokens::JwtConfig;
+pub use storage::StorageConfig;
 pub use suggest::closest;
-pub use v3::{History, V3};
+pub use unsupported::not_supported;
+pub use v3::{Retention, V3Config};
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -59,7 +62,7 @@ use core::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
 
-use crate::base::gate::Gate;
+use crate::base::http::gate::OriginPolicy;
 use crate::base::time::Duration;
 use crate::base::url::Url;
 use crate::storage::wal;
@@ -97,7 +100,7 @@ pub struct Config {
     pub security: Security,
     /// The flags about running as a proxy.
     #[serde(skip)]
-    pub proxying: Proxying,
+    pub proxying: ProxyConfig,
     /// `-strict-reconfig-check`
     pub strict_reconfig_check: bool,
     /// `-force-new-cluster`
@@ -109,16 +112,16 @@ pub struct Config {
     pub environment_proxy: EnvironmentProxy,
     /// `-cors` and `-host-whitelist`
     #[serde(skip)]
-    pub gate: Gate,
+    pub gate: OriginPolicy,
     /// The limits for clients.
-    pub limits: Limits,
+    pub limits: ClientLimits,
     /// What to keep on disk and in memory, and how much of it.
-    pub storage: Storage,
+    pub storage: StorageConfig,
     /// The settings of the v3 API.
-    pub v3: V3,
+    pub v3: V3Config,
     /// `-auth-token jwt,…`: how the tokens of the v3 API are signed. `None` for simple ones.
     #[serde(skip)]
-    pub signed_tokens: Option<SignedTokens>,
+    pub signed_tokens: Option<JwtConfig>,
     /// Bounds that no flag sets.
     pub bounds: Bounds,
     /// `-heartbeat-interval`

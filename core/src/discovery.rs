@@ -7,33 +7,31 @@
 //! ones are too late. So all members derive the same list from the same directory. The URL of the
 //! token is the token of the cluster.
 //!
-//! [`Client`] is the client, as a state machine; [`service`] is a public service.
+//! [`DiscoveryClient`] is the client, as a state machine; [`service`] is a public service.
 
-pub(crate) mod answer;
 mod client;
 mod refusals;
 mod registered;
 mod registration;
+pub(crate) mod response;
 mod token;
 
-#[doc(hidden)]
 pub use crate::compat::discovery::*;
-
-pub use answer::{Entry, Listing};
-pub use client::Client;
+pub use client::DiscoveryClient;
 pub use registration::Registration;
-pub use token::Token;
+pub use response::{DiscoveryEntry, TokenListing};
+pub use token::DiscoveryToken;
 
 use crate::base::error::Refusal;
-use crate::cluster::list::InitialCluster;
+use crate::state::cluster::list::InitialCluster;
 
 /// What follows from the registrations.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Verdict {
+pub enum DiscoveryStatus {
     /// Members are missing.
     Wait,
     /// There is a place for this member: once its registration is recorded, call
-    /// [`Client::register`].
+    /// [`DiscoveryClient::register`].
     Register,
     /// All members are registered: these.
     Complete(InitialCluster),

@@ -13,10 +13,11 @@ mod usage;
 pub mod v3;
 pub mod view;
 
+pub use crate::compat::interface::*;
 pub(crate) use effects::Effects;
-pub use input::{Computed, Input, LinkEvent, ListenError};
+pub use input::{Input, LinkEvent, ListenError, TaskResult};
 pub use output::{Exit, Output, Peer, Task};
 pub use request::{MembersRequest, Request};
-pub use response::{Confirmed, Failure, MembersFailure, Response, Stamp};
-pub use routes::{Decision, Routes};
+pub use response::{Confirmation, IndexStamp, MembersFailure, RequestFailure, Response};
+pub use routes::{RouteDecision, Routes};
 pub use view::View;

@@ -71,37 +71,21 @@ extern crate std;
 #[macro_use]
 pub mod planted;
 
-pub mod alarms;
 pub mod api;
-pub mod auth;
-pub mod backup;
 pub mod base;
-pub mod bolt;
-pub mod boot;
-pub mod client;
-pub mod cluster;
 #[doc(hidden)]
+#[rustfmt::skip]
 pub mod compat;
 pub mod config;
-pub mod database;
-pub mod diagnosis;
 pub mod discovery;
-pub mod entry;
-pub mod explain;
-pub mod import;
 pub mod interface;
-pub mod keyspace;
-pub mod messages;
 pub mod node;
-pub mod proxy;
+pub mod peer;
+pub mod proto;
 pub mod raft;
-pub mod recording;
-pub mod replica;
+pub mod state;
 pub mod storage;
-pub mod store;
-pub mod timeline;
-pub mod users;
-pub mod wire;
+pub mod tools;
 
 #[doc(hidden)]
 pub use crate::compat::root::*;

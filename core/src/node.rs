@@ -11,57 +11,58 @@
 //! carries out the outputs in order. Without new inputs, it wakes the node at its
 //! [`deadline`](Node::deadline).
 
+pub mod boot;
 mod copy;
-mod early;
+mod early_requests;
 mod inspect;
-
-#[doc(hidden)]
-pub use crate::compat::node::*;
+pub mod proxy;
+pub mod replica;
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+pub use crate::compat::node::*;
 pub use copy::MemberCopy;
 pub use inspect::Inspection;
 
 pub use crate::base::timer::Timer;
 pub use crate::interface::{Exit, Input, Output};
 
-use crate::base::disk::Script;
-use crate::base::id::Owner;
+use self::boot::Boot;
+use crate::base::disk::DiskOps;
+use crate::base::id::LogOwner;
 use crate::base::time::{Instant, Now};
-use crate::boot::{self, Boot};
-use crate::cluster::identity::Introduction;
 use crate::config::Config;
 use crate::interface::View;
 use crate::interface::effects::Effects;
-use crate::proxy::Proxy;
+use crate::node::proxy::Proxy;
+use crate::node::replica::Replica;
 use crate::raft::Message;
-use crate::replica::Replica;
-use crate::users::Users;
-use early::Early;
+use crate::state::cluster::identity::Introduction;
+use crate::state::v3::auth::Users;
+use early_requests::EarlyRequests;
 
 /// One process: starting, a member, or a proxy.
 #[derive(Debug)]
 pub struct Node {
     config: Arc<Config>,
     seed: [u8; 32],
-    phase: Phase,
-    script: Script,
-    calls: u64,
+    phase: NodePhase,
+    ops: DiskOps,
+    last_call: u64,
     /// Whether something has happened since the last wake.
     dirty: bool,
 }
 
 #[derive(Debug)]
-enum Phase {
-    Booting(Box<Boot>, Early),
+enum NodePhase {
+    Booting(Box<Boot>, EarlyRequests),
     Running(Box<Replica>),
     /// A proxy, which forwards requests to a cluster.
     Proxying(Box<Proxy>),
     /// The node has halted. Its replica is kept for [`Node::inspect`].
-    Over(Option<Box<Replica>>),
+    Halted(Option<Box<Replica>>),
 }
 
 impl Node {
@@ -70,41 +71,43 @@ impl Node {
     pub fn new(config: Config, seed: [u8; 32], _now: Now) -> Self {
         let config = Arc::new(config);
         let boot = Box::new(Boot::new(config.clone(), seed));
-        let phase = Phase::Booting(boot, Early::new(&config));
-        Self { config, seed, phase, script: Script::default(), calls: 0, dirty: true }
+        let phase = NodePhase::Booting(boot, EarlyRequests::new(&config));
+        Self { config, seed, phase, ops: DiskOps::default(), last_call: 0, dirty: true }
     }
 
     /// Handles one input and pushes the resulting outputs, in order. After [`Output::Halt`], inputs
     /// are ignored.
     pub fn handle(&mut self, now: Now, input: Input, out: &mut Vec<Output>) {
-        let woken = matches!(input, Input::Wake);
-        let mut fx = Effects::new(&mut self.script, &mut self.calls, out);
+        let is_wake = matches!(input, Input::Wake);
+        let mut fx = Effects::new(&mut self.ops, &mut self.last_call, out);
         let next = match &mut self.phase {
-            Phase::Booting(boot, early) => {
-                booting(boot, early, &self.config, self.seed, now, input, &mut fx)
+            NodePhase::Booting(boot, early) => {
+                handle_booting(boot, early, &self.config, self.seed, now, input, &mut fx)
             }
-            Phase::Running(running) => running_on(running, now, input, &mut fx),
-            Phase::Proxying(proxy) => proxying_on(proxy, now.mono, input, &mut fx),
-            Phase::Over(_) => return,
+            NodePhase::Running(replica) => handle_running(replica, now, input, &mut fx),
+            NodePhase::Proxying(proxy) => handle_proxying(proxy, now.mono, input, &mut fx),
+            NodePhase::Halted(_) => return,
         };
         let exit = match next {
-            Next::Stay => None,
-            Next::Run(running) => {
-                self.phase = Phase::Running(running);
+            Transition::Stay => None,
+            Transition::Run(replica) => {
+                self.phase = NodePhase::Running(replica);
                 None
             }
-            Next::Forward(proxy) => {
-                self.phase = Phase::Proxying(proxy);
+            Transition::Proxy(proxy) => {
+                self.phase = NodePhase::Proxying(proxy);
                 None
             }
-            Next::Exit(exit) => Some(exit),
+            Transition::Exit(exit) => Some(exit),
         };
-        self.dirty = !woken || self.has_more();
-        out.extend(self.script.drain().map(Output::Disk));
+        self.dirty = !is_wake || self.has_pending_work();
+        out.extend(self.ops.drain().map(Output::Disk));
         if let Some(exit) = exit {
-            self.phase = match core::mem::replace(&mut self.phase, Phase::Over(None)) {
-                Phase::Running(running) => Phase::Over(Some(running)),
-                Phase::Booting(..) | Phase::Proxying(_) | Phase::Over(_) => Phase::Over(None),
+            self.phase = match core::mem::replace(&mut self.phase, NodePhase::Halted(None)) {
+                NodePhase::Running(replica) => NodePhase::Halted(Some(replica)),
+                NodePhase::Booting(..) | NodePhase::Proxying(_) | NodePhase::Halted(_) => {
+                    NodePhase::Halted(None)
+                }
             };
             out.push(Output::Halt(exit));
         }
@@ -113,154 +116,166 @@ impl Node {
     /// The latest time for the next [`Input::Wake`], and its reason. `None` once the node has
     /// halted.
     pub fn deadline(&self) -> Option<(Instant, Timer)> {
-        if self.dirty && !matches!(self.phase, Phase::Over(_)) {
+        if self.dirty && !matches!(self.phase, NodePhase::Halted(_)) {
             return Some((Instant::default(), Timer::Flush));
         }
         match &self.phase {
-            Phase::Booting(boot, early) => {
-                let ask = boot.deadline().map(|at| (at, Timer::Ask));
-                let request = early.deadline().map(|at| (at, Timer::Request));
-                ask.into_iter().chain(request).min_by_key(|(at, _)| *at)
+            NodePhase::Booting(boot, early) => {
+                let boot_timer = boot.deadline().map(|at| (at, Timer::Ask));
+                let request_timer = early.deadline().map(|at| (at, Timer::Request));
+                boot_timer.into_iter().chain(request_timer).min_by_key(|(at, _)| *at)
             }
-            Phase::Running(running) => running.deadline(),
-            Phase::Proxying(proxy) => proxy.deadline().map(|at| (at, Timer::Refresh)),
-            Phase::Over(_) => None,
+            NodePhase::Running(replica) => replica.deadline(),
+            NodePhase::Proxying(proxy) => proxy.deadline().map(|at| (at, Timer::Refresh)),
+            NodePhase::Halted(_) => None,
         }
     }
 
     /// The member and its cluster, once it runs.
-    pub(crate) const fn owner(&self) -> Option<Owner> {
+    pub(crate) const fn owner(&self) -> Option<LogOwner> {
         match &self.phase {
-            Phase::Running(replica) => Some(replica.owner()),
+            NodePhase::Running(replica) => Some(replica.owner()),
             _ => None,
         }
     }
 
     /// Whether the start is over, and the node is a member or a proxy.
     pub(crate) const fn has_started(&self) -> bool {
-        matches!(self.phase, Phase::Running(_) | Phase::Proxying(_))
+        matches!(self.phase, NodePhase::Running(_) | NodePhase::Proxying(_))
     }
 
-    fn has_more(&self) -> bool {
-        matches!(&self.phase, Phase::Running(running) if running.has_more())
+    fn has_pending_work(&self) -> bool {
+        matches!(&self.phase, NodePhase::Running(replica) if replica.has_pending_work())
     }
 }
 
 /// What becomes of the node after an input.
-enum Next {
+enum Transition {
     Stay,
     Run(Box<Replica>),
-    Forward(Box<Proxy>),
+    Proxy(Box<Proxy>),
     Exit(Exit),
 }
 
-fn booting(
+fn handle_booting(
     boot: &mut Boot,
-    early: &mut Early,
+    early: &mut EarlyRequests,
     config: &Arc<Config>,
     seed: [u8; 32],
     now: Now,
     input: Input,
     fx: &mut Effects<'_>,
-) -> Next {
+) -> Transition {
     let progress = match input {
         Input::Wake => {
             early.expire(now.mono, fx);
             boot.wake(now.mono, fx)
         }
-        Input::Disk(done) => boot.disk(now.mono, done, fx),
-        Input::Http { call, result } => boot.http(now.mono, call, result, fx),
-        Input::Dns { call, answer } => boot.dns(now.mono, call, answer, fx),
-        Input::Computed { call, result } => boot.computed(now.mono, call, &result, fx),
-        Input::Listening { result } => boot.listening(result, fx),
+        Input::Disk(done) => boot.handle_disk(now.mono, done, fx),
+        Input::Http { call, result } => boot.handle_http(now.mono, call, result, fx),
+        Input::Dns { call, answer } => boot.handle_dns(now.mono, call, answer, fx),
+        Input::Computed { call, result } => boot.handle_task_result(now.mono, call, &result, fx),
+        Input::Listening { result } => boot.handle_listening(result, fx),
         Input::Client { id, request } => {
             early.add(now.mono, id, request, fx);
-            boot::Progress::Pending
+            boot::BootProgress::Pending
         }
         Input::Gone { id } => {
-            early.gone(id);
-            boot::Progress::Pending
+            early.cancel(id);
+            boot::BootProgress::Pending
         }
         Input::Peer { message: Message { from, .. }, .. }
         | Input::Met { peer: from, .. }
         | Input::Unlisted { from } => {
-            boot.spoken_to(from);
-            boot::Progress::Pending
+            boot.record_contact(from);
+            boot::BootProgress::Pending
         }
         // These concern only a running member or a proxy.
         Input::Stranger { .. } | Input::Link { .. } | Input::EndpointFailed { .. } => {
-            boot::Progress::Pending
+            boot::BootProgress::Pending
         }
         Input::Stop => {
-            early.dismiss(fx);
-            return Next::Exit(Exit::Stopped { lines: Vec::new() });
+            early.reject_all(fx);
+            return Transition::Exit(Exit::Stopped { lines: Vec::new() });
         }
     };
     match progress {
-        boot::Progress::Pending => {
+        boot::BootProgress::Pending => {
             early.publish(boot, fx);
-            Next::Stay
+            Transition::Stay
         }
-        boot::Progress::Refused(refusal) => {
-            early.dismiss(fx);
-            Next::Exit(Exit::Refused(refusal))
+        boot::BootProgress::Refused(refusal) => {
+            early.reject_all(fx);
+            Transition::Exit(Exit::Refused(refusal))
         }
-        boot::Progress::Proxy(members) => {
-            early.dismiss(fx);
-            Next::Forward(Box::new(Proxy::new(config.clone(), seed, &members, fx)))
+        boot::BootProgress::Proxy(members) => {
+            early.reject_all(fx);
+            Transition::Proxy(Box::new(Proxy::new(config.clone(), seed, &members, fx)))
         }
-        boot::Progress::Done(booted) => {
-            let mut running = Replica::new(config.clone(), seed, *booted, now, fx);
-            if let Some(exit) = running.exit.take() {
+        boot::BootProgress::Done(booted) => {
+            let mut replica = Replica::new(config.clone(), seed, *booted, now, fx);
+            if let Some(exit) = replica.exit.take() {
                 // The member exits at once, so the first disk operations of the replica are
                 // dropped.
-                drop(fx.script.drain());
-                early.dismiss(fx);
-                return Next::Exit(exit);
+                drop(fx.ops.drain());
+                early.reject_all(fx);
+                return Transition::Exit(exit);
             }
-            for (id, request) in early.take() {
-                running.take_request(now, id, request);
+            for (id, request) in early.drain() {
+                replica.handle_request(now, id, request);
             }
-            Next::Run(Box::new(running))
+            Transition::Run(Box::new(replica))
         }
     }
 }
 
-fn running_on(running: &mut Replica, now: Now, input: Input, fx: &mut Effects<'_>) -> Next {
-    running.tick_clock(now);
+fn handle_running(
+    replica: &mut Replica,
+    now: Now,
+    input: Input,
+    fx: &mut Effects<'_>,
+) -> Transition {
+    replica.tick_clock(now);
     match input {
-        Input::Wake => running.wake(now, fx),
-        Input::Peer { message, said } => running.take_message(now.mono, message, said, fx),
-        Input::Met { peer, said } => {
-            running.hear_version(said);
-            running.hear_api(peer, said);
-            running.meet(now.mono, peer, said, fx);
+        Input::Wake => replica.wake(now, fx),
+        Input::Peer { message, said: intro } => {
+            replica.handle_message(now.mono, message, intro, fx)
         }
-        Input::Stranger { from, cause } => running.refuse_peer(now.mono, from, cause, fx),
-        Input::Client { id, request } => running.take_request(now, id, request),
-        Input::Gone { id } => running.forget_client(id),
-        Input::Disk(done) => running.take_done(now.mono, &done, fx),
-        Input::Http { call, result } => running.take_answer(now.mono, call, result, fx),
-        Input::Computed { call, result } => running.take_computed(now.mono, call, result, fx),
-        Input::Link { peer, event } => running.take_link(now.mono, peer, event),
-        Input::Stop => running.ask_to_stop(now.mono),
+        Input::Met { peer, said: intro } => {
+            replica.record_peer_version(intro);
+            replica.record_v3_support(peer, intro);
+            replica.handle_intro(now.mono, peer, intro, fx);
+        }
+        Input::Stranger { from, cause } => replica.refuse_peer(now.mono, from, cause, fx),
+        Input::Client { id, request } => replica.handle_request(now, id, request),
+        Input::Gone { id } => replica.cancel_client(id),
+        Input::Disk(done) => replica.handle_disk(now.mono, &done, fx),
+        Input::Http { call, result } => replica.handle_http(now.mono, call, result, fx),
+        Input::Computed { call, result } => replica.handle_task_result(now.mono, call, result, fx),
+        Input::Link { peer, event } => replica.handle_link_event(now.mono, peer, event),
+        Input::Stop => replica.request_stop(now.mono),
         // A running member has no DNS query or listener pending, and forwards nothing.
         Input::Dns { .. } | Input::Listening { .. } | Input::EndpointFailed { .. } => {}
         // The sender may have been added a moment ago. It will try again.
         Input::Unlisted { .. } => {}
     }
-    running.exit.take().map_or(Next::Stay, Next::Exit)
+    replica.exit.take().map_or(Transition::Stay, Transition::Exit)
 }
 
-fn proxying_on(proxy: &mut Proxy, now: Instant, input: Input, fx: &mut Effects<'_>) -> Next {
+fn handle_proxying(
+    proxy: &mut Proxy,
+    now: Instant,
+    input: Input,
+    fx: &mut Effects<'_>,
+) -> Transition {
     match input {
         Input::Wake => proxy.wake(now, fx),
-        Input::Disk(done) => proxy.disk(now, done, fx),
-        Input::Http { call, result } => proxy.http(now, call, result, fx),
-        Input::Dns { call, answer } => proxy.dns(now, call, answer, fx),
-        Input::EndpointFailed { endpoint } => proxy.failed(now, &endpoint, fx),
-        Input::Client { id, .. } => early::dismiss(id, fx),
-        Input::Stop => return Next::Exit(Exit::Stopped { lines: Vec::new() }),
+        Input::Disk(done) => proxy.handle_disk(now, done, fx),
+        Input::Http { call, result } => proxy.handle_http(now, call, result, fx),
+        Input::Dns { call, answer } => proxy.handle_dns(now, call, answer, fx),
+        Input::EndpointFailed { endpoint } => proxy.handle_failure(now, &endpoint, fx),
+        Input::Client { id, .. } => early_requests::reject(id, fx),
+        Input::Stop => return Transition::Exit(Exit::Stopped { lines: Vec::new() }),
         // Leftovers of a start as a member.
         Input::Peer { .. }
         | Input::Met { .. }
@@ -271,7 +286,7 @@ fn proxying_on(proxy: &mut Proxy, now: Instant, input: Input, fx: &mut Effects<'
         | Input::Gone { .. }
         | Input::Listening { .. } => {}
     }
-    proxy.exit.take().map_or(Next::Stay, Next::Exit)
+    proxy.exit.take().map_or(Transition::Stay, Transition::Exit)
 }
 
 /// The view of a member that has not started.
@@ -289,7 +304,7 @@ fn view_before_start(boot: &Boot) -> View {
         },
         formed: boot.has_cluster(),
         unlisted: boot.unlisted(),
-        users: Users::new().image().provisional(!boot.founds()),
+        users: Users::new().image().with_provisional(!boot.is_founding()),
         ..View::new(boot.members())
     }
 }

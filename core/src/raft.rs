@@ -17,19 +17,20 @@
 //! To work among members of etcd, this has what etcd's Raft has beyond the paper: pre-vote, a
 //! quorum check with leader lease, flow control, hints in rejections, leadership transfer, and
 //! configuration changes of one member at a time that take effect when they are applied.
-//! [`Release`] has the differences between releases of etcd.
+//! [`EtcdRelease`] has the differences between releases of etcd.
 //!
 //! One rule is stricter than etcd's: a configuration change is applied only once the commit index
 //! that covers it is durable. Otherwise a member could act on a removal, forget it in a restart,
 //! and then wait for the vote of a member that has left.
 
+mod backoff;
 mod conf;
-mod early;
 mod election;
 mod fingerprint;
 mod follower;
 pub(crate) mod hard_state;
 mod inflight;
+mod integrity;
 mod leader;
 mod learners;
 mod limits;
@@ -38,9 +39,8 @@ mod progress;
 pub mod quorum;
 mod read_index;
 mod release;
+mod reorder;
 mod replication;
-mod retry;
-mod standing;
 mod timers;
 
 pub mod entry;
@@ -49,9 +49,6 @@ pub mod message;
 #[cfg(test)]
 mod tests;
 
-#[doc(hidden)]
-pub use crate::compat::raft::*;
-
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use core::mem;
@@ -59,28 +56,29 @@ use core::mem;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-pub use conf::{Change, Conf};
+pub use crate::compat::raft::*;
+pub use conf::{Conf, MemberChange};
 pub use entry::{Entry, EntryKind};
 pub use hard_state::HardState;
-pub use leader::Proposed;
-pub use learners::{Feed, Followed, Lag};
-pub use limits::{Limits, Reached};
-pub use log::{Log, Written};
+pub use integrity::Integrity;
+pub use leader::ProposeResult;
+pub use learners::{FollowerStatus, LagReason, ReplicationMode};
+pub use limits::{LimitsReached, RaftLimits};
+pub use log::{Log, WriteId};
 pub use message::{Body, ConfState, Message, Snapshot};
-pub use release::Release;
-pub use standing::Integrity;
+pub use release::EtcdRelease;
 
 use crate::base::id::MemberId;
 use crate::base::note::Note;
 use crate::base::rng::Rng;
 use crate::base::time::{Duration, Instant};
-use early::Early;
 use election::Candidate;
 use leader::Leader;
+use reorder::ReorderBuffer;
 
 /// The settings of a member, which do not change while it runs.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub struct Settings {
+pub struct RaftSettings {
     /// This member.
     pub id: MemberId,
     /// How often a leader sends heartbeats.
@@ -91,7 +89,7 @@ pub struct Settings {
 
 /// What a member knows when it starts.
 #[derive(Debug)]
-pub struct Start {
+pub struct InitialState {
     /// The durable term, vote and commit index.
     pub hard: HardState,
     /// The durable entries.
@@ -105,53 +103,53 @@ pub struct Start {
 /// The Raft state of one member.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Raft {
-    settings: Settings,
-    limits: Limits,
-    reached: Reached,
-    release: Release,
+    settings: RaftSettings,
+    limits: RaftLimits,
+    reached: LimitsReached,
+    release: EtcdRelease,
     /// The time of the last input.
     now: Instant,
     rng: Rng,
     term: u64,
     vote: Option<MemberId>,
     /// The term and vote that were last handed to the disk.
-    handed: (u64, Option<MemberId>),
-    role: Role,
+    last_written: (u64, Option<MemberId>),
+    role: RaftRole,
     leader: Option<MemberId>,
     log: Log,
     /// Entries from the leader of this term that do not follow the log yet.
-    early: Early,
+    reordered: ReorderBuffer,
     conf: Conf,
     commit: u64,
     /// The last committed entry that was searched for configuration changes.
-    searched: u64,
+    conf_scan_index: u64,
     /// The first committed configuration change whose commit may not be durable yet.
-    unsure: Option<u64>,
+    pending_conf_index: Option<u64>,
     applied: u64,
     /// When a follower or candidate campaigns.
-    election_due: Instant,
+    election_at: Instant,
     /// When the leader was last heard from.
-    leader_heard: Instant,
+    leader_contact: Instant,
     /// The connection to the leader was closed since.
-    leader_is_gone: bool,
+    leader_closed: bool,
     /// The leader has handed over to this member, which may not campaign yet: a committed
     /// configuration change must be applied first.
-    summoned: bool,
+    timeout_now_pending: bool,
     /// A snapshot is being installed. Entries are ignored meanwhile.
     installing: bool,
     /// The disk takes no more entries.
-    full: bool,
-    standing: Integrity,
-    incoming: Option<Snapshot>,
+    disk_full: bool,
+    integrity: Integrity,
+    pending_snapshot: Option<Snapshot>,
     /// Answers to this member's requests for a read index.
-    reads: Vec<(u64, Bytes)>,
+    read_states: Vec<(u64, Bytes)>,
     outbox: Vec<Outgoing>,
     #[serde(skip)]
     notes: Vec<Note>,
 }
 
 #[derive(Clone, Debug, Hash, Serialize, Deserialize)]
-enum Role {
+enum RaftRole {
     Follower,
     Candidate(Candidate),
     Leader(Leader),
@@ -178,7 +176,7 @@ pub enum Gate {
 
 /// What must be written to the disk as one unit.
 #[derive(Clone, Debug)]
-pub struct Batch {
+pub struct WriteBatch {
     /// Term, vote and commit index.
     pub hard: HardState,
     /// Whether the term or vote changed, or a configuration change was committed.
@@ -186,43 +184,43 @@ pub struct Batch {
     /// The entries.
     pub entries: Vec<Entry>,
     /// Identifies the write of these entries, if there are any.
-    pub written: Option<Written>,
+    pub written: Option<WriteId>,
 }
 
 impl Raft {
     /// A follower that has just started.
-    pub fn new(settings: Settings, start: Start, rng: Rng, now: Instant) -> Self {
+    pub fn new(settings: RaftSettings, start: InitialState, rng: Rng, now: Instant) -> Self {
         assert!(settings.id.0 != 0, "0 is not a member ID");
         assert!(start.applied >= start.log.base().index, "the state machine reaches the log");
         let commit = start.hard.commit.clamp(start.applied, start.log.last().index);
         let mut raft = Self {
             settings,
-            limits: Limits::default(),
-            reached: Reached::default(),
-            release: Release::default(),
+            limits: RaftLimits::default(),
+            reached: LimitsReached::default(),
+            release: EtcdRelease::default(),
             now,
             rng,
             term: if planted!(ForgetTerm) { start.log.last().term } else { start.hard.term },
             vote: start.hard.vote.filter(|_| !planted!(ForgetVote)),
-            handed: (start.hard.term, start.hard.vote),
-            role: Role::Follower,
+            last_written: (start.hard.term, start.hard.vote),
+            role: RaftRole::Follower,
             leader: None,
             commit,
-            searched: commit,
-            unsure: None,
+            conf_scan_index: commit,
+            pending_conf_index: None,
             log: start.log,
-            early: Early::default(),
+            reordered: ReorderBuffer::default(),
             conf: start.conf,
             applied: start.applied,
-            election_due: now,
-            leader_heard: now,
-            leader_is_gone: false,
-            summoned: false,
+            election_at: now,
+            leader_contact: now,
+            leader_closed: false,
+            timeout_now_pending: false,
             installing: false,
-            full: false,
-            standing: Integrity::Sound,
-            incoming: None,
-            reads: Vec::new(),
+            disk_full: false,
+            integrity: Integrity::Sound,
+            pending_snapshot: None,
+            read_states: Vec::new(),
             outbox: Vec::new(),
             notes: Vec::new(),
         };
@@ -234,35 +232,37 @@ impl Raft {
     pub fn step(&mut self, now: Instant, message: Message) {
         assert_eq!(message.to, self.settings.id, "the transport delivers to the addressee");
         self.now = now;
-        if !self.settle_term(now, &message) {
+        if !self.check_term(now, &message) {
             return;
         }
         let Message { from, term, body, .. } = message;
         match body {
-            Body::Propose { entries } => self.take_forwarded(entries),
+            Body::Propose { entries } => self.handle_propose(entries),
             Body::Append { prev, entries, commit } => {
-                self.take_append(now, from, prev, entries, commit);
+                self.handle_append(now, from, prev, entries, commit);
             }
-            Body::Appended { index } => self.take_appended(from, index),
-            Body::Held { index } => self.take_held(from, index),
-            Body::AppendRejected { index, hint } => self.take_rejection(from, index, hint),
-            Body::Vote { pre, last, .. } => self.take_vote(now, from, term, pre, last),
-            Body::VoteResponse { pre, granted } => self.take_answer(now, from, pre, granted),
-            Body::Snapshot(snapshot) => self.take_snapshot(now, from, snapshot),
+            Body::Appended { index } => self.handle_appended(from, index),
+            Body::Held { index } => self.handle_held(from, index),
+            Body::AppendRejected { index, hint } => self.handle_append_rejected(from, index, hint),
+            Body::Vote { pre, last, .. } => self.handle_vote(now, from, term, pre, last),
+            Body::VoteResponse { pre, granted } => {
+                self.handle_vote_response(now, from, pre, granted)
+            }
+            Body::Snapshot(snapshot) => self.handle_snapshot(now, from, snapshot),
             Body::Heartbeat { commit, context } => {
-                self.take_heartbeat(now, from, commit, context);
+                self.handle_heartbeat(now, from, commit, context);
             }
-            Body::HeartbeatResponse { context } => self.take_heartbeat_response(from, &context),
+            Body::HeartbeatResponse { context } => self.handle_heartbeat_response(from, &context),
             Body::TransferLeader => self.transfer_to(now, from),
-            Body::TimeoutNow => self.take_timeout_now(now),
-            Body::ReadIndex { context } => self.take_read(from, context),
-            Body::ReadIndexResponse { index, context } => self.reads.push((index, context)),
+            Body::TimeoutNow => self.handle_timeout_now(now),
+            Body::ReadIndex { context } => self.handle_read_index(from, context),
+            Body::ReadIndexResponse { index, context } => self.read_states.push((index, context)),
         }
     }
 
     /// Compares the term of a message with this member's, and adopts a newer one. Returns whether
     /// the message must still be handled.
-    fn settle_term(&mut self, now: Instant, message: &Message) -> bool {
+    fn check_term(&mut self, now: Instant, message: &Message) -> bool {
         let Message { from, term, ref body, .. } = *message;
         if term == 0 {
             return matches!(
@@ -271,7 +271,7 @@ impl Raft {
             );
         }
         if term < self.term {
-            self.answer_old_term(from, body);
+            self.respond_to_stale_term(from, body);
             return false;
         }
         if term == self.term {
@@ -279,7 +279,7 @@ impl Raft {
         }
         match *body {
             Body::Vote { transfer: false, .. }
-                if self.release.has_leases() && self.hears_leader(now) =>
+                if self.release.has_leases() && self.in_lease(now) =>
             {
                 false
             }
@@ -297,14 +297,14 @@ impl Raft {
 
     /// Answers a message of an old term if its sender would otherwise go on for ever: an old
     /// leader, or a member that asks for pre-votes. Other messages of old terms are dropped.
-    fn answer_old_term(&mut self, from: MemberId, body: &Body) {
+    fn respond_to_stale_term(&mut self, from: MemberId, body: &Body) {
         match *body {
             Body::Append { .. } | Body::Heartbeat { .. } if self.release.has_leases() => {
                 self.send(from, Gate::HardState, Body::Appended { index: 0 });
             }
             Body::Vote { pre: true, .. } => {
-                let refusal = Body::VoteResponse { pre: true, granted: false };
-                self.send(from, Gate::HardState, refusal);
+                let rejection = Body::VoteResponse { pre: true, granted: false };
+                self.send(from, Gate::HardState, rejection);
             }
             _ => {}
         }
@@ -315,10 +315,10 @@ impl Raft {
         if term > self.term {
             self.term = term;
             self.vote = self.vote.filter(|_| planted!(KeepVote));
-            self.forget_early();
+            self.clear_reordered();
         }
-        self.role = Role::Follower;
-        self.summoned = false;
+        self.role = RaftRole::Follower;
+        self.timeout_now_pending = false;
         self.reset_election_timer(now);
         self.leader = leader;
         self.notes.push(Note::BecameFollower { term, leader });
@@ -331,36 +331,36 @@ impl Raft {
 
     /// Returns what must be written now, if anything. Once it is durable, [`Raft::written`] and
     /// [`Raft::hard_durable`] must be called.
-    pub fn take_batch(&mut self) -> Option<Batch> {
-        let hard_changed = self.finds_change() | (self.handed != (self.term, self.vote));
+    pub fn take_batch(&mut self) -> Option<WriteBatch> {
+        let hard_changed = self.scan_conf_changes() | (self.last_written != (self.term, self.vote));
         let unwritten = self.log.take_unwritten();
         if !hard_changed && unwritten.is_none() {
             return None;
         }
-        self.handed = (self.term, self.vote);
+        self.last_written = (self.term, self.vote);
         let (entries, written) =
             unwritten.map_or((Vec::new(), None), |(entries, written)| (entries, Some(written)));
-        Some(Batch { hard: self.hard_state(), hard_changed, entries, written })
+        Some(WriteBatch { hard: self.hard_state(), hard_changed, entries, written })
     }
 
     /// Returns whether a configuration change was committed since the last call.
-    fn finds_change(&mut self) -> bool {
-        let found = self.first_change(self.searched + 1, self.commit);
-        self.searched = self.commit;
-        self.unsure = self.unsure.or(found);
+    fn scan_conf_changes(&mut self) -> bool {
+        let found = self.first_conf_change(self.conf_scan_index + 1, self.commit);
+        self.conf_scan_index = self.commit;
+        self.pending_conf_index = self.pending_conf_index.or(found);
         found.is_some()
     }
 
-    fn first_change(&self, from: u64, to: u64) -> Option<u64> {
+    fn first_conf_change(&self, from: u64, to: u64) -> Option<u64> {
         let mut entries = (from..=to).filter_map(|index| self.log.get(index));
         entries.find(|entry| entry.kind == EntryKind::ConfChange).map(|entry| entry.index)
     }
 
     /// Shows the data of each entry to `change`, which must keep its length.
-    pub(crate) fn each_data(&mut self, change: &mut dyn FnMut(&mut Bytes)) {
-        self.log.each_data(change);
-        self.early.each_data(change);
-        self.outbox.iter_mut().for_each(|outgoing| outgoing.message.each_data(change));
+    pub(crate) fn for_each_data(&mut self, change: &mut dyn FnMut(&mut Bytes)) {
+        self.log.for_each_data(change);
+        self.reordered.for_each_data(change);
+        self.outbox.iter_mut().for_each(|outgoing| outgoing.message.for_each_data(change));
     }
 
     /// Whether a snapshot from the leader is being installed.
@@ -384,7 +384,7 @@ impl Raft {
     pub fn to_apply(&self, bytes: usize) -> Vec<Entry> {
         let limit = self.commit.min(self.log.durable());
         let mut entries = self.log.slice(self.applied + 1, limit, bytes);
-        if let Some(at) = entries.iter().position(|entry| self.is_unsure(entry)) {
+        if let Some(at) = entries.iter().position(|entry| self.awaits_durable_commit(entry)) {
             entries.truncate(at);
         }
         entries
@@ -394,13 +394,14 @@ impl Raft {
     /// did, the node would ask for another turn again and again until the disk has answered.
     pub fn has_to_apply(&self) -> bool {
         self.applied < self.commit.min(self.log.durable())
-            && self.log.get(self.applied + 1).is_some_and(|next| !self.is_unsure(next))
+            && self.log.get(self.applied + 1).is_some_and(|next| !self.awaits_durable_commit(next))
     }
 
     /// Whether this is a configuration change that might not count as committed after a restart.
-    fn is_unsure(&self, entry: &Entry) -> bool {
-        let sure = self.unsure.map_or(self.searched, |change| change - 1);
-        entry.kind == EntryKind::ConfChange && entry.index > sure
+    fn awaits_durable_commit(&self, entry: &Entry) -> bool {
+        let durable_commit =
+            self.pending_conf_index.map_or(self.conf_scan_index, |change| change - 1);
+        entry.kind == EntryKind::ConfChange && entry.index > durable_commit
     }
 
     /// The state machine has applied everything up to `index`.
@@ -410,7 +411,7 @@ impl Raft {
     }
 
     /// A batch with these entries has become durable.
-    pub fn written(&mut self, written: Written) {
+    pub fn written(&mut self, written: WriteId) {
         if self.log.written(written) {
             self.advance_commit();
         }
@@ -418,8 +419,8 @@ impl Raft {
 
     /// A batch with this term, vote and commit index has become durable.
     pub fn hard_durable(&mut self, now: Instant, hard: HardState) {
-        if self.unsure.is_some_and(|change| change <= hard.commit) {
-            self.unsure = self.first_change(hard.commit + 1, self.searched);
+        if self.pending_conf_index.is_some_and(|change| change <= hard.commit) {
+            self.pending_conf_index = self.first_conf_change(hard.commit + 1, self.conf_scan_index);
         }
         if hard.term == self.term && hard.vote == Some(self.settings.id) {
             self.count_own_vote(now);
@@ -433,25 +434,25 @@ impl Raft {
 
     /// Sets whether the disk is full. While it is, nothing is appended, and this member does not
     /// campaign.
-    pub fn set_full(&mut self, now: Instant, full: bool) {
-        if self.full && !full {
+    pub fn set_full(&mut self, now: Instant, disk_full: bool) {
+        if self.disk_full && !disk_full {
             self.reset_election_timer(now);
         }
-        self.full = full;
+        self.disk_full = disk_full;
     }
 
     /// Sets other limits than the defaults.
-    pub const fn set_limits(&mut self, limits: Limits) {
+    pub const fn set_limits(&mut self, limits: RaftLimits) {
         self.limits = limits;
     }
 
     /// The limits that this member has reached since its start.
-    pub const fn reached(&self) -> Reached {
+    pub const fn reached(&self) -> LimitsReached {
         self.reached
     }
 
     /// Sets the release of etcd whose rules hold.
-    pub const fn set_release(&mut self, release: Release) {
+    pub const fn set_release(&mut self, release: EtcdRelease) {
         self.release = release;
     }
 
@@ -477,12 +478,12 @@ impl Raft {
 
     /// Whether this member leads.
     pub const fn leads(&self) -> bool {
-        matches!(self.role, Role::Leader(_))
+        matches!(self.role, RaftRole::Leader(_))
     }
 
     /// Whether this member is a candidate, in an election or in a pre-vote.
     pub const fn campaigns(&self) -> bool {
-        matches!(self.role, Role::Candidate(_))
+        matches!(self.role, RaftRole::Candidate(_))
     }
 
     /// The highest index known to be committed.
@@ -498,13 +499,14 @@ impl Raft {
     /// The number of entries that wait to be written, and the bytes of their data. Entries that came
     /// too early count, because they may be taken at any moment.
     pub(crate) fn unwritten(&self) -> (usize, usize) {
-        let ((entries, bytes), (early, early_bytes)) = (self.log.unwritten(), self.early.size());
+        let ((entries, bytes), (early, early_bytes)) =
+            (self.log.unwritten(), self.reordered.size());
         (entries + early, bytes + early_bytes)
     }
 
     /// Forgets the entries that came too early. Returns whether there were any.
-    pub(crate) fn forget_early(&mut self) -> bool {
-        mem::take(&mut self.early).size().0 > 0
+    pub(crate) fn clear_reordered(&mut self) -> bool {
+        mem::take(&mut self.reordered).size().0 > 0
     }
 
     /// The log.
@@ -536,7 +538,7 @@ impl Raft {
     }
 
     /// The other members of the configuration.
-    fn others(&self) -> impl Iterator<Item = MemberId> + '_ {
+    fn peers(&self) -> impl Iterator<Item = MemberId> + '_ {
         let all = self.conf.voters.iter().chain(&self.conf.learners).copied();
         all.filter(|id| *id != self.settings.id)
     }

@@ -2,7 +2,7 @@
 
 use quorate_core::base::id::{ClusterId, MemberId};
 use quorate_core::base::url::Url;
-use quorate_core::cluster::list::InitialCluster;
+use quorate_core::state::cluster::list::InitialCluster;
 use serde_json::Value;
 
 fn vectors(text: &str) -> Vec<Value> {
@@ -21,7 +21,7 @@ fn urls(value: &Value) -> Vec<Url> {
 }
 
 #[test]
-fn initial_members_have_the_ids_that_etcd_gives_them() {
+fn initial_member_ids_match_etcd() {
     let vectors = vectors(include_str!("data/id-vectors.json"));
     assert_eq!(vectors.len(), 74);
     for vector in vectors {
@@ -43,7 +43,7 @@ fn initial_members_have_the_ids_that_etcd_gives_them() {
 }
 
 #[test]
-fn members_added_at_run_time_have_the_ids_that_etcd_gives_them() {
+fn added_member_ids_match_etcd() {
     let vectors = vectors(include_str!("data/member-add-vectors.json"));
     assert_eq!(vectors.len(), 6);
     for vector in vectors {

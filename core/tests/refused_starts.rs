@@ -7,7 +7,7 @@ mod member;
 
 use std::collections::BTreeMap;
 
-use quorate_core::base::disk::{DiskError, DiskErrorKind, Found, Op};
+use quorate_core::base::disk::{DiskError, DiskErrorKind, Op, OpOutput};
 use quorate_core::base::error::Refusal;
 use quorate_core::interface::{Exit, Output};
 
@@ -17,11 +17,11 @@ use member::Member;
 const IDENTITY: &str = "quorate/identity";
 
 /// What a read returns instead of the content of the file.
-type Instead = Option<Result<Found, DiskError>>;
+type ReadOverride = Option<Result<OpOutput, DiskError>>;
 
-/// Runs the only member of a cluster until it leads or ends. `spoil` may replace the result of a
+/// Runs the only member of a cluster until it leads or ends. `inject` may replace the result of a
 /// read, given the path and how often it was read. Returns the refusal if the start was refused.
-fn start(disk: &mut Disk, spoil: impl Fn(&str, u32) -> Instead) -> Option<Refusal> {
+fn start(disk: &mut Disk, inject: impl Fn(&str, u32) -> ReadOverride) -> Option<Refusal> {
     let mut now = member::clocks(0, 1_000_000_000);
     let mut member =
         Member::start(core::mem::take(disk), now, |config| config.wal_segment_bytes = 1 << 16);
@@ -29,37 +29,37 @@ fn start(disk: &mut Disk, spoil: impl Fn(&str, u32) -> Instead) -> Option<Refusa
     while refusal.is_none() && member.view.as_ref().is_none_or(|view| view.leader.is_none()) {
         let outputs = member.wake(now, |disk, op| {
             let read = if let Op::Read { path, .. } = &op { Some(path.clone()) } else { None };
-            let instead = read.and_then(|path| {
+            let replacement = read.and_then(|path| {
                 let times = reads.entry(path.clone()).or_insert(0);
                 *times += 1;
-                spoil(&path, *times)
+                inject(&path, *times)
             });
-            let mut done = disk.carry_out(op);
-            if let (Some(done), Some(instead)) = (&mut done, instead) {
-                done.result = instead;
+            let mut done = disk.execute(op);
+            if let (Some(done), Some(replacement)) = (&mut done, replacement) {
+                done.result = replacement;
             }
             done
         });
         for output in outputs {
-            let Output::Halt(Exit::Refused(why)) = output else { panic!("{output:?}") };
-            refusal = Some(why);
+            let Output::Halt(Exit::Refused(cause)) = output else { panic!("{output:?}") };
+            refusal = Some(cause);
         }
-        now.mono = member.due().map_or(now.mono, |due| now.mono.max(due));
+        now.mono = member.deadline().map_or(now.mono, |due| now.mono.max(due));
     }
     *disk = member.disk;
     refusal
 }
 
-fn as_it_is(_: &str, _: u32) -> Instead {
+fn no_fault(_: &str, _: u32) -> ReadOverride {
     None
 }
 
 /// An earlier start was cut off at any point of its first write to the log. The next one begins
 /// anew if it finds no entry, and reads the identity once more before it writes anything.
 #[test]
-fn a_log_without_entries_stays_if_the_identity_is_damaged() {
+fn empty_log_is_untouched_if_identity_is_corrupt() {
     let mut first = Disk::default();
-    assert_eq!(start(&mut first, as_it_is), None);
+    assert_eq!(start(&mut first, no_fault), None);
     let log = first.files.keys().find(|path| path.ends_with(".wal")).expect("a log").clone();
     let mut refused = 0;
     for written in 0..600 {
@@ -67,7 +67,7 @@ fn a_log_without_entries_stays_if_the_identity_is_damaged() {
         disk.files.get_mut(&log).expect("it is there")[written..].fill(0);
         let before = disk.files.clone();
         let damaged = |path: &str, times: u32| {
-            (path == IDENTITY && times > 1).then(|| Ok(Found::Bytes(b"damaged"[..].into())))
+            (path == IDENTITY && times > 1).then(|| Ok(OpOutput::Bytes(b"damaged"[..].into())))
         };
         if start(&mut disk, damaged).is_some() {
             refused += 1;
@@ -79,9 +79,9 @@ fn a_log_without_entries_stays_if_the_identity_is_damaged() {
 
 /// The data may be intact, so nobody should replace it.
 #[test]
-fn a_start_without_file_descriptors_names_their_limit() {
+fn start_without_file_descriptors_hints_at_ulimit() {
     let mut disk = Disk::default();
-    assert_eq!(start(&mut disk, as_it_is), None);
+    assert_eq!(start(&mut disk, no_fault), None);
     let no_files = |path: &str, _: u32| {
         let (kind, message) = (DiskErrorKind::NoFiles, "too many open files".to_owned());
         path.ends_with(".wal").then_some(Err(DiskError { kind, message }))

@@ -6,8 +6,8 @@ use std::process::ExitCode;
 
 use clap::Parser;
 use sim::runner::find_failure;
-use sim::worlds::World;
-use sim_planted::planted::{BASES, BUDGET, Bug, Hunt, TABLE_HEAD, hunt};
+use sim::worlds::WorldKind;
+use sim_planted::planted::{BASE_SEEDS, Bug, BugSearch, SEED_BUDGET, TABLE_HEADER, search_bug};
 
 /// Looks for each planted bug with the unmodified swarm, from ten unrelated bases, and prints how
 /// many seeds it took: the median, and the most in brackets. Then runs as many seeds of each base
@@ -19,10 +19,10 @@ struct Arguments {
     #[arg(value_parser = parse_bug)]
     bugs: Vec<Bug>,
     /// Maximum number of seeds for each base.
-    #[arg(long, default_value_t = BUDGET)]
+    #[arg(long, default_value_t = SEED_BUDGET)]
     budget: u64,
     /// Number of bases.
-    #[arg(long, default_value_t = BASES.len())]
+    #[arg(long, default_value_t = BASE_SEEDS.len())]
     bases: usize,
     /// Number of threads. Default: one for each core.
     #[arg(long)]
@@ -36,25 +36,25 @@ fn parse_bug(name: &str) -> Result<Bug, String> {
 
 fn main() -> ExitCode {
     let Arguments { bugs, budget, bases, jobs } = Arguments::parse();
-    let bases = &BASES[..bases.min(BASES.len())];
+    let bases = &BASE_SEEDS[..bases.min(BASE_SEEDS.len())];
     let bugs = if bugs.is_empty() { Bug::ALL.to_vec() } else { bugs };
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     let jobs = jobs.unwrap_or(cores);
-    println!("{TABLE_HEAD}");
-    let mut hunts: Vec<Hunt> = Vec::new();
+    println!("{TABLE_HEADER}");
+    let mut hunts: Vec<BugSearch> = Vec::new();
     for bug in bugs {
-        let hunt = hunt(bug, bases, budget, jobs);
+        let hunt = search_bug(bug, bases, budget, jobs);
         println!("{hunt}");
         hunts.push(hunt);
     }
-    println!("\n{}\n\n{}", summary::by_oracle(&hunts), summary::in_a_line(&hunts));
-    let most = hunts.iter().map(|hunt| hunt.seeds().1).max().unwrap_or(0);
+    println!("\n{}\n\n{}", summary::by_oracle(&hunts), summary::one_line(&hunts));
+    let max_seeds = hunts.iter().map(|hunt| hunt.seeds().1).max().unwrap_or(0);
     for base in bases {
-        if let Some(failure) = find_failure(World::Lockstep, *base, most, jobs) {
+        if let Some(failure) = find_failure(WorldKind::Lockstep, *base, max_seeds, jobs) {
             eprintln!("sim-planted: a run without planted bugs fails\n{failure}");
             return ExitCode::FAILURE;
         }
     }
-    println!("without planted bugs, {most} seeds of each base break no promise");
-    if hunts.iter().all(Hunt::succeeded) { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+    println!("without planted bugs, {max_seeds} seeds of each base break no promise");
+    if hunts.iter().all(BugSearch::succeeded) { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }

@@ -2,15 +2,15 @@
 
 use std::collections::BTreeMap;
 
-use sim_planted::planted::{Bug, Hunt};
+use sim_planted::planted::{Bug, BugSearch};
 
 /// The head of the table of oracles.
-const ORACLES_HEAD: &str = "\
+const ORACLES_HEADER: &str = "\
 | oracle | planted bugs that it was the first to find |
 |---|---|";
 
 /// A table of the bugs that each oracle was the first to find, from any base.
-pub(crate) fn by_oracle(hunts: &[Hunt]) -> String {
+pub(crate) fn by_oracle(hunts: &[BugSearch]) -> String {
     let mut found: BTreeMap<&str, Vec<Bug>> = BTreeMap::new();
     for hunt in hunts {
         for oracle in hunt.oracles() {
@@ -21,13 +21,13 @@ pub(crate) fn by_oracle(hunts: &[Hunt]) -> String {
     let row = |(oracle, bugs): (&&str, &Vec<Bug>)| {
         format!("\n| `{oracle}` | {} |", names(bugs).join(", "))
     };
-    ORACLES_HEAD.to_owned() + &found.iter().map(row).collect::<String>()
+    ORACLES_HEADER.to_owned() + &found.iter().map(row).collect::<String>()
 }
 
 /// One sentence about all bugs, with the medians of the bugs' median numbers of seeds and simulated
 /// seconds.
-pub(crate) fn in_a_line(hunts: &[Hunt]) -> String {
-    let median = |of: &dyn Fn(&Hunt) -> u64| {
+pub(crate) fn one_line(hunts: &[BugSearch]) -> String {
+    let median = |of: &dyn Fn(&BugSearch) -> u64| {
         let mut values: Vec<u64> = hunts.iter().map(of).collect();
         values.sort_unstable();
         values.get(values.len().saturating_sub(1) / 2).copied().unwrap_or(0)

@@ -18,7 +18,7 @@ use std::path::Path;
 use sim::oracle::Kind;
 
 /// The kind of the broken promise, if a run broke one; or an error in the arguments.
-type Found = Result<Option<Kind>, String>;
+type CommandResult = Result<Option<Kind>, String>;
 
 fn read(path: &Path) -> Result<String, String> {
     fs::read_to_string(path).map_err(|e| format!("{}: {e}", path.display()))

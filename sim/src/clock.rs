@@ -1,15 +1,15 @@
 //! The clocks of one host: a monotonic clock that drifts, and a wall clock that is wrong and jumps.
 
-use quorate_core::base::time::{Instant, Now, Wall};
+use quorate_core::base::time::{Instant, Now, WallTime};
 
-use crate::chance::Chance;
 use crate::options::Options;
+use crate::rng::SimRng;
 
 /// A billion nanoseconds: the rate of a clock that does not drift.
 const SECOND: u64 = 1_000_000_000;
 
 /// 2020-01-01, the true time at the start of every run, in nanoseconds since the Unix epoch.
-const START: i64 = 1_577_836_800_000_000_000;
+const START_UNIX_NANOS: i64 = 1_577_836_800_000_000_000;
 
 /// The clocks of one host. True times are nanoseconds since the start of the run.
 #[derive(Clone, Copy, Debug)]
@@ -31,9 +31,9 @@ impl Clock {
     }
 
     /// Draws the clocks of a host.
-    pub(crate) fn draw(options: &Options, chance: &mut Chance) -> Self {
-        let drift = chance.below(2 * options.drift_ppm + 1) as i64 - options.drift_ppm as i64;
-        let skew = chance.below(2 * options.skew_ms + 1) as i64 - options.skew_ms as i64;
+    pub(crate) fn random(options: &Options, rng: &mut SimRng) -> Self {
+        let drift = rng.below(2 * options.drift_ppm + 1) as i64 - options.drift_ppm as i64;
+        let skew = rng.below(2 * options.skew_ms + 1) as i64 - options.skew_ms as i64;
         Self::new(drift, skew * 1_000_000)
     }
 
@@ -54,7 +54,7 @@ impl Clock {
     pub(crate) const fn now(&self, time: u64) -> Now {
         Now {
             mono: Instant::from_nanos(self.mono(time)),
-            wall: Wall::from_unix_nanos(START + time as i64 + self.skew),
+            wall: WallTime::from_unix_nanos(START_UNIX_NANOS + time as i64 + self.skew),
         }
     }
 
@@ -81,7 +81,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_deadline_is_reached_exactly() {
+    fn time_of_returns_first_time_at_deadline() {
         for drift in [-20_000, -1, 0, 7, 20_000] {
             let mut clock = Clock::new(drift, 0);
             clock.restart(1_234_567, 99_000_000_000);
@@ -95,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_wall_clock_jumps() {
+    fn jump_moves_only_the_wall_clock() {
         let mut clock = Clock::new(0, 0);
         let before = clock.now(5);
         clock.jump(-1_000_000);

@@ -1,17 +1,17 @@
 //! Digests of a few runs, kept in a file. The same source must give the same digests in every
 //! build, process and machine.
 
-use crate::worlds::World;
+use crate::worlds::WorldKind;
 
 /// The seeds whose digests are kept for each world.
 const SEEDS: std::ops::Range<u64> = 0..8;
 
 /// Runs the seeds in all worlds, and returns the text of the file.
-pub fn text() -> String {
+pub fn generate() -> String {
     let mut text = "# World, seed, digest. They change only if a seed gets another meaning;\n\
                     # `sim digests --write FILE` updates them.\n"
         .to_owned();
-    for world in World::ALL {
+    for world in WorldKind::ALL {
         for seed in SEEDS {
             let report = world.run(&world.scenario(seed), false);
             text.push_str(&format!("{world} {seed} {:016x}\n", report.digest));
@@ -27,12 +27,12 @@ pub fn text() -> String {
 pub fn check(text: &str) -> Result<usize, String> {
     let mut runs = 0;
     for line in text.lines().filter(|line| !line.starts_with('#')) {
-        let words: Vec<&str> = line.split_whitespace().collect();
-        let [world, seed, digest] = words[..] else {
+        let fields: Vec<&str> = line.split_whitespace().collect();
+        let [world, seed, digest] = fields[..] else {
             return Err(format!("{line:?} does not consist of world, seed and digest"));
         };
         let seed: u64 = seed.parse().map_err(|_| format!("{seed:?} is not a seed"))?;
-        let here = World::parse(world)?;
+        let here = WorldKind::parse(world)?;
         let report = here.run(&here.scenario(seed), false);
         let got = format!("{:016x}", report.digest);
         if got != digest {
@@ -48,11 +48,11 @@ mod tests {
     use super::check;
 
     #[test]
-    fn another_digest_and_lines_that_are_none_are_told() {
+    fn check_reports_wrong_digests_and_malformed_lines() {
         assert_eq!(check("# nothing\n"), Ok(0));
-        let words = check("lockstep 3 0000000000000000").expect_err("another digest");
-        assert!(words.starts_with("lockstep 3 gives "), "{words}");
-        let digest = words.split(' ').nth(3).expect("the digest that it gives");
+        let message = check("lockstep 3 0000000000000000").expect_err("another digest");
+        assert!(message.starts_with("lockstep 3 gives "), "{message}");
+        let digest = message.split(' ').nth(3).expect("the digest that it gives");
         assert_eq!(check(&format!("# nothing\nlockstep 3 {digest}\n")), Ok(1));
         for line in ["lockstep 3", "lockstep x 00", "nowhere 3 00"] {
             assert!(check(line).is_err(), "{line}");

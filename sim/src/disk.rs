@@ -10,21 +10,21 @@ mod content;
 mod crash;
 mod file;
 pub mod rot;
+mod startable;
 mod system;
-mod usable;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use quorate_core::base::disk::{DiskError, DiskErrorKind, Done, FileId, Found, Op, Ticket};
+use quorate_core::base::disk::{DiskError, DiskErrorKind, FileId, Op, OpOutput, OpResult, Ticket};
 use quorate_core::storage::checkpoint::SEGMENT_DIR;
 
-pub use crash::Damage;
-pub(crate) use system::{FAILED, NO_FILES, NO_SPACE};
-pub use system::{FileSystem, Inode, Lack};
+pub use crash::CrashDamage;
+pub use system::{FdExhaustion, FileSystem, Inode};
+pub(crate) use system::{IO_ERROR, NO_FILES, NO_SPACE};
 
-use crate::chance::Chance;
+use crate::rng::SimRng;
 use system::{error, parent};
 
 /// One data directory, and the files that its process has open.
@@ -33,7 +33,7 @@ pub struct Disk {
     files: FileSystem,
     open: BTreeMap<FileId, Inode>,
     /// The errors of files that could not be opened.
-    unopened: BTreeMap<FileId, DiskError>,
+    open_errors: BTreeMap<FileId, DiskError>,
     poisoned: BTreeMap<Inode, DiskError>,
     poisoned_paths: BTreeMap<Arc<str>, DiskError>,
 }
@@ -41,7 +41,7 @@ pub struct Disk {
 /// Whether an operation ends together with the one before it, without a draw of its own. A start lists
 /// the segments right after the snapshots. All delays come from one stream, so a draw for this would move
 /// every recorded scenario with a restart off its path.
-pub(crate) fn takes_no_time(op: &Op) -> bool {
+pub(crate) fn is_instant(op: &Op) -> bool {
     matches!(op, Op::List { path, .. } if **path == *SEGMENT_DIR)
 }
 
@@ -69,9 +69,9 @@ impl Disk {
         self.files.no_space_count()
     }
 
-    /// See [`FileSystem::unopened_count`].
-    pub const fn unopened_count(&self) -> u64 {
-        self.files.unopened_count()
+    /// See [`FileSystem::failed_open_count`].
+    pub const fn failed_open_count(&self) -> u64 {
+        self.files.failed_open_count()
     }
 
     /// The directory, for changes behind the back of its process.
@@ -82,7 +82,7 @@ impl Disk {
     /// Replaces the directory; the next process finds the new one. The free space and the counters
     /// stay.
     pub fn replace(&mut self, files: FileSystem) {
-        self.forget_process();
+        self.reset_process_state();
         self.files.replace(files);
     }
 
@@ -93,64 +93,65 @@ impl Disk {
 
     /// Ends the process: see [`FileSystem::kill`].
     pub fn kill(&mut self) {
-        self.forget_process();
+        self.reset_process_state();
         self.files.kill();
     }
 
     /// Cuts the power: see [`FileSystem::lose_power`].
-    pub fn lose_power(&mut self, chance: &mut Chance) -> Damage {
-        self.forget_process();
-        self.files.lose_power(chance)
+    pub fn lose_power(&mut self, rng: &mut SimRng) -> CrashDamage {
+        self.reset_process_state();
+        self.files.lose_power(rng)
     }
 
-    fn forget_process(&mut self) {
+    fn reset_process_state(&mut self) {
         self.open.clear();
-        self.unopened.clear();
+        self.open_errors.clear();
         self.poisoned.clear();
         self.poisoned_paths.clear();
     }
 
     /// Carries out one operation. Returns its result if it has a ticket.
-    pub fn perform(&mut self, op: Op) -> Option<Done> {
+    pub fn perform(&mut self, op: Op) -> Option<OpResult> {
         match op {
             Op::Lock { ticket } => {
-                let result = self.files.lock().map(|()| Found::Nothing);
-                Some(Done { ticket, result })
+                let result = self.files.lock().map(|()| OpOutput::Nothing);
+                Some(OpResult { ticket, result })
             }
             Op::MakeDir { path } => {
                 self.files.make_dir(&path);
                 None
             }
             Op::List { path, ticket } => {
-                let result = Ok(Found::Entries(self.files.list(&path)));
-                Some(Done { ticket, result })
+                let result = Ok(OpOutput::Entries(self.files.list(&path)));
+                Some(OpResult { ticket, result })
             }
-            Op::Read { path, ticket } => Some(Done { ticket, result: self.read(&path) }),
+            Op::Read { path, ticket } => Some(OpResult { ticket, result: self.read(&path) }),
             Op::Create { file, path } => {
-                let made = self.files.create(&path);
-                self.opened(file, made)
+                let created = self.files.create(&path);
+                self.record_open(file, created)
             }
             Op::Open { file, path } => {
                 let opened = self.files.open(&path);
-                self.opened(file, opened)
+                self.record_open(file, opened)
             }
             Op::Preallocate { file, len, ticket } => {
-                let result = self.find(file).and_then(|inode| self.files.preallocate(inode, len));
-                Some(Done { ticket, result: result.map(|()| Found::Nothing) })
+                let result =
+                    self.inode_of(file).and_then(|inode| self.files.preallocate(inode, len));
+                Some(OpResult { ticket, result: result.map(|()| OpOutput::Nothing) })
             }
             Op::Write { file, at, bytes } => {
                 self.write(file, at, bytes);
                 None
             }
             Op::Truncate { file, len } => {
-                if let Ok(inode) = self.find(file) {
+                if let Ok(inode) = self.inode_of(file) {
                     self.files.truncate(inode, len);
                 }
                 None
             }
-            Op::Sync { file, ticket } => Some(Done { ticket, result: self.sync(file) }),
+            Op::Sync { file, ticket } => Some(OpResult { ticket, result: self.sync(file) }),
             Op::Close { file } => {
-                self.unopened.remove(&file);
+                self.open_errors.remove(&file);
                 if let Some(inode) = self.open.remove(&file) {
                     self.files.close(inode);
                 }
@@ -158,77 +159,77 @@ impl Disk {
             }
             Op::Rename { from, to } => {
                 let renamed = self.files.rename(&from, to.clone());
-                self.note_path(to, renamed);
+                self.poison_on_error(to, renamed);
                 None
             }
             Op::Remove { path } => {
                 self.files.remove(path);
                 None
             }
-            Op::SyncDir { path, ticket } => Some(Done { ticket, result: self.sync_dir(&path) }),
+            Op::SyncDir { path, ticket } => Some(OpResult { ticket, result: self.sync_dir(&path) }),
         }
     }
 
     /// Makes a sync fail: see [`FileSystem::fail_sync`] and [`FileSystem::fail_sync_dir`].
-    pub fn fail_sync(&mut self, op: &Op, chance: &mut Chance) -> Option<Done> {
+    pub fn fail_sync(&mut self, op: &Op, rng: &mut SimRng) -> Option<OpResult> {
         let e = match op {
-            Op::SyncDir { path, .. } => self.files.fail_sync_dir(path, chance),
-            Op::Sync { file, .. } => self.files.fail_sync(self.open.get(file).copied(), chance),
-            _ => self.files.fail_sync(None, chance),
+            Op::SyncDir { path, .. } => self.files.fail_sync_dir(path, rng),
+            Op::Sync { file, .. } => self.files.fail_sync(self.open.get(file).copied(), rng),
+            _ => self.files.fail_sync(None, rng),
         };
-        ticket(op).map(|ticket| Done { ticket, result: Err(e) })
+        ticket(op).map(|ticket| OpResult { ticket, result: Err(e) })
     }
 
-    fn find(&self, file: FileId) -> Result<Inode, DiskError> {
+    fn inode_of(&self, file: FileId) -> Result<Inode, DiskError> {
         let not_open = || error(DiskErrorKind::NotFound, "the file is not open");
         let inode = self.open.get(&file).copied();
-        inode.ok_or_else(|| self.unopened.get(&file).cloned().unwrap_or_else(not_open))
+        inode.ok_or_else(|| self.open_errors.get(&file).cloned().unwrap_or_else(not_open))
     }
 
-    fn opened(&mut self, file: FileId, result: Result<Inode, DiskError>) -> Option<Done> {
+    fn record_open(&mut self, file: FileId, result: Result<Inode, DiskError>) -> Option<OpResult> {
         match result {
             Ok(inode) => drop(self.open.insert(file, inode)),
-            Err(e) => drop(self.unopened.insert(file, e)),
+            Err(e) => drop(self.open_errors.insert(file, e)),
         }
         None
     }
 
-    fn note_path(&mut self, path: Arc<str>, result: Result<(), DiskError>) {
+    fn poison_on_error(&mut self, path: Arc<str>, result: Result<(), DiskError>) {
         if let Err(e) = result {
             self.poisoned_paths.insert(path, e);
         }
     }
 
-    fn read(&mut self, path: &str) -> Result<Found, DiskError> {
+    fn read(&mut self, path: &str) -> Result<OpOutput, DiskError> {
         match self.poisoned_paths.remove(path) {
             Some(poison) => Err(poison),
-            None => self.files.read(path).map(Found::Bytes),
+            None => self.files.read(path).map(OpOutput::Bytes),
         }
     }
 
     fn write(&mut self, file: FileId, at: u64, bytes: Bytes) {
-        let Ok(inode) = self.find(file) else { return };
+        let Ok(inode) = self.inode_of(file) else { return };
         if let Err(e) = self.files.write(inode, at, bytes) {
             self.poisoned.entry(inode).or_insert(e);
         }
     }
 
-    fn sync(&mut self, file: FileId) -> Result<Found, DiskError> {
-        let inode = self.find(file)?;
+    fn sync(&mut self, file: FileId) -> Result<OpOutput, DiskError> {
+        let inode = self.inode_of(file)?;
         if let Some(poison) = self.poisoned.remove(&inode) {
             return Err(poison);
         }
         self.files.sync(inode);
-        Ok(Found::Nothing)
+        Ok(OpOutput::Nothing)
     }
 
-    fn sync_dir(&mut self, path: &str) -> Result<Found, DiskError> {
+    fn sync_dir(&mut self, path: &str) -> Result<OpOutput, DiskError> {
         let poisoned = self.poisoned_paths.keys().find(|p| parent(p) == path).cloned();
         if let Some(poison) = poisoned.and_then(|p| self.poisoned_paths.remove(&p)) {
             return Err(poison);
         }
         self.files.sync_dir(path);
-        Ok(Found::Nothing)
+        Ok(OpOutput::Nothing)
     }
 }
 

@@ -4,10 +4,10 @@
 //! A world runs the processes and carries out the faults. The code here decides, once for both
 //! worlds, which faults are possible and whether a process had a reason to end.
 
-pub(crate) mod calm;
 mod data;
-mod ending;
+mod exit;
 mod faults;
+pub(crate) mod liveness;
 mod membership;
 mod quorum;
 
@@ -19,47 +19,47 @@ use quorate_core::base::url::Url;
 use quorate_core::interface::Exit;
 
 use crate::disk::FileSystem;
-use crate::members::{FirstStart, listed_as};
+use crate::members::{FirstStart, initial_id};
 use crate::options::Options;
 use crate::oracle::Violation;
-use crate::oracle::configurations::Configurations;
-use crate::plan::{At, WrongList};
+use crate::oracle::configurations::ConfigHistory;
+use crate::plan::{AddUrl, WrongList};
 use crate::stats::Stats;
 
-pub(crate) use ending::{Ended, Reasons};
-pub(crate) use faults::{Doom, Faults, Hosts, Later, Parts};
-pub(crate) use membership::Told;
+pub(crate) use exit::{ExitReasons, ProcessExit};
+pub(crate) use faults::{FaultEvent, Hosts, Injector, PendingCrash, WorldParts};
+pub(crate) use membership::ChangeResult;
 
-use membership::Operation;
+use membership::ChangeRequest;
 
 /// The pause of a supervisor before it restarts a process that has ended by itself.
-pub(crate) const RESTART_US: u64 = 1_000_000;
+pub(crate) const RESTART_DELAY_US: u64 = 1_000_000;
 
 /// The longest time from an election to a crash that waited for it. A member needs about this long
 /// to make a vote durable and to send it.
-pub(crate) const AFTER_ELECTION_US: u64 = 30_000;
+pub(crate) const ELECTION_WINDOW_US: u64 = 30_000;
 
 /// How often the supervisor starts a process that ends for a lasting reason.
-const ATTEMPTS: u32 = 3;
+const MAX_RESTARTS: u32 = 3;
 
 /// What a host has lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Loss {
+pub(crate) enum DataLoss {
     /// A part of its data was damaged.
-    Rot,
+    Corrupted,
     /// All of its data was deleted.
     Wiped,
 }
 
 /// How a member was added to the cluster.
 #[derive(Clone, Debug)]
-struct Join {
+struct JoinInfo {
     /// The URL under which it was added.
     url: Url,
     /// The URL at which it can be reached.
-    home: Url,
+    real_url: Url,
     /// How the two URLs differ.
-    at: At,
+    url_kind: AddUrl,
     /// Whether the member finds out by itself that the cluster exists.
     auto: bool,
 }
@@ -68,42 +68,42 @@ struct Join {
 #[derive(Debug)]
 pub(crate) struct HostState {
     /// The member that belongs here: by the correct list, or by the log once it was added.
-    belongs: Option<MemberId>,
+    assigned: Option<MemberId>,
     /// How that member was added; `None` for one of the first members.
-    joins: Option<Join>,
+    join: Option<JoinInfo>,
     /// The host whose member this duplicate impersonates. Duplicates run only where no member
     /// belongs.
     twin_of: Option<usize>,
     /// The member that the last process on this host said it was.
     pub(crate) member: Option<MemberId>,
     /// What it has lost, if that keeps it from ever starting again.
-    lost: Option<Loss>,
+    lost: Option<DataLoss>,
     /// What is wrong with the list of members that it starts with.
     wrong_list: Option<WrongList>,
     /// Whether it ever started with the correct list.
-    listed: bool,
+    had_correct_list: bool,
     /// Whether it ever took part in the cluster.
     formed: bool,
     /// Whether it ever reported that it is ready. By then, the log has its name.
     published: bool,
     /// An earlier copy of its data.
-    copy: Option<FileSystem>,
+    backup: Option<FileSystem>,
     /// Whether its member is behind: it may have lost promises, and does not count for a quorum.
-    behind: bool,
+    data_lost: bool,
     /// Whether its member reported that it is no longer behind. The next start shows whether that
     /// is durable.
-    brought_back: bool,
+    recovered: bool,
     /// Whether an operator asked for its removal.
-    asked_to_leave: bool,
+    removal_requested: bool,
     /// How often it ended for a lasting reason.
-    hopeless: u32,
+    permanent_exits: u32,
 }
 
 /// All hosts of a run, and what was done to them.
 #[derive(Debug)]
 pub(crate) struct HostStates {
     all: Vec<HostState>,
-    operations: Vec<Operation>,
+    operations: Vec<ChangeRequest>,
     /// Two hosts that have each other's directory.
     swapped: Option<(usize, usize)>,
     /// Whether members are added as learners.
@@ -128,48 +128,48 @@ impl HostState {
     /// A host without a member.
     const fn vacant() -> Self {
         Self {
-            belongs: None,
-            joins: None,
+            assigned: None,
+            join: None,
             twin_of: None,
             member: None,
             lost: None,
             wrong_list: None,
-            listed: false,
+            had_correct_list: false,
             formed: false,
             published: false,
-            copy: None,
-            behind: false,
-            brought_back: false,
-            asked_to_leave: false,
-            hopeless: 0,
+            backup: None,
+            data_lost: false,
+            recovered: false,
+            removal_requested: false,
+            permanent_exits: 0,
         }
     }
 
     /// Whether nothing runs here: no member and no duplicate.
     pub(crate) const fn is_vacant(&self) -> bool {
-        self.belongs.is_none() && self.joins.is_none() && self.twin_of.is_none()
+        self.assigned.is_none() && self.join.is_none() && self.twin_of.is_none()
     }
 
     /// Whether its member is one of the first.
-    const fn is_first(&self) -> bool {
-        self.belongs.is_some() && self.joins.is_none()
+    const fn is_initial(&self) -> bool {
+        self.assigned.is_some() && self.join.is_none()
     }
 
     /// Whether its member, if it has one, is at the URL that the others know.
-    fn is_at_home(&self) -> bool {
-        self.joins.as_ref().is_none_or(|join| join.at == At::Home)
+    fn has_correct_url(&self) -> bool {
+        self.join.as_ref().is_none_or(|join| join.url_kind == AddUrl::Home)
     }
 
     /// Records what the member reported.
-    pub(crate) const fn noted(&mut self, note: &Note) {
+    pub(crate) const fn on_note(&mut self, note: &Note) {
         match note {
             Note::BootDecided { member, .. } => {
                 self.member = Some(*member);
-                self.behind &= !self.brought_back;
-                self.brought_back = false;
+                self.data_lost &= !self.recovered;
+                self.recovered = false;
             }
-            Note::Behind { .. } => (self.behind, self.brought_back) = (true, false),
-            Note::BroughtBack => self.brought_back = true,
+            Note::Behind { .. } => (self.data_lost, self.recovered) = (true, false),
+            Note::BroughtBack => self.recovered = true,
             Note::Applied { .. } | Note::SnapshotInstalled { .. } => self.formed = true,
             Note::Ready => self.published = true,
             _ => {}
@@ -177,23 +177,23 @@ impl HostState {
     }
 
     /// Whether the committed log has removed the member that belongs here.
-    fn was_removed(&self, known: &Configurations) -> bool {
-        self.belongs.is_some_and(|member| known.was_removed(member))
+    fn was_removed(&self, configs: &ConfigHistory) -> bool {
+        self.assigned.is_some_and(|member| configs.was_removed(member))
     }
 
     /// Whether the supervisor restarts a process that has ended by itself. It gives up after a few
     /// attempts if the member has lost its data, was removed or was added under another URL, or if
     /// the process is a duplicate: such a process ends in the same way each time.
-    fn is_worth_a_start(&mut self, leaves: bool) -> bool {
-        let never = self.lost.is_some() || !self.is_at_home() || self.twin_of.is_some();
-        self.hopeless += u32::from(leaves || never);
-        self.hopeless < ATTEMPTS
+    fn should_restart(&mut self, removed: bool) -> bool {
+        let permanent = self.lost.is_some() || !self.has_correct_url() || self.twin_of.is_some();
+        self.permanent_exits += u32::from(removed || permanent);
+        self.permanent_exits < MAX_RESTARTS
     }
 
     /// Whether a process ends because its member was removed.
-    fn leaves(&self, exit: &Exit, known: &Configurations) -> bool {
+    fn is_removal_exit(&self, exit: &Exit, configs: &ConfigHistory) -> bool {
         // If the member never took part, it finds that no list has it, and is refused.
-        self.member.or(self.belongs).is_some_and(|member| known.was_removed(member))
+        self.member.or(self.assigned).is_some_and(|member| configs.was_removed(member))
             && match exit {
                 Exit::Stopped { lines } => !lines.is_empty(),
                 Exit::Refused(_) => true,
@@ -206,9 +206,9 @@ impl HostStates {
     /// The hosts of a run. The first ones have a member each.
     pub(crate) fn new(options: &Options) -> Self {
         let first = |host| {
-            let is_first = host < options.members as usize;
-            let belongs = is_first.then(|| listed_as(options, host));
-            HostState { belongs, ..HostState::vacant() }
+            let is_initial = host < options.members as usize;
+            let assigned = is_initial.then(|| initial_id(options, host));
+            HostState { assigned, ..HostState::vacant() }
         };
         let all = (0..options.hosts()).map(first).collect();
         let manual_learners = options.manual_learners > 0;
@@ -221,29 +221,29 @@ impl HostStates {
     }
 
     /// The first host from this one on that is not vacant; the given one if all are.
-    pub(crate) fn inhabited(&self, host: usize) -> usize {
+    pub(crate) fn next_occupied(&self, host: usize) -> usize {
         let mut from_here = (host..self.count()).chain(0..host);
         from_here.find(|host| !self[*host].is_vacant()).unwrap_or(host)
     }
 
     /// Records that a process starts on a host. Returns the host whose member it runs as, and how
     /// it starts without data.
-    pub(crate) fn starts(
+    pub(crate) fn on_start(
         &mut self,
         host: usize,
-        known: &Configurations,
+        configs: &ConfigHistory,
         stats: &mut Stats,
     ) -> (usize, FirstStart) {
         // The process must identify itself again, because its directory may be a different one.
         self[host].member = None;
         if let Some(of) = self[host].twin_of {
             stats.twins += 1;
-            return (of, FirstStart::Forms);
+            return (of, FirstStart::Bootstrap);
         }
-        let first = self.first_start(host, known);
-        let misled = matches!(first, FirstStart::Misled(_));
-        self[host].listed |= !misled;
-        stats.wrong_lists += u64::from(misled);
+        let first = self.first_start(host, configs);
+        let wrong_list = matches!(first, FirstStart::WrongList(_));
+        self[host].had_correct_list |= !wrong_list;
+        stats.wrong_lists += u64::from(wrong_list);
         (host, first)
     }
 
@@ -253,10 +253,10 @@ impl HostStates {
     }
 
     /// The healthy hosts whose members are still learners, and wait for no operator.
-    pub(crate) fn learners(&self, healthy: &[usize], known: &Configurations) -> Vec<usize> {
+    pub(crate) fn learners(&self, healthy: &[usize], configs: &ConfigHistory) -> Vec<usize> {
         let is_learner = |host: &&usize| {
-            let learners = known.latest().map(|now| &now.learners);
-            let member = self[**host].belongs;
+            let learners = configs.latest().map(|config| &config.learners);
+            let member = self[**host].assigned;
             learners.zip(member).is_some_and(|(learners, member)| learners.contains(&member))
         };
         let is_manual = self.manual_learners;
@@ -276,9 +276,10 @@ impl HostStates {
     ///
     /// # Errors
     /// A member has a different list.
-    pub(crate) fn formed_together(&self, leader: usize) -> Result<(), Violation> {
-        let differs =
-            |host_state: &HostState| host_state.wrong_list.is_some() && !host_state.listed;
+    pub(crate) fn check_same_list(&self, leader: usize) -> Result<(), Violation> {
+        let differs = |host_state: &HostState| {
+            host_state.wrong_list.is_some() && !host_state.had_correct_list
+        };
         match self.all.iter().position(differs) {
             None => Ok(()),
             Some(host) => {

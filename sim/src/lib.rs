@@ -14,11 +14,11 @@
 //! - **Processes**: kills and losses of power at any moment, of one member or all; graceful stops,
 //!   pauses, late timers, slow encoding of snapshots.
 //! - **Clocks**: monotonic clocks that drift, wall clocks that are wrong and jump.
-//! - **Certificates** ([`outside::certificates`]): expired, signed by an unknown authority, or for
+//! - **Certificates** ([`external::certificates`]): expired, signed by an unknown authority, or for
 //!   another host.
-//! - **Names** ([`outside::dns`]): SRV records and addresses that are late, partial or wrong,
+//! - **Names** ([`external::dns`]): SRV records and addresses that are late, partial or wrong,
 //!   resolvers that fail or are silent. Each host has its own resolver.
-//! - **Discovery** ([`outside::discovery`]): a service that is slow or unreachable, forgets, lists
+//! - **Discovery** ([`external::discovery`]): a service that is slow or unreachable, forgets, lists
 //!   members twice, or loses the answers to requests that it has carried out.
 //! - **Operators**: wrong lists and tokens, wiped, swapped and older data directories, a second
 //!   process with a member's flags, changes of the membership that collide.
@@ -51,10 +51,11 @@ compile_error!(
     "sim needs --cfg madsim, which .cargo/config.toml sets: a RUSTFLAGS variable has overridden it"
 );
 
-pub mod chance;
 mod clock;
+mod convergence;
 pub mod digests;
 pub mod disk;
+pub mod external;
 mod hosts;
 pub mod lockstep;
 pub mod machine;
@@ -62,7 +63,6 @@ mod members;
 mod network;
 pub mod options;
 pub mod oracle;
-pub mod outside;
 pub mod plan;
 #[cfg(feature = "planted")]
 pub mod planted;
@@ -70,9 +70,9 @@ pub mod record;
 pub mod regression;
 pub mod report;
 pub mod results;
+pub mod rng;
 pub mod runner;
 pub mod scenario;
-mod settling;
 pub mod shrink;
 pub mod stats;
 pub mod timeline;

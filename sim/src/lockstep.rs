@@ -4,7 +4,7 @@
 //! time and then by creation. A run is a function of its seed and options.
 
 mod clients;
-mod drive;
+mod driver;
 mod event;
 mod exit;
 mod faults;
@@ -14,7 +14,7 @@ mod http;
 mod liveness;
 mod node;
 mod queue;
-mod send;
+mod transport;
 mod v3;
 mod world;
 

@@ -4,30 +4,30 @@
 use std::collections::BTreeSet;
 
 use quorate_core::Config;
-use quorate_core::base::http::{Answer, Call};
+use quorate_core::base::http::{Call, CallResponse};
 use quorate_core::base::id::{LogId, MemberId};
 use quorate_core::base::time::{Instant, Now};
 use quorate_core::base::timer::Timer;
-use quorate_core::config::Reached;
-use quorate_core::interface::{Input, Output, Response, Stamp, View};
-use quorate_core::keyspace;
+use quorate_core::config::BoundsReached;
+use quorate_core::interface::{IndexStamp, Input, Output, Response, View};
 use quorate_core::raft::{Entry, Message};
-use quorate_core::store::{self, Command, History, Image};
+use quorate_core::state::v2::store::{self, Command, StoreHistory, StoreImage};
+use quorate_core::state::v3::keyspace;
 
 /// The answer to a plain read: an event or an error of the store, with its indexes.
 #[derive(Clone, Debug)]
-pub struct Shown {
+pub struct ReadResponse {
     /// The event or the error.
-    pub result: Result<store::Event, store::Error>,
+    pub result: Result<store::StoreEvent, store::StoreError>,
     /// The indexes.
-    pub stamp: Stamp,
+    pub stamp: IndexStamp,
 }
 
 /// How a member answers another member's GET.
 #[derive(Clone, Debug)]
-pub enum Served {
+pub enum PeerReply {
     /// At once, with this answer.
-    Answer(Answer),
+    Ready(CallResponse),
     /// Once the node has answered [`Request::Confirm`](quorate_core::interface::Request).
     Confirm,
 }
@@ -40,7 +40,7 @@ pub struct RaftStatus {
     /// The member that it voted for in that term; may be itself.
     pub vote: Option<MemberId>,
     /// Whether it leads.
-    pub leads: bool,
+    pub is_leader: bool,
     /// The index up to which it knows its log to be durable.
     pub durable: u64,
     /// The highest index that it knows to be committed.
@@ -53,7 +53,7 @@ pub struct RaftStatus {
 /// oracles inspect.
 pub trait Machine: Sized {
     /// Whether a leader sends entries again only if they may be lost.
-    const IS_SPARING: bool = true;
+    const AVOIDS_RESENDS: bool = true;
 
     /// See [`Node::new`](quorate_core::Node::new).
     fn new(config: Config, seed: [u8; 32], now: Now) -> Self;
@@ -65,13 +65,13 @@ pub trait Machine: Sized {
     fn deadline(&self) -> Option<(Instant, Timer)>;
 
     /// Answers a plain read from the published view; `None` while plain reads are refused.
-    fn read(&self, view: Option<&View>, request: &Command) -> Option<Shown>;
+    fn read(&self, view: Option<&View>, request: &Command) -> Option<ReadResponse>;
 
     /// Answers another member's GET from the published view; `None` if the path is not served.
-    fn serve(view: &View, call: &Call) -> Option<Served>;
+    fn serve(view: &View, call: &Call) -> Option<PeerReply>;
 
     /// Answers a GET that a quorum has confirmed, from the view published at that time.
-    fn confirmed(view: &View, answered: &Response) -> Answer;
+    fn serve_confirmed(view: &View, response: &Response) -> CallResponse;
 
     /// Encodes and decodes a message, as the wire does.
     fn recode(message: Message) -> Message {
@@ -93,11 +93,11 @@ pub trait Machine: Sized {
     fn entry(&self, index: u64) -> Option<&Entry>;
 
     /// Its Raft status; `None` without a log to inspect.
-    fn standing(&self) -> Option<RaftStatus>;
+    fn raft_status(&self) -> Option<RaftStatus>;
 
     /// The bounds that it has reached since its start.
-    fn reached(&self) -> Reached {
-        Reached::default()
+    fn limits_reached(&self) -> BoundsReached {
+        BoundsReached::default()
     }
 
     /// The voters by its configuration; `None` if it does not say.
@@ -105,20 +105,20 @@ pub trait Machine: Sized {
 
     /// How far a learner has come and what keeps it from becoming a voter, if this member leads and
     /// can tell.
-    fn why_learner(&self, _learner: MemberId) -> Option<String> {
+    fn promotion_blocker(&self, _learner: MemberId) -> Option<String> {
         None
     }
 
     /// The applied state; `None` without a log to inspect.
-    fn image(&self) -> Option<&Image>;
+    fn image(&self) -> Option<&StoreImage>;
 
     /// The last events of the applied state.
-    fn history(&self) -> Option<&History> {
-        self.image().map(Image::history)
+    fn history(&self) -> Option<&StoreHistory> {
+        self.image().map(StoreImage::history)
     }
 
     /// The applied keyspace of the v3 API; `None` without a log to inspect, or without that API.
-    fn keys(&self) -> Option<&keyspace::Image> {
+    fn keys(&self) -> Option<&keyspace::KeyspaceImage> {
         None
     }
 }

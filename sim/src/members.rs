@@ -3,18 +3,18 @@
 use std::net::IpAddr;
 
 use quorate_core::Config;
-use quorate_core::base::gate::Gate;
+use quorate_core::base::http::gate::OriginPolicy;
 use quorate_core::base::id::MemberId;
 use quorate_core::base::time::Duration;
 use quorate_core::base::url::Url;
-use quorate_core::cluster::list::InitialCluster;
 use quorate_core::config::environment_proxy::EnvironmentProxy;
-use quorate_core::config::security::{Own, Tls};
-use quorate_core::config::{self, Bounds, Proxying, Security, Settings, Storage};
-use quorate_core::raft::Limits;
+use quorate_core::config::security::{CertSource, TlsConfig};
+use quorate_core::config::{self, Bounds, ProxyConfig, Security, Settings, StorageConfig};
+use quorate_core::raft::RaftLimits;
+use quorate_core::state::cluster::list::InitialCluster;
 
+use crate::external::dns::DOMAIN;
 use crate::options::Options;
-use crate::outside::dns::DOMAIN;
 use crate::plan::WrongList;
 
 /// The port for peers.
@@ -23,29 +23,29 @@ pub(crate) const PEER_PORT: u16 = 2380;
 pub(crate) const CLIENT_PORT: u16 = 2379;
 
 /// The host name of the discovery service.
-pub(crate) const DISCOVERY: &str = "discovery";
+pub(crate) const DISCOVERY_HOST: &str = "discovery";
 
 /// The address of a host, without the host's number at the end.
-const ADDRESS: &str = "10.0.0.";
+const ADDRESS_PREFIX: &str = "10.0.0.";
 
 /// How a member without data starts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum FirstStart {
     /// As one of the first members, which form the cluster.
-    Forms,
+    Bootstrap,
     /// The same, with a wrong list.
-    Misled(WrongList),
+    WrongList(WrongList),
     /// As a member that was added to a cluster. `list` has the cluster's members and the new one,
     /// in the form of `-initial-cluster`. With `auto`, the member finds out by itself that the
     /// cluster exists.
-    Joins { list: String, auto: bool },
+    Join { list: String, auto: bool },
 }
 
 impl FirstStart {
     const fn wrong_list(&self) -> Option<WrongList> {
         match self {
-            Self::Misled(wrong) => Some(*wrong),
-            Self::Forms | Self::Joins { .. } => None,
+            Self::WrongList(wrong) => Some(*wrong),
+            Self::Bootstrap | Self::Join { .. } => None,
         }
     }
 }
@@ -76,7 +76,7 @@ pub(crate) fn host_address(host: usize) -> IpAddr {
 
 /// The number of the host that a name or an address in a URL belongs to.
 pub(crate) fn host_number(name: &str, hosts: usize) -> Option<usize> {
-    let number = name.strip_prefix('n').or_else(|| name.strip_prefix(ADDRESS))?;
+    let number = name.strip_prefix('n').or_else(|| name.strip_prefix(ADDRESS_PREFIX))?;
     number.parse().ok().filter(|host| *host < hosts)
 }
 
@@ -90,14 +90,14 @@ fn url(text: &str) -> Url {
 }
 
 /// The list of members and its token. They are wrong if `wrong` says so.
-fn list(options: &Options, wrong: Option<WrongList>) -> (String, String) {
+fn initial_cluster(options: &Options, wrong: Option<WrongList>) -> (String, String) {
     let token = match wrong {
         _ if options.discovery > 0 => token_url(options),
         Some(WrongList::Token) => "other".to_owned(),
         _ => "simulated".to_owned(),
     };
     let hosts = (0..options.members as usize).filter(|n| wrong != Some(WrongList::Lacks(*n)));
-    let (scheme, name) = (scheme(options), advertised_as(options));
+    let (scheme, name) = (scheme(options), host_prefix(options));
     let entry = |n| match wrong {
         Some(WrongList::Url(other)) if other == n => {
             format!("m{n}={scheme}://elsewhere:{PEER_PORT}")
@@ -115,42 +115,44 @@ pub(crate) const fn token_path(options: &Options) -> &'static str {
 
 /// The URL of the discovery token, which replaces the list.
 fn token_url(options: &Options) -> String {
-    format!("http://{DISCOVERY}:{CLIENT_PORT}{}", token_path(options))
+    format!("http://{DISCOVERY_HOST}:{CLIENT_PORT}{}", token_path(options))
 }
 
 /// What precedes the number of a host in the list's URLs. A discovery service lists what members
 /// advertise.
-const fn advertised_as(options: &Options) -> &'static str {
-    if options.discovery > 0 && options.addresses > 0 { ADDRESS } else { "n" }
+const fn host_prefix(options: &Options) -> &'static str {
+    if options.discovery > 0 && options.addresses > 0 { ADDRESS_PREFIX } else { "n" }
 }
 
 /// The ID of the member on `host`, by the correct list.
-pub(crate) fn listed_as(options: &Options, host: usize) -> MemberId {
-    let (list, token) = list(options, None);
+pub(crate) fn initial_id(options: &Options, host: usize) -> MemberId {
+    let (list, token) = initial_cluster(options, None);
     let list = InitialCluster::parse(&list).expect("the simulator's list is valid");
     list.member_id(&format!("m{host}"), &token).expect("every member is listed")
 }
 
 /// How long a member waits for SRV records. It outlasts any run: a member that waits until another
 /// one sees the correct records has no reason to end.
-const PATIENCE_MS: &str = "600000";
+const SRV_TIMEOUT_MS: &str = "600000";
 
 /// The flags that give a starting member its list. A wrong list is always a flag, as an operator
 /// would write it.
-fn source(options: &Options, first: &FirstStart) -> Settings {
-    if let FirstStart::Joins { list, auto } = first {
+fn bootstrap_flags(options: &Options, first: &FirstStart) -> Settings {
+    if let FirstStart::Join { list, auto } = first {
         let state = if *auto { "auto" } else { "existing" };
         let settings = Settings::default().flag("initial-cluster", list.clone());
         return settings.flag("initial-cluster-state", state);
     }
     let wrong = first.wrong_list();
-    let (list, _) = list(options, wrong);
+    let (list, _) = initial_cluster(options, wrong);
     if options.discovery > 0 {
         return Settings::default().flag("discovery", token_url(options));
     }
     let by_srv = options.srv > 0 && matches!(wrong, None | Some(WrongList::Token));
     if by_srv {
-        Settings::default().flag("discovery-srv", DOMAIN).flag("discovery-srv-timeout", PATIENCE_MS)
+        Settings::default()
+            .flag("discovery-srv", DOMAIN)
+            .flag("discovery-srv-timeout", SRV_TIMEOUT_MS)
     } else {
         Settings::default().flag("initial-cluster", list)
     }
@@ -161,9 +163,9 @@ fn security(options: &Options) -> Security {
     if options.tls == 0 {
         return Security::default();
     }
-    let own = Own::Files { certificate: "peer.pem".to_owned(), key: "peer.key".to_owned() };
+    let own = CertSource::Files { certificate: "peer.pem".to_owned(), key: "peer.key".to_owned() };
     let authorities = Some("ca.pem".to_owned());
-    let peer = Tls { own, authorities, demand: true, ..Tls::default() };
+    let peer = TlsConfig { own, authorities, demand: true, ..TlsConfig::default() };
     Security { peer, ..Security::default() }
 }
 
@@ -183,7 +185,7 @@ fn bounds(options: &Options) -> Bounds {
             0 => Bounds::default().lease_checkpoint,
             seconds => Duration::from_secs(seconds),
         },
-        raft: Limits {
+        raft: RaftLimits {
             append_bytes: or(options.append_bytes, raft.append_bytes),
             inflight: or(options.inflight, raft.inflight),
             inflight_bytes: or(options.inflight_bytes, raft.inflight_bytes),
@@ -202,8 +204,8 @@ pub(crate) fn config(
     first: &FirstStart,
     entropy: [u8; 32],
 ) -> Config {
-    let (_, token) = list(options, first.wrong_list());
-    let name = if options.addresses == 0 { "n" } else { ADDRESS };
+    let (_, token) = initial_cluster(options, first.wrong_list());
+    let name = if options.addresses == 0 { "n" } else { ADDRESS_PREFIX };
     let advertised = format!("{}://{name}{host}:{PEER_PORT}", scheme(options));
     Config {
         name: format!("m{host}"),
@@ -212,22 +214,22 @@ pub(crate) fn config(
         listen_client_urls: vec![client_url(at)],
         listen_metrics_urls: Vec::new(),
         advertise_client_urls: vec![client_url(host)],
-        first_start: source(options, first)
+        first_start: bootstrap_flags(options, first)
             .flag("initial-advertise-peer-urls", advertised)
             .flag("initial-cluster-token", token),
         endpoints: Vec::new(),
         replaces: false,
         resolver: None,
         security: security(options),
-        proxying: Proxying::default(),
+        proxying: ProxyConfig::default(),
         environment_proxy: EnvironmentProxy::default(),
         strict_reconfig_check: false,
         force_new_cluster: false,
         etcd_dir: None,
-        gate: Gate::default(),
-        limits: config::Limits::default(),
-        storage: Storage::default(),
-        v3: config::V3::default(),
+        gate: OriginPolicy::default(),
+        limits: config::ClientLimits::default(),
+        storage: StorageConfig::default(),
+        v3: config::V3Config::default(),
         signed_tokens: None,
         bounds: bounds(options),
         heartbeat_interval: Duration::from_millis(options.heartbeat_ms),

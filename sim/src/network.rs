@@ -1,11 +1,11 @@
 //! The network between hosts: which directions are cut, and how long messages take.
 
-use crate::chance::Chance;
 use crate::options::Options;
+use crate::rng::SimRng;
 
 /// The longest random delay of a message, in nanoseconds. By then, both ends of a connection have
 /// given it up.
-const LONGEST: u64 = 10_000_000_000;
+const MAX_DELAY: u64 = 10_000_000_000;
 
 /// The cuts in force, counted for each direction between two hosts.
 #[derive(Debug)]
@@ -13,15 +13,15 @@ pub(crate) struct Network {
     hosts: usize,
     cuts: Vec<u32>,
     /// Cuts that will heal, by number.
-    open: Vec<(u64, Vec<(usize, usize)>)>,
-    made: u64,
-    pub(crate) delays: Delays,
+    active_cuts: Vec<(u64, Vec<(usize, usize)>)>,
+    last_cut: u64,
+    pub(crate) link: LinkModel,
 }
 
 /// How the network treats messages. Times are in nanoseconds.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Delays {
-    pub(crate) least: u64,
+pub(crate) struct LinkModel {
+    pub(crate) min: u64,
     pub(crate) mean: u64,
     pub(crate) slow_ppm: u64,
     pub(crate) loss_ppm: u64,
@@ -31,15 +31,15 @@ pub(crate) struct Delays {
 
 impl Network {
     pub(crate) fn new(hosts: usize, options: &Options) -> Self {
-        let delays = Delays {
-            least: options.delay_min_us * 1000,
+        let link = LinkModel {
+            min: options.delay_min_us * 1000,
             mean: options.delay_mean_us * 1000,
             slow_ppm: options.slow_ppm,
             loss_ppm: options.loss_ppm,
             duplicate_ppm: options.duplicate_ppm,
             in_order: options.in_order != 0,
         };
-        Self { hosts, cuts: vec![0; hosts * hosts], open: Vec::new(), made: 0, delays }
+        Self { hosts, cuts: vec![0; hosts * hosts], active_cuts: Vec::new(), last_cut: 0, link }
     }
 
     pub(crate) fn is_cut(&self, from: usize, to: usize) -> bool {
@@ -47,7 +47,7 @@ impl Network {
     }
 
     /// Whether the host and some other host are cut off from each other, in one direction or both.
-    pub(crate) fn is_apart(&self, host: usize) -> bool {
+    pub(crate) fn is_partitioned(&self, host: usize) -> bool {
         (0..self.hosts).any(|other| self.is_cut(host, other) || self.is_cut(other, host))
     }
 
@@ -56,37 +56,37 @@ impl Network {
         for (from, to) in &pairs {
             self.cuts[from * self.hosts + to] += 1;
         }
-        self.made += 1;
-        self.open.push((self.made, pairs));
-        self.made
+        self.last_cut += 1;
+        self.active_cuts.push((self.last_cut, pairs));
+        self.last_cut
     }
 
     pub(crate) fn heal(&mut self, number: u64) {
-        if let Some(at) = self.open.iter().position(|(n, _)| *n == number) {
-            for (from, to) in self.open.swap_remove(at).1 {
+        if let Some(at) = self.active_cuts.iter().position(|(n, _)| *n == number) {
+            for (from, to) in self.active_cuts.swap_remove(at).1 {
                 self.cuts[from * self.hosts + to] -= 1;
             }
         }
     }
 
     pub(crate) fn heal_all(&mut self) {
-        self.open.clear();
+        self.active_cuts.clear();
         self.cuts.fill(0);
     }
 
     /// Ends all faults.
-    pub(crate) fn calm(&mut self) {
+    pub(crate) fn end_faults(&mut self) {
         self.heal_all();
-        self.delays.loss_ppm = 0;
-        self.delays.slow_ppm = 0;
-        self.delays.duplicate_ppm = 0;
+        self.link.loss_ppm = 0;
+        self.link.slow_ppm = 0;
+        self.link.duplicate_ppm = 0;
     }
 
     /// Draws how long a message takes, and whether it is one of the slow ones.
-    pub(crate) fn delay(&self, chance: &mut Chance) -> (u64, bool) {
-        let slow = chance.hit(self.delays.slow_ppm);
-        let mean = if slow { self.delays.mean * 1000 } else { self.delays.mean };
-        (self.delays.least + chance.wait(mean).min(LONGEST), slow)
+    pub(crate) fn delay(&self, rng: &mut SimRng) -> (u64, bool) {
+        let slow = rng.hit_ppm(self.link.slow_ppm);
+        let mean = if slow { self.link.mean * 1000 } else { self.link.mean };
+        (self.link.min + rng.exp_delay(mean).min(MAX_DELAY), slow)
     }
 }
 
@@ -96,12 +96,12 @@ mod tests {
     use crate::options::Options;
 
     #[test]
-    fn cuts_of_one_direction_add_up_and_heal_one_by_one() {
+    fn overlapping_cuts_heal_independently() {
         let mut network = Network::new(3, &Options::draw(1));
         let first = network.cut(vec![(0, 1), (1, 0)]);
         let second = network.cut(vec![(0, 1)]);
         assert!(network.is_cut(0, 1) && network.is_cut(1, 0) && !network.is_cut(0, 2));
-        assert!(network.is_apart(1) && !network.is_apart(2));
+        assert!(network.is_partitioned(1) && !network.is_partitioned(2));
         network.heal(first);
         assert!(network.is_cut(0, 1) && !network.is_cut(1, 0));
         network.heal(second);

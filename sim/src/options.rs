@@ -12,7 +12,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::chance::{Chance, Stream};
+use crate::rng::{RngStream, SimRng};
 
 macro_rules! options {
     ($($(#[doc = $doc:literal])+ $name:ident,)+) => {
@@ -267,55 +267,55 @@ options! {
 impl Options {
     /// Draws the options of a seed.
     pub fn draw(seed: u64) -> Self {
-        let mut chance = Chance::new(seed, Stream::Options);
-        let c = &mut chance;
+        let mut source = SimRng::new(seed, RngStream::Options);
+        let rng = &mut source;
         let mut options = Self {
-            members: [3, 3, 3, 3, 5, 5, 1, 7][c.index(8)],
-            spares: [0, 1, 1, 2][c.index(4)],
+            members: [3, 3, 3, 3, 5, 5, 1, 7][rng.index(8)],
+            spares: [0, 1, 1, 2][rng.index(4)],
             safety_ms: 60_000,
             liveness_ms: 40_000,
-            heartbeat_ms: [100, 100, 50, 50][c.index(4)],
-            snapshot_count: [50, 100, 500, 10_000][c.index(4)],
-            catch_up_entries: [1, 10, 100, 1000][c.index(4)],
-            segment_bytes: [16_384, 65_536, 262_144][c.index(3)],
-            batch_us: [0, 50, 500, 5000][c.index(4)],
-            timer_late_us: [0, 100, 2000][c.index(3)],
-            registers: c.between(2, 4),
-            inserters: c.between(2, 3),
-            counters: [0, 2, 3][c.index(3)],
-            ttl_writers: c.below(2),
-            watchers: c.below(3),
-            keys: c.between(1, 4),
-            think_mean_ms: [50, 100, 200][c.index(3)],
-            client_timeout_ms: [1000, 2000, 5000][c.index(3)],
-            delay_min_us: [50, 200, 1000][c.index(3)],
-            delay_mean_us: [100, 1000, 5000][c.index(3)],
-            in_order: c.below(2),
-            disk_op_us: c.between(5, 50),
-            disk_sync_us: [100, 1000, 8000][c.index(3)],
+            heartbeat_ms: [100, 100, 50, 50][rng.index(4)],
+            snapshot_count: [50, 100, 500, 10_000][rng.index(4)],
+            catch_up_entries: [1, 10, 100, 1000][rng.index(4)],
+            segment_bytes: [16_384, 65_536, 262_144][rng.index(3)],
+            batch_us: [0, 50, 500, 5000][rng.index(4)],
+            timer_late_us: [0, 100, 2000][rng.index(3)],
+            registers: rng.between(2, 4),
+            inserters: rng.between(2, 3),
+            counters: [0, 2, 3][rng.index(3)],
+            ttl_writers: rng.below(2),
+            watchers: rng.below(3),
+            keys: rng.between(1, 4),
+            think_mean_ms: [50, 100, 200][rng.index(3)],
+            client_timeout_ms: [1000, 2000, 5000][rng.index(3)],
+            delay_min_us: [50, 200, 1000][rng.index(3)],
+            delay_mean_us: [100, 1000, 5000][rng.index(3)],
+            in_order: rng.below(2),
+            disk_op_us: rng.between(5, 50),
+            disk_sync_us: [100, 1000, 8000][rng.index(3)],
             ..Self::default()
         };
         options.election_ms = options.heartbeat_ms * 10;
-        options.draw_network_faults(c);
-        options.draw_host_faults(c);
-        options.draw_data_faults(c);
-        options.draw_tls_faults(c);
-        options.draw_discovery(c);
-        options.draw_wrong_directories(c);
-        options.draw_descriptors(c);
-        options.draw_corners(c);
-        options.draw_machines(c);
-        options.draw_append_bytes(c);
-        options.draw_v3(c);
-        options.draw_checkpoints(c);
+        options.draw_network_faults(rng);
+        options.draw_host_faults(rng);
+        options.draw_data_faults(rng);
+        options.draw_tls_faults(rng);
+        options.draw_discovery(rng);
+        options.draw_wrong_directories(rng);
+        options.draw_fd_faults(rng);
+        options.draw_corner_cases(rng);
+        options.draw_machines(rng);
+        options.draw_append_bytes(rng);
+        options.draw_v3(rng);
+        options.draw_checkpoints(rng);
         options.v3_lockers = if options.v3_leases > 1 { 3 } else { 0 };
         options.draw_members(seed);
-        options.settled()
+        options.normalized()
     }
 
     /// Turns off options that exclude each other, however they were set.
     #[must_use]
-    pub fn settled(mut self) -> Self {
+    pub fn normalized(mut self) -> Self {
         if self.discovery > 0 {
             self.srv = 0;
             // A member notices a lost poll only at the timeout, and its pauses may have grown by
@@ -339,8 +339,8 @@ impl Options {
         self
     }
 
-    fn draw_network_faults(&mut self, c: &mut Chance) {
-        let mut maybe = |choices: [u64; 4]| if c.coin() { choices[c.index(4)] } else { 0 };
+    fn draw_network_faults(&mut self, rng: &mut SimRng) {
+        let mut maybe = |choices: [u64; 4]| if rng.coin() { choices[rng.index(4)] } else { 0 };
         self.slow_ppm = maybe([100, 1000, 5000, 20_000]);
         self.loss_ppm = maybe([1000, 10_000, 50_000, 100_000]);
         self.duplicate_ppm = maybe([1000, 10_000, 50_000, 200_000]);
@@ -349,11 +349,11 @@ impl Options {
         self.partition_mean_ms = maybe([5000, 10_000, 20_000, 30_000]);
         self.one_way_mean_ms = maybe([5000, 10_000, 20_000, 30_000]);
         self.isolate_mean_ms = maybe([5000, 10_000, 20_000, 30_000]);
-        self.cut_length_ms = c.between(500, 8000);
+        self.cut_length_ms = rng.between(500, 8000);
     }
 
-    fn draw_host_faults(&mut self, c: &mut Chance) {
-        let mut maybe = |choices: [u64; 4]| if c.coin() { choices[c.index(4)] } else { 0 };
+    fn draw_host_faults(&mut self, rng: &mut SimRng) {
+        let mut maybe = |choices: [u64; 4]| if rng.coin() { choices[rng.index(4)] } else { 0 };
         self.power_mean_ms = maybe([4000, 8000, 15_000, 30_000]);
         self.kill_mean_ms = maybe([4000, 8000, 15_000, 30_000]);
         self.all_mean_ms = maybe([20_000, 30_000, 60_000, 60_000]);
@@ -366,64 +366,64 @@ impl Options {
         self.sync_error_ppm = maybe([50, 200, 1000, 3000]);
         self.full_mean_ms = maybe([10_000, 20_000, 30_000, 30_000]);
         self.change_mean_ms = maybe([5000, 10_000, 20_000, 30_000]);
-        self.down_ms = [20, 200, 1000, 5000][c.index(4)];
-        self.pause_length_ms = c.between(100, 4000);
-        self.stall_ms = c.between(20, 2000);
-        self.full_length_ms = c.between(500, 8000);
+        self.down_ms = [20, 200, 1000, 5000][rng.index(4)];
+        self.pause_length_ms = rng.between(100, 4000);
+        self.stall_ms = rng.between(20, 2000);
+        self.full_length_ms = rng.between(500, 8000);
     }
 
-    fn draw_data_faults(&mut self, c: &mut Chance) {
-        let mut maybe = |choices: [u64; 4]| if c.coin() { choices[c.index(4)] } else { 0 };
+    fn draw_data_faults(&mut self, rng: &mut SimRng) {
+        let mut maybe = |choices: [u64; 4]| if rng.coin() { choices[rng.index(4)] } else { 0 };
         self.rot_mean_ms = maybe([10_000, 20_000, 30_000, 60_000]);
         self.misread_mean_ms = maybe([2000, 5000, 10_000, 20_000]);
         self.wipe_mean_ms = maybe([10_000, 20_000, 30_000, 60_000]);
         self.wrong_list_mean_ms = maybe([5000, 10_000, 20_000, 30_000]);
         self.dns_mean_ms = maybe([2000, 5000, 10_000, 20_000]);
-        self.wrong_list_length_ms = c.between(500, 8000);
-        self.addresses = c.below(2);
-        self.dns_length_ms = c.between(500, 8000);
-        self.srv = u64::from(c.below(3) == 0);
-        self.wipe_most = u64::from(c.below(16) == 0);
+        self.wrong_list_length_ms = rng.between(500, 8000);
+        self.addresses = rng.below(2);
+        self.dns_length_ms = rng.between(500, 8000);
+        self.srv = u64::from(rng.below(3) == 0);
+        self.wipe_most = u64::from(rng.below(16) == 0);
     }
 
-    fn draw_tls_faults(&mut self, c: &mut Chance) {
-        self.tls = c.below(2);
+    fn draw_tls_faults(&mut self, rng: &mut SimRng) {
+        self.tls = rng.below(2);
         self.certificate_mean_ms =
-            if c.coin() { [2000, 5000, 10_000, 20_000][c.index(4)] } else { 0 };
-        self.certificate_length_ms = c.between(500, 4000);
+            if rng.coin() { [2000, 5000, 10_000, 20_000][rng.index(4)] } else { 0 };
+        self.certificate_length_ms = rng.between(500, 4000);
     }
 
     /// Draws the faults that give a process a wrong directory, or a directory a wrong process.
-    fn draw_wrong_directories(&mut self, c: &mut Chance) {
-        let mut maybe = |choices: [u64; 4]| if c.coin() { choices[c.index(4)] } else { 0 };
+    fn draw_wrong_directories(&mut self, rng: &mut SimRng) {
+        let mut maybe = |choices: [u64; 4]| if rng.coin() { choices[rng.index(4)] } else { 0 };
         self.swap_mean_ms = maybe([5000, 10_000, 20_000, 30_000]);
         self.twin_mean_ms = maybe([5000, 10_000, 20_000, 30_000]);
         self.old_copy_mean_ms = maybe([4000, 8000, 15_000, 30_000]);
     }
 
-    fn draw_descriptors(&mut self, c: &mut Chance) {
+    fn draw_fd_faults(&mut self, rng: &mut SimRng) {
         self.no_files_mean_ms =
-            if c.coin() { [5000, 10_000, 20_000, 30_000][c.index(4)] } else { 0 };
-        self.no_files_length_ms = c.between(500, 8000);
+            if rng.coin() { [5000, 10_000, 20_000, 30_000][rng.index(4)] } else { 0 };
+        self.no_files_length_ms = rng.between(500, 8000);
     }
 
     /// Draws how a machine goes on after a failed sync, and how slowly it computes.
-    fn draw_machines(&mut self, c: &mut Chance) {
-        self.sync_error_kills = u64::from(c.below(4) > 0);
-        self.compute_ms = [0, 0, 100, 2000][c.index(4)];
+    fn draw_machines(&mut self, rng: &mut SimRng) {
+        self.sync_error_kills = u64::from(rng.below(4) > 0);
+        self.compute_ms = [0, 0, 100, 2000][rng.index(4)];
     }
 
     /// Draws how many entries fit into one message. The writes are so small that by default all fit
     /// into one, and no follower ever lacks more than that.
-    fn draw_append_bytes(&mut self, c: &mut Chance) {
-        self.append_bytes = [0, 0, 0, 0, 600, 600, 4096, 1 << 20][c.index(8)];
+    fn draw_append_bytes(&mut self, rng: &mut SimRng) {
+        self.append_bytes = [0, 0, 0, 0, 600, 600, 4096, 1 << 20][rng.index(8)];
     }
 
     /// Draws whether members use a discovery service, which replaces the list and the SRV records.
-    fn draw_discovery(&mut self, c: &mut Chance) {
-        let (by_service, extra) = (c.below(4) == 0, c.coin());
-        let mean_ms = [0, 0, 5000, 15_000][c.index(4)];
-        let length_ms = c.between(200, 3000);
+    fn draw_discovery(&mut self, rng: &mut SimRng) {
+        let (by_service, extra) = (rng.below(4) == 0, rng.coin());
+        let mean_ms = [0, 0, 5000, 15_000][rng.index(4)];
+        let length_ms = rng.between(200, 3000);
         if by_service && self.srv == 0 {
             self.discovery = 1;
             self.http_fail_ppm /= 10;
@@ -454,7 +454,7 @@ impl Options {
 
     /// Whether the member of a host joins through the discovery service. A member that was added
     /// later does not.
-    pub(crate) const fn goes_by_token(&self, host: usize) -> bool {
+    pub(crate) const fn uses_discovery(&self, host: usize) -> bool {
         self.discovery > 0 && host < self.members as usize
     }
 
@@ -465,13 +465,13 @@ impl Options {
 
     /// The longest time of a computation outside the loop, in nanoseconds. Without faults it is
     /// short.
-    pub(crate) const fn longest_computation(&self, is_calm: bool) -> u64 {
-        let millis = if is_calm || self.compute_ms == 0 { 5 } else { self.compute_ms };
+    pub(crate) const fn max_compute_time(&self, in_liveness: bool) -> u64 {
+        let millis = if in_liveness || self.compute_ms == 0 { 5 } else { self.compute_ms };
         millis * 1_000_000
     }
 
     /// How many members the discovery service has places for.
-    pub(crate) fn places(&self) -> u64 {
+    pub(crate) fn discovery_size(&self) -> u64 {
         self.members.saturating_sub(self.extra).max(1)
     }
 
@@ -511,7 +511,7 @@ impl Options {
     }
 
     /// The settings that turn the `drawn` options into these, for the command that repeats the run.
-    pub fn changes(&self, drawn: &Self) -> Vec<(&'static str, u64)> {
+    pub fn diff(&self, drawn: &Self) -> Vec<(&'static str, u64)> {
         self.values().zip(drawn.values()).filter(|(a, b)| a != b).map(|(a, _)| a).collect()
     }
 }
@@ -537,7 +537,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_seed_always_draws_the_same() {
+    fn seed_always_draws_the_same_options() {
         assert_eq!(Options::draw(5), Options::draw(5));
         assert_ne!(Options::draw(5), Options::draw(6));
     }
@@ -552,19 +552,20 @@ mod tests {
         for name in Options::NAMES {
             assert!(text.contains(&format!("{name}=7")), "{name} in {text}");
         }
-        assert!(options.changes(&Options::draw(1)).len() > Options::NAMES.len() / 2);
+        assert!(options.diff(&Options::draw(1)).len() > Options::NAMES.len() / 2);
         assert!(options.set("members", "0").is_err());
         assert!(options.set("nonsense", "1").is_err());
         assert!(options.set("keys", "many").is_err());
     }
 
     #[test]
-    fn what_does_not_go_together_is_left_out() {
+    fn conflicting_options_are_turned_off() {
         for seed in 0..200 {
             let drawn = Options::draw(seed);
-            assert_eq!(drawn.clone().settled(), drawn, "nothing of the kind is drawn");
+            assert_eq!(drawn.clone().normalized(), drawn, "nothing of the kind is drawn");
         }
-        let by_token = Options { discovery: 1, twin_mean_ms: 5000, ..Options::draw(1) }.settled();
+        let by_token =
+            Options { discovery: 1, twin_mean_ms: 5000, ..Options::draw(1) }.normalized();
         assert_eq!((by_token.twin_mean_ms, by_token.liveness_ms), (0, 120_000));
     }
 

@@ -34,24 +34,24 @@ mod violation;
 pub mod watch;
 
 #[cfg(test)]
-mod double;
+mod fake;
 
 use std::collections::BTreeSet;
 
 use quorate_core::base::id::{CallId, LogId, MemberId};
 use quorate_core::base::note::Note;
 use quorate_core::base::transfer::TransferStatus;
-use quorate_core::cluster::identity::Introduction;
-use quorate_core::interface::{Exit, Stamp, Task, View};
+use quorate_core::interface::{Exit, IndexStamp, Task, View};
+use quorate_core::peer::transfer::FILE_PREFIX;
 use quorate_core::raft::{Body, Message};
-use quorate_core::store;
-use quorate_core::store::{Command, Watch};
-use quorate_core::wire::transfer::FILE_PREFIX;
+use quorate_core::state::cluster::identity::Introduction;
+use quorate_core::state::v2::store;
+use quorate_core::state::v2::store::{Command, Watch};
 
 pub use violation::{Kind, Violation};
 
 use crate::disk::FileSystem;
-use crate::machine::{Machine, Shown};
+use crate::machine::{Machine, ReadResponse};
 use crate::options::Options;
 
 /// The oracles of one run that watch the members.
@@ -66,8 +66,8 @@ pub struct Oracles {
     monotonic: monotonic::MonotonicReads,
     indexes: index_history::IndexHistory,
     events: event_history::EventHistory,
-    watches: watch::Watches,
-    ttl: ttl::Ttl,
+    watches: watch::WatchOracle,
+    ttl: ttl::TtlOracle,
     bootstrap: bootstrap::Bootstrap,
     membership: membership::Membership,
     publications: publications::Publications,
@@ -78,9 +78,9 @@ pub struct Oracles {
     repetition: repetition::Repetition,
     transfers: transfers::Transfers,
     full_disk: full_disk::FullDisk,
-    keyspaces: v3::Keyspaces,
+    v3: v3::V3Oracles,
     /// Whether a restored member has broken a promise that it could no longer know about.
-    untold: bool,
+    undetected_loss: bool,
     /// The true time, in nanoseconds since the start of the run.
     time: u64,
 }
@@ -98,8 +98,8 @@ impl Oracles {
             monotonic: monotonic::MonotonicReads::new(members),
             indexes: index_history::IndexHistory::default(),
             events: event_history::EventHistory::new(members),
-            watches: watch::Watches::default(),
-            ttl: ttl::Ttl::new(members),
+            watches: watch::WatchOracle::default(),
+            ttl: ttl::TtlOracle::new(members),
             bootstrap: bootstrap::Bootstrap::new(members),
             membership: membership::Membership::new(members),
             publications: publications::Publications::new(members),
@@ -110,113 +110,115 @@ impl Oracles {
             repetition: repetition::Repetition::new(members),
             transfers: transfers::Transfers::default(),
             full_disk: full_disk::FullDisk::new(members),
-            keyspaces: v3::Keyspaces::new(members),
-            untold: false,
+            v3: v3::V3Oracles::new(members),
+            undetected_loss: false,
             time: 0,
         }
     }
 
     /// Sets the true time: nanoseconds since the start of the run.
-    pub const fn time_is(&mut self, time: u64) {
+    pub const fn set_time(&mut self, time: u64) {
         self.time = time;
     }
 
     /// Sets what depends on the options of the run: how far clocks may drift, and how long elections
     /// take.
-    pub const fn options_are(&mut self, options: &Options) {
-        self.ttl.clocks_drift(options.drift_ppm);
-        self.keyspaces.clocks_drift(options.drift_ppm);
-        self.keyspaces.election_timeout_is(options.election_ms * 1_000_000);
-        self.quorum_check.election_timeout_is(options.election_ms * 1_000_000);
+    pub const fn set_options(&mut self, options: &Options) {
+        self.ttl.set_drift(options.drift_ppm);
+        self.v3.set_drift(options.drift_ppm);
+        self.v3.set_election_timeout(options.election_ms * 1_000_000);
+        self.quorum_check.set_election_timeout(options.election_ms * 1_000_000);
     }
 
     /// A member emitted a note.
     ///
     /// # Errors
     /// The promise that is broken.
-    pub fn noted<M: Machine>(
+    pub fn on_note<M: Machine>(
         &mut self,
         node: usize,
         machine: &M,
         note: &Note,
     ) -> Result<(), Violation> {
-        self.completeness.noted(node, note);
-        self.full_disk.noted(node, note);
-        self.publications.noted(node, note, self.ledger.last_index());
-        self.copies.noted(node, machine, note)?;
+        self.completeness.on_note(node, note);
+        self.full_disk.on_note(node, note);
+        self.publications.on_note(node, note, self.ledger.last_index());
+        self.copies.on_note(node, machine, note)?;
         match note {
             Note::BecameLeader { term, .. } => {
-                self.ttl.leads(node, *term, self.time);
-                let kept = self.durability.led(node, *term, machine);
-                self.unless_untold(node, kept)?;
-                self.election.leads(node, *term)?;
+                self.ttl.on_elected(node, *term, self.time);
+                let verdict = self.durability.on_elected(node, *term, machine);
+                self.excuse_unaware(node, verdict)?;
+                self.election.on_elected(node, *term)?;
                 if !machine.has_log() {
                     return Ok(());
                 }
-                self.completeness.elected(node, *term, machine, &self.ledger)?;
+                self.completeness.on_elected(node, *term, machine, &self.ledger)?;
             }
             // These notes can come while the member halts. Then there is no log to compare with.
             Note::Committed { .. } | Note::Applied { .. } | Note::SnapshotInstalled { .. }
                 if !machine.has_log() => {}
             Note::Committed { last } => {
-                self.completeness.committed(node, *last)?;
-                self.durability.committed(node, *last, machine);
-                self.ledger.committed(node, *last, machine)?;
+                self.completeness.on_commit(node, *last)?;
+                self.durability.on_commit(node, *last, machine);
+                self.ledger.on_commit(node, *last, machine)?;
             }
             Note::Applied { last, store_index } => {
-                self.bootstrap.applied(node);
+                self.bootstrap.on_apply(node);
                 let from = self.ledger.applied_index(node);
-                self.ledger.applied(node, *last, machine)?;
-                self.ttl.applied(node, self.time, last.index, machine);
-                self.state.applied(node, last.index, *store_index, machine)?;
-                self.keyspaces.applied(node, last.index, self.time, machine)?;
-                membership::Membership::applied(node, machine, self.ledger.configurations())?;
+                self.ledger.on_apply(node, *last, machine)?;
+                self.ttl.on_apply(node, self.time, last.index, machine);
+                self.state.on_apply(node, last.index, *store_index, machine)?;
+                self.v3.on_apply(node, last.index, self.time, machine)?;
+                membership::Membership::on_apply(node, machine, self.ledger.configurations())?;
                 if let Some(history) = machine.history() {
-                    let expired = self.events.applied(node, *store_index, history)?;
+                    let expired = self.events.on_apply(node, *store_index, history)?;
                     if let Some(first) = expired {
                         let (entries, events) = ((from, last.index), (first, *store_index));
-                        self.ttl.expired(node, self.time, entries, events, machine)?;
+                        self.ttl.on_expire(node, self.time, entries, events, machine)?;
                     }
                 }
             }
             Note::SnapshotInstalled { last } => {
-                self.ttl.begins(node);
-                self.bootstrap.applied(node);
-                self.ledger.installed(node, *last)?;
-                self.state.installed(node, last.index, machine)?;
-                membership::Membership::applied(node, machine, self.ledger.configurations())?;
+                self.ttl.on_start(node);
+                self.bootstrap.on_apply(node);
+                self.ledger.on_install(node, *last)?;
+                self.state.on_install(node, last.index, machine)?;
+                membership::Membership::on_apply(node, machine, self.ledger.configurations())?;
             }
             Note::BootDecided { member, cluster, restart } => {
-                self.durability.boot_decided(node, *member, *restart, machine)?;
-                self.membership.lives(node, *member);
-                self.swapped_directories.decided(node, *member);
-                self.bootstrap.decided(node, (*member, *cluster), *restart)?;
+                self.durability.on_boot(node, *member, *restart, machine)?;
+                self.membership.on_boot(node, *member);
+                self.swapped_directories.on_boot(node, *member);
+                self.bootstrap.on_boot(node, (*member, *cluster), *restart)?;
             }
-            Note::BroughtBack => self.durability.brought_back(node),
-            Note::DiskRecovered => self.repetition.has_space(node),
-            Note::Formed => self.bootstrap.formed(node, machine)?,
-            Note::Joined => self.bootstrap.joined(node)?,
+            Note::BroughtBack => self.durability.on_recovered(node),
+            Note::DiskRecovered => self.repetition.on_disk_recovered(node),
+            Note::Formed => self.bootstrap.on_formed(node, machine)?,
+            Note::Joined => self.bootstrap.on_joined(node)?,
             _ => {}
         }
         Ok(())
     }
 
-    /// Checks a note of a member that uses a discovery service. `own` returns the member that
+    /// Checks a note of a member that uses a discovery service. `own_id` returns the member that
     /// belongs on this host. `first` returns the first members to register, as many as the
     /// cluster's size, or none until all have registered.
     ///
     /// # Errors
     /// The promise that is broken.
-    pub fn noted_by_token<M: Machine>(
+    pub fn on_discovery_note<M: Machine>(
         node: usize,
         machine: &M,
         note: &Note,
-        own: impl FnOnce() -> MemberId,
+        own_id: impl FnOnce() -> MemberId,
         first: impl FnOnce() -> BTreeSet<MemberId>,
     ) -> Result<(), Violation> {
         match note {
-            Note::Formed => token::formed(node, &bootstrap::listed(machine).collect(), &first()),
-            Note::DiscoveryFull => token::full(node, own(), &first()),
+            Note::Formed => {
+                token::check_formed(node, &bootstrap::initial_members(machine).collect(), &first())
+            }
+            Note::DiscoveryFull => token::check_full(node, own_id(), &first()),
             _ => Ok(()),
         }
     }
@@ -225,7 +227,7 @@ impl Oracles {
     ///
     /// # Errors
     /// The promise that is broken.
-    pub fn computes<M: Machine>(
+    pub fn on_compute<M: Machine>(
         &mut self,
         node: usize,
         machine: &M,
@@ -237,137 +239,152 @@ impl Oracles {
             Task::Checkpoint(work) if work.is_first() => {}
             _ => return Ok(()),
         }
-        let applied = machine.standing().map_or(0, |now| now.applied);
-        self.state.dumps(node, applied, machine)
+        let applied = machine.raft_status().map_or(0, |status| status.applied);
+        self.state.on_snapshot(node, applied, machine)
     }
 
     /// A snapshot of a term has reached a member.
-    pub fn offered(&mut self, node: usize, term: u64) {
-        self.transfers.offered(node, term);
+    pub fn on_offer(&mut self, node: usize, term: u64) {
+        self.transfers.on_offer(node, term);
     }
 
     /// A member calls another server.
     ///
     /// # Errors
     /// The promise that is broken.
-    pub fn calls<M: Machine>(&self, node: usize, machine: &M, url: &str) -> Result<(), Violation> {
-        match machine.standing() {
-            Some(now) if url.contains(FILE_PREFIX) => self.transfers.fetches(node, now.term),
+    pub fn on_call<M: Machine>(
+        &self,
+        node: usize,
+        machine: &M,
+        url: &str,
+    ) -> Result<(), Violation> {
+        match machine.raft_status() {
+            Some(status) if url.contains(FILE_PREFIX) => self.transfers.on_fetch(node, status.term),
             _ => Ok(()),
         }
     }
 
-    /// A member reports on its download. The simulator has damaged data `damages` times so far.
+    /// A member reports on its download. The simulator has damaged data `corruptions` times so far.
     ///
     /// # Errors
     /// The promise that is broken.
-    pub fn downloads<M: Machine>(
+    pub fn on_download<M: Machine>(
         &mut self,
         node: usize,
         machine: &M,
         status: &TransferStatus,
-        damages: u64,
+        corruptions: u64,
     ) -> Result<(), Violation> {
-        let term = machine.standing().map_or(0, |now| now.term);
-        self.transfers.reported(node, status, term, damages)
+        let term = machine.raft_status().map_or(0, |raft| raft.term);
+        self.transfers.on_status(node, status, term, corruptions)
     }
 
     /// A member sent a message.
     ///
     /// # Errors
     /// The promise that is broken.
-    pub fn sent<M: Machine>(
+    pub fn on_send<M: Machine>(
         &mut self,
         node: usize,
         machine: &M,
         message: &Message,
     ) -> Result<(), Violation> {
-        self.election.sent(node, message)?;
-        self.full_disk.sent(node, message)?;
-        self.matching.sent(node, machine, message)?;
+        self.election.on_send(node, message)?;
+        self.full_disk.on_send(node, message)?;
+        self.matching.on_send(node, machine, message)?;
         if !machine.has_log() {
             return Ok(());
         }
-        self.membership.sent(node, machine, message, self.ledger.configurations())?;
+        self.membership.on_send(node, machine, message, self.ledger.configurations())?;
         if let Body::Snapshot(snapshot) = &message.body {
-            snapshots::sent(node, snapshot, &self.ledger)?;
+            snapshots::on_send(node, snapshot, &self.ledger)?;
         }
-        self.copies.sent(node, machine, message)?;
-        let kept = self.durability.sent(node, machine, message, &self.ledger);
-        self.unless_untold(node, kept)
+        self.copies.on_send(node, machine, message)?;
+        let verdict = self.durability.on_send(node, machine, message, &self.ledger);
+        self.excuse_unaware(node, verdict)
     }
 
     /// Excuses a broken promise of a member that runs on an older copy of its directory, if nobody
     /// has told it so. Later violations may follow from that, and do not count either.
-    fn unless_untold(&mut self, node: usize, kept: Result<(), Violation>) -> Result<(), Violation> {
-        if kept.is_err() && self.copies.is_unaware(node) {
-            self.untold = true;
+    fn excuse_unaware(
+        &mut self,
+        node: usize,
+        verdict: Result<(), Violation>,
+    ) -> Result<(), Violation> {
+        if verdict.is_err() && self.copies.is_unaware(node) {
+            self.undetected_loss = true;
             return Ok(());
         }
-        kept
+        verdict
     }
 
     /// Whether a restored member has broken a promise that it could no longer know about. Later
     /// violations may follow from that.
-    pub const fn is_untold(&self) -> bool {
-        self.untold
+    pub const fn has_undetected_loss(&self) -> bool {
+        self.undetected_loss
     }
 
     /// A member starts.
-    pub fn started(&mut self, node: usize) {
-        self.ttl.begins(node);
-        self.ledger.started(node);
-        self.completeness.started(node);
-        self.state.started(node);
-        self.bootstrap.started(node);
-        self.membership.started(node);
-        self.publications.started(node, self.ledger.last_index());
-        self.quorum_check.started(node);
-        self.copies.started(node);
-        self.swapped_directories.started(node);
-        self.repetition.started(node);
-        self.full_disk.started(node);
-        self.keyspaces.started(node);
+    pub fn on_start(&mut self, node: usize) {
+        self.ttl.on_start(node);
+        self.ledger.on_start(node);
+        self.completeness.on_start(node);
+        self.state.on_start(node);
+        self.bootstrap.on_start(node);
+        self.membership.on_start(node);
+        self.publications.on_start(node, self.ledger.last_index());
+        self.quorum_check.on_start(node);
+        self.copies.on_start(node);
+        self.swapped_directories.on_start(node);
+        self.repetition.on_start(node);
+        self.full_disk.on_start(node);
+        self.v3.on_start(node);
     }
 
     /// The faults have ended.
-    pub const fn calm(&mut self) {
-        self.repetition.calm();
+    pub const fn end_faults(&mut self) {
+        self.repetition.end_faults();
     }
 
     /// A member's process goes on after a pause.
-    pub fn resumed(&mut self, node: usize) {
-        self.quorum_check.resumed(node, self.time);
+    pub fn on_resume(&mut self, node: usize) {
+        self.quorum_check.on_resume(node, self.time);
     }
 
     /// A message is about to reach a member with this `view`; `said` is the sender's introduction.
     /// A message of a peer that the member does not know yet has to wait.
-    pub fn delivered(
+    pub fn on_deliver(
         &mut self,
         node: usize,
         view: Option<&View>,
         message: &Message,
-        said: Introduction,
+        intro: Introduction,
     ) {
-        if is_impostor(view, message.from, said) {
+        if is_impostor(view, message.from, intro) {
             return;
         }
-        let view_of_it = view.filter(|view| view.peers.contains_key(&message.from));
-        self.met(node, view_of_it, message.from, said);
-        self.membership.delivered(node, message, said);
-        self.quorum_check.delivered(node, view, message.from, self.time);
-        self.repetition.delivered(node, message);
-        self.full_disk.delivered(node, message);
+        let known_view = view.filter(|view| view.peers.contains_key(&message.from));
+        self.on_intro(node, known_view, message.from, intro);
+        self.membership.on_deliver(node, message, intro);
+        self.quorum_check.on_deliver(node, view, message.from, self.time);
+        self.repetition.on_deliver(node, message);
+        self.full_disk.on_deliver(node, message);
     }
 
     /// The introduction of `from` is about to reach a member with this `view`. The member ignores
     /// peers that were removed.
-    pub fn met(&mut self, node: usize, view: Option<&View>, from: MemberId, said: Introduction) {
-        if is_impostor(view, from, said) {
+    pub fn on_intro(
+        &mut self,
+        node: usize,
+        view: Option<&View>,
+        from: MemberId,
+        intro: Introduction,
+    ) {
+        if is_impostor(view, from, intro) {
             return;
         }
         if let Some(view) = view.filter(|view| !view.cluster.removed.contains(&from)) {
-            self.copies.told(node, view.said, from, said);
+            self.copies.on_intro(node, view.said, from, intro);
         }
     }
 
@@ -376,134 +393,134 @@ impl Oracles {
     ///
     /// # Errors
     /// The promise that is broken.
-    pub fn handled<M: Machine>(&mut self, node: usize, machine: &M) -> Result<(), Violation> {
-        self.copies.handled(node, machine);
-        self.full_disk.handled(node, machine);
-        let kept = self.durability.handled(node, machine);
-        self.unless_untold(node, kept)?;
-        let (own, known) = (self.membership.member(node), self.ledger.configurations());
-        self.publications.handled(node, own, machine, known)?;
-        self.membership.handled(node, machine, known)
+    pub fn on_handled<M: Machine>(&mut self, node: usize, machine: &M) -> Result<(), Violation> {
+        self.copies.on_handled(node, machine);
+        self.full_disk.on_handled(node, machine);
+        let verdict = self.durability.on_handled(node, machine);
+        self.excuse_unaware(node, verdict)?;
+        let (own_id, configs) = (self.membership.member(node), self.ledger.configurations());
+        self.publications.on_handled(node, own_id, machine, configs)?;
+        self.membership.on_handled(node, machine, configs)
     }
 
     /// A member has had a turn: it was woken, and has done everything that was due. Call this after
-    /// [`handled`](Self::handled) and [`published`](Self::published).
+    /// [`on_handled`](Self::on_handled) and [`on_publish`](Self::on_publish).
     ///
     /// # Errors
     /// The promise that is broken.
-    pub fn had_turn<M: Machine>(&mut self, node: usize, machine: &M) -> Result<(), Violation> {
-        self.ledger.had_turn(node, machine)?;
-        let (own, known) = (self.membership.member(node), self.ledger.configurations());
-        v3_enabled::had_turn(node, machine, known)?;
-        self.quorum_check.had_turn(node, own, machine, self.time, known)
+    pub fn on_turn<M: Machine>(&mut self, node: usize, machine: &M) -> Result<(), Violation> {
+        self.ledger.on_turn(node, machine)?;
+        let (own_id, configs) = (self.membership.member(node), self.ledger.configurations());
+        v3_enabled::on_turn(node, machine, configs)?;
+        self.quorum_check.on_turn(node, own_id, machine, self.time, configs)
     }
 
     /// A member has saved a snapshot that ends with the entry `last`, in a file among `files`.
     ///
     /// # Errors
     /// The promise that is broken.
-    pub fn saved(&self, node: usize, last: LogId, files: &FileSystem) -> Result<(), Violation> {
-        snapshots::saved(node, last, files, &self.ledger)
+    pub fn on_save(&self, node: usize, last: LogId, files: &FileSystem) -> Result<(), Violation> {
+        snapshots::on_save(node, last, files, &self.ledger)
     }
 
     /// A member publishes a view.
     ///
     /// # Errors
     /// The promise that is broken.
-    pub fn published(&mut self, node: usize, view: &View) -> Result<(), Violation> {
-        self.quorum_check.published(node, view, self.time);
-        self.keyspaces.published(node, view, self.time)?;
-        self.swapped_directories.shown(node, view)?;
-        self.incarnations.shown(node, &view.peers, self.ledger.configurations())
+    pub fn on_publish(&mut self, node: usize, view: &View) -> Result<(), Violation> {
+        self.quorum_check.on_publish(node, view, self.time);
+        self.v3.on_publish(node, view, self.time)?;
+        self.swapped_directories.on_publish(node, view)?;
+        self.incarnations.on_publish(node, &view.peers, self.ledger.configurations())
     }
 
     /// A member asks another one for its version.
-    pub fn asks_version(&mut self, node: usize) {
-        self.bootstrap.asks_version(node);
+    pub fn on_version_call(&mut self, node: usize) {
+        self.bootstrap.on_version_call(node);
     }
 
     /// A member asks another one for its member list.
-    pub fn asks_members(&mut self, node: usize, call: CallId) {
-        self.bootstrap.asks(node, call, self.ledger.last_index());
+    pub fn on_members_call(&mut self, node: usize, call: CallId) {
+        self.bootstrap.on_members_call(node, call, self.ledger.last_index());
     }
 
     /// A member answers a request for its member list, from `view`. The answer may still be lost.
-    pub fn said_members(&mut self, to: usize, call: CallId, view: &View) {
-        self.bootstrap.said(to, call, view);
+    pub fn on_members_reply(&mut self, to: usize, call: CallId, view: &View) {
+        self.bootstrap.on_members_reply(to, call, view);
     }
 
-    /// A member's call to another server has ended. `came` says whether an answer arrived.
-    pub fn call_ended(&mut self, node: usize, call: CallId, came: bool) {
-        self.bootstrap.answered(node, call, came);
-        self.keyspaces.call_ended(node, call);
+    /// A member's call to another server has ended. `received` says whether an answer arrived.
+    pub fn on_call_end(&mut self, node: usize, call: CallId, received: bool) {
+        self.bootstrap.on_call_end(node, call, received);
+        self.v3.on_call_end(node, call);
     }
 
     /// A member exits by itself.
     ///
     /// # Errors
     /// The promise that is broken.
-    pub fn halted(&mut self, node: usize, exit: &Exit) -> Result<(), Violation> {
-        self.membership.halted(node, exit, self.ledger.configurations())?;
-        self.bootstrap.halted(node, exit)
+    pub fn on_halt(&mut self, node: usize, exit: &Exit) -> Result<(), Violation> {
+        self.membership.on_halt(node, exit, self.ledger.configurations())?;
+        self.bootstrap.on_halt(node, exit)
     }
 
     /// A member's directory now holds other data, or none.
-    pub fn data_replaced(&mut self, node: usize) {
-        self.bootstrap.replaced(node);
-        self.incarnations.replaced(node);
+    pub fn on_data_replaced(&mut self, node: usize) {
+        self.bootstrap.on_replace(node);
+        self.incarnations.on_replace(node);
     }
 
     /// The directory of a member is replaced by an older copy of itself.
-    pub fn restored(&mut self, node: usize) {
-        self.copies.replaced(node);
-        self.durability.replaced(node);
+    pub fn on_restore(&mut self, node: usize) {
+        self.copies.on_replace(node);
+        self.durability.on_replace(node);
     }
 
     /// A host's member and its data are gone.
-    pub fn vacated(&mut self, node: usize) {
-        self.ledger.vacated(node);
-        self.state.started(node);
-        self.durability.vacated(node);
-        self.monotonic.vacated(node);
-        self.events.vacated(node);
-        self.bootstrap.vacated(node);
-        self.membership.vacated(node);
-        self.copies.vacated(node);
-        self.swapped_directories.vacated(node);
-        self.keyspaces.vacated(node);
-        self.incarnations.replaced(node);
+    pub fn on_vacate(&mut self, node: usize) {
+        self.ledger.on_vacate(node);
+        self.state.on_start(node);
+        self.durability.on_vacate(node);
+        self.monotonic.on_vacate(node);
+        self.events.on_vacate(node);
+        self.bootstrap.on_vacate(node);
+        self.membership.on_vacate(node);
+        self.copies.on_vacate(node);
+        self.swapped_directories.on_vacate(node);
+        self.v3.on_vacate(node);
+        self.incarnations.on_replace(node);
     }
 
     /// The directories of two members are swapped, and with them the promises.
-    pub fn swapped(&mut self, a: usize, b: usize) {
-        self.ledger.swapped(a, b);
-        self.durability.swapped(a, b);
-        self.monotonic.swapped(a, b);
-        self.events.swapped(a, b);
-        self.bootstrap.swapped(a, b);
-        self.copies.swapped(a, b);
-        self.swapped_directories.swapped(a, b);
-        self.incarnations.swapped(a, b);
-        self.keyspaces.swapped(a, b);
+    pub fn on_swap(&mut self, a: usize, b: usize) {
+        self.ledger.on_swap(a, b);
+        self.durability.on_swap(a, b);
+        self.monotonic.on_swap(a, b);
+        self.events.on_swap(a, b);
+        self.bootstrap.on_swap(a, b);
+        self.copies.on_swap(a, b);
+        self.swapped_directories.on_swap(a, b);
+        self.incarnations.on_swap(a, b);
+        self.v3.on_swap(a, b);
     }
 
     /// The next process on this host will impersonate another host's member.
-    pub fn twin(&mut self, node: usize) {
-        self.bootstrap.twin(node);
+    pub fn on_twin(&mut self, node: usize) {
+        self.bootstrap.on_twin(node);
     }
 
     /// All data of a member is lost.
-    pub fn wiped(&mut self, node: usize) {
-        self.durability.wiped(node);
+    pub fn on_wipe(&mut self, node: usize) {
+        self.durability.on_wipe(node);
     }
 
     /// A member's process ends, for any reason.
     ///
     /// # Errors
     /// The promise that is broken.
-    pub fn ended<M: Machine>(&mut self, node: usize, machine: &M) -> Result<(), Violation> {
-        self.matching.log(node, machine)?;
-        self.durability.ended(node, &self.ledger);
+    pub fn on_exit<M: Machine>(&mut self, node: usize, machine: &M) -> Result<(), Violation> {
+        self.matching.check_log(node, machine)?;
+        self.durability.on_exit(node, &self.ledger);
         Ok(())
     }
 
@@ -511,53 +528,53 @@ impl Oracles {
     ///
     /// # Errors
     /// The promise that is broken.
-    pub fn shown(
+    pub fn on_read(
         &mut self,
         node: usize,
         request: &Command,
-        shown: &Shown,
+        response: &ReadResponse,
     ) -> Result<(), Violation> {
-        self.monotonic.shown(node, &shown.stamp)?;
-        plain_reads::read(node, &request.path, shown, &self.events)
+        self.monotonic.on_read(node, &response.stamp)?;
+        plain_reads::check_read(node, &request.path, response, &self.events)
     }
 
     /// The highest store index that a member showed or acknowledged.
-    pub fn last_shown(&self, node: usize) -> u64 {
+    pub fn last_read_index(&self, node: usize) -> u64 {
         self.monotonic.last(node)
     }
 
-    /// A member answered a plain read. `before` is the [last store index](Self::last_shown) that it
+    /// A member answered a plain read. `before` is the [last store index](Self::last_read_index) that it
     /// had shown when the client asked.
     ///
     /// # Errors
     /// The promise that is broken.
-    pub fn shown_after(
+    pub fn on_read_after(
         &mut self,
         node: usize,
         before: u64,
         request: &Command,
-        shown: &Shown,
+        response: &ReadResponse,
     ) -> Result<(), Violation> {
-        self.monotonic.shown_after(node, before, &shown.stamp)?;
-        plain_reads::read(node, &request.path, shown, &self.events)
+        self.monotonic.on_read_after(node, before, &response.stamp)?;
+        plain_reads::check_read(node, &request.path, response, &self.events)
     }
 
     /// A member answered a write or quorum read.
-    pub fn acknowledged(&mut self, node: usize, stamp: &Stamp) {
-        self.monotonic.acknowledged(node, stamp);
+    pub fn on_ack(&mut self, node: usize, stamp: &IndexStamp) {
+        self.monotonic.on_ack(node, stamp);
     }
 
     /// A client got the answer to a read or write; `quorum` says whether it came through the log.
     ///
     /// # Errors
     /// The promise that is broken.
-    pub fn answered(
+    pub fn on_response(
         &mut self,
         client: usize,
         quorum: bool,
-        stamp: &Stamp,
+        stamp: &IndexStamp,
     ) -> Result<(), Violation> {
-        self.monotonic.answered(client, quorum, stamp)
+        self.monotonic.on_response(client, quorum, stamp)
     }
 
     /// A member answered a write. `ttl_s` is the time to live that the client asked for, in seconds,
@@ -565,78 +582,86 @@ impl Oracles {
     ///
     /// # Errors
     /// The promise that is broken.
-    pub fn written(
+    pub fn on_write(
         &mut self,
         node: usize,
         ttl_s: Option<u64>,
         called: u64,
-        event: &store::Event,
+        event: &store::StoreEvent,
     ) -> Result<(), Violation> {
-        self.ttl.written(node, ttl_s, called, event)
+        self.ttl.on_write(node, ttl_s, called, event)
     }
 
     /// A client asks to watch.
-    pub fn watch_asked(&mut self, client: usize, request: &Watch) {
-        self.watches.asked(client, request);
+    pub fn on_watch(&mut self, client: usize, request: &Watch) {
+        self.watches.on_request(client, request);
     }
 
     /// A client's watch has begun, at a member whose store index is `at`.
-    pub fn watch_began(&mut self, client: usize, at: u64) {
-        self.watches.began(client, at);
+    pub fn on_watch_begin(&mut self, client: usize, at: u64) {
+        self.watches.on_begin(client, at);
     }
 
     /// A client's watch gets an event.
     ///
     /// # Errors
     /// The promise that is broken.
-    pub fn watch_told(&mut self, client: usize, event: &store::Event) -> Result<(), Violation> {
-        self.watches.told(client, event, &self.events)
+    pub fn on_watch_event(
+        &mut self,
+        client: usize,
+        event: &store::StoreEvent,
+    ) -> Result<(), Violation> {
+        self.watches.on_event(client, event, &self.events)
     }
 
     /// A client's watch is refused with an error of the store.
     ///
     /// # Errors
     /// The promise that is broken.
-    pub fn watch_refused(&mut self, client: usize, error: &store::Error) -> Result<(), Violation> {
-        self.watches.refused(client, error)
+    pub fn on_watch_error(
+        &mut self,
+        client: usize,
+        error: &store::StoreError,
+    ) -> Result<(), Violation> {
+        self.watches.on_error(client, error)
     }
 
     /// A client's watch is over, for any reason.
-    pub fn watch_over(&mut self, client: usize) {
-        self.watches.over(client);
+    pub fn on_watch_end(&mut self, client: usize) {
+        self.watches.on_end(client);
     }
 
     /// The index of an event that the client's watch should have received by now from a member at
     /// the store index `reached`, if there is one.
-    pub fn watch_due(&self, client: usize, reached: u64) -> Option<u64> {
-        self.watches.due(client, reached, &self.events)
+    pub fn missing_event(&self, client: usize, reached: u64) -> Option<u64> {
+        self.watches.missing(client, reached, &self.events)
     }
 
     /// A client saw an event.
     ///
     /// # Errors
     /// The promise that is broken.
-    pub fn saw(&mut self, event: &store::Event) -> Result<(), Violation> {
-        self.indexes.saw(event)
+    pub fn on_event(&mut self, event: &store::StoreEvent) -> Result<(), Violation> {
+        self.indexes.on_event(event)
     }
 
     /// Compares the logs and states of members that should be equal by now.
     ///
     /// # Errors
     /// The promise that is broken.
-    pub fn settled<M: Machine>(&mut self, node: usize, machine: &M) -> Result<(), Violation> {
-        self.matching.log(node, machine)?;
-        if M::IS_SPARING {
-            self.repetition.settled(node)?;
+    pub fn on_converged<M: Machine>(&mut self, node: usize, machine: &M) -> Result<(), Violation> {
+        self.matching.check_log(node, machine)?;
+        if M::AVOIDS_RESENDS {
+            self.repetition.on_converged(node)?;
         }
         let index = self.ledger.applied_index(node);
-        self.keyspaces.settled(node, index, machine)?;
-        self.state.settled(node, index, machine)
+        self.v3.on_converged(node, index, machine)?;
+        self.state.on_converged(node, index, machine)
     }
 
     /// The oracles of the v3 API.
-    pub const fn keyspaces(&mut self) -> &mut v3::Keyspaces {
-        &mut self.keyspaces
+    pub const fn v3(&mut self) -> &mut v3::V3Oracles {
+        &mut self.v3
     }
 
     /// The entries known to be committed.
@@ -645,8 +670,8 @@ impl Oracles {
     }
 
     /// The highest index that a member ever applied, across restarts.
-    pub fn came_to(&self, node: usize) -> u64 {
-        self.ledger.reached(node)
+    pub fn max_applied(&self, node: usize) -> u64 {
+        self.ledger.max_applied(node)
     }
 
     /// The last index that a member applied since its start.
@@ -657,7 +682,7 @@ impl Oracles {
 
 /// Whether the member with this `view` knows the peer `from` by another data directory than the
 /// sender's. It refuses such a sender.
-fn is_impostor(view: Option<&View>, from: MemberId, said: Introduction) -> bool {
+fn is_impostor(view: Option<&View>, from: MemberId, intro: Introduction) -> bool {
     let known = view.and_then(|view| view.peers.get(&from)).map(|known| known.incarnation);
-    known.is_some() && known != said.incarnation
+    known.is_some() && known != intro.incarnation
 }

@@ -7,8 +7,8 @@
 //! removed from it: an entry that cannot apply does nothing, for example because its host is
 //! already down or does not exist.
 
+mod display;
 mod draw;
-mod words;
 
 #[cfg(test)]
 mod tests;
@@ -16,20 +16,20 @@ mod tests;
 use serde::{Deserialize, Serialize};
 
 use crate::disk::rot::Rot;
-use crate::outside::{certificates, discovery, dns::Trouble};
+use crate::external::{certificates, discovery, dns::DnsFault};
 
 /// All faults of a run.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Plan {
     /// How the liveness phase begins.
-    pub calm: Calm,
+    pub calm: LivenessPlan,
     /// The faults, by time.
-    pub faults: Vec<Planned>,
+    pub faults: Vec<TimedFault>,
 }
 
 /// A fault and its time.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Planned {
+pub struct TimedFault {
     /// Microseconds after the start of the run.
     pub at_us: u64,
     /// What happens.
@@ -152,7 +152,7 @@ pub enum Fault {
         /// The host.
         host: usize,
         /// What is wrong.
-        trouble: Trouble,
+        trouble: DnsFault,
         /// Until that ends.
         length_us: u64,
     },
@@ -161,14 +161,14 @@ pub enum Fault {
         /// The host.
         host: usize,
         /// What is wrong.
-        trouble: certificates::Trouble,
+        trouble: certificates::CertFault,
         /// Until that ends.
         length_us: u64,
     },
     /// The discovery service misbehaves.
     Service {
         /// What is wrong.
-        trouble: discovery::Trouble,
+        trouble: discovery::DiscoveryFault,
         /// Until that ends.
         length_us: u64,
     },
@@ -241,7 +241,7 @@ pub enum Change {
         /// The host.
         host: usize,
         /// The peer URL that it is added with.
-        at: At,
+        at: AddUrl,
         /// Whether it has to find out by itself that the cluster exists.
         auto: bool,
     },
@@ -257,7 +257,7 @@ pub enum Change {
 /// The peer URL that a new member is added with.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum At {
+pub enum AddUrl {
     /// Its own.
     Home,
     /// Another member's.
@@ -291,15 +291,15 @@ pub enum Moment {
 }
 
 impl Moment {
-    /// Whether it comes with the next sync of a member; `leads` says whether the member leads.
-    pub(crate) const fn is_at_sync(self, leads: bool) -> bool {
-        matches!((self, leads), (Self::NextSync, _) | (Self::NextLeaderSync, true))
+    /// Whether it comes with the next sync of a member; `is_leader` says whether the member leads.
+    pub(crate) const fn is_at_sync(self, is_leader: bool) -> bool {
+        matches!((self, is_leader), (Self::NextSync, _) | (Self::NextLeaderSync, true))
     }
 }
 
 /// The healthy members of the liveness phase, and what happens to the others.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Calm {
+pub struct LivenessPlan {
     /// Hosts in the order in which they are chosen as healthy.
     pub order: Vec<usize>,
     /// How many stay healthy; a quorum at least.
@@ -352,7 +352,7 @@ impl Fault {
     }
 }
 
-impl Calm {
+impl LivenessPlan {
     /// The hosts that stay healthy among the first `hosts`: at least a quorum, without those that
     /// are `lost`.
     pub fn quorum(&self, hosts: usize, lost: impl Fn(usize) -> bool) -> Vec<usize> {

@@ -17,7 +17,7 @@ use crate::runner::run;
 use crate::scenario::Scenario;
 
 /// The base seeds of the hunts: the first digits of π.
-pub const BASES: [u64; 10] = [
+pub const BASE_SEEDS: [u64; 10] = [
     0x243f_6a88_85a3_08d3,
     0x1319_8a2e_0370_7344,
     0xa409_3822_299f_31d0,
@@ -31,11 +31,11 @@ pub const BASES: [u64; 10] = [
 ];
 
 /// The most seeds that are tried from each base.
-pub const BUDGET: u64 = 300;
+pub const SEED_BUDGET: u64 = 300;
 
 /// The result of a hunt from one base.
 #[derive(Clone, Debug)]
-pub struct Find {
+pub struct Detection {
     /// The oracle that fired; `None` if the budget was spent.
     pub oracle: Option<&'static str>,
     /// How many seeds ran, including the one that found the bug.
@@ -46,26 +46,26 @@ pub struct Find {
 
 /// The results of the hunt for one bug.
 #[derive(Clone, Debug)]
-pub struct Hunt {
+pub struct BugSearch {
     /// The bug.
     pub bug: Bug,
     /// The results, in the order of the bases.
-    pub finds: Vec<Find>,
+    pub detections: Vec<Detection>,
 }
 
 /// Only one bug can be turned on at a time.
-static TURN: Mutex<()> = Mutex::new(());
+static ACTIVE_BUG: Mutex<()> = Mutex::new(());
 
 /// Hunts for a bug from each of `bases`, on `jobs` threads, with at most `budget` seeds for each
 /// base.
-pub fn hunt(bug: Bug, bases: &[u64], budget: u64, jobs: usize) -> Hunt {
-    let _turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
+pub fn search_bug(bug: Bug, bases: &[u64], budget: u64, jobs: usize) -> BugSearch {
+    let _guard = ACTIVE_BUG.lock().unwrap_or_else(PoisonError::into_inner);
     // A panic of a member counts as a find. Its message would only fill the terminal.
     let hook = panic::take_hook();
     panic::set_hook(Box::new(|_| {}));
     choose(Some(bug));
     let next = AtomicUsize::new(0);
-    let finds = Mutex::new(vec![None; bases.len()]);
+    let detections = Mutex::new(vec![None; bases.len()]);
     thread::scope(|scope| {
         for _ in 0..jobs.max(1) {
             scope.spawn(|| {
@@ -73,39 +73,40 @@ pub fn hunt(bug: Bug, bases: &[u64], budget: u64, jobs: usize) -> Hunt {
                     let at = next.fetch_add(1, Ordering::Relaxed);
                     bases.get(at).map(|base| (at, *base))
                 } {
-                    let find = search(base, budget);
-                    finds.lock().expect("no holder of this lock panics")[at] = Some(find);
+                    let detection = search_from(base, budget);
+                    detections.lock().expect("no holder of this lock panics")[at] = Some(detection);
                 }
             });
         }
     });
     choose(None);
     panic::set_hook(hook);
-    let finds = finds.into_inner().expect("no holder of this lock panics");
-    Hunt { bug, finds: finds.into_iter().flatten().collect() }
+    let detections = detections.into_inner().expect("no holder of this lock panics");
+    BugSearch { bug, detections: detections.into_iter().flatten().collect() }
 }
 
-fn search(base: u64, budget: u64) -> Find {
-    let mut find = Find { oracle: None, seeds: 0, simulated_ms: 0 };
-    while find.oracle.is_none() && find.seeds < budget {
-        let seed = base.wrapping_add(find.seeds);
+fn search_from(base: u64, budget: u64) -> Detection {
+    let mut detection = Detection { oracle: None, seeds: 0, simulated_ms: 0 };
+    while detection.oracle.is_none() && detection.seeds < budget {
+        let seed = base.wrapping_add(detection.seeds);
         let report = run::<Node>(&Scenario::draw(seed), false);
-        find.seeds += 1;
-        find.simulated_ms += report.stats.simulated_ms;
-        find.oracle = report.violation.map(|(_, violation)| violation.oracle);
+        detection.seeds += 1;
+        detection.simulated_ms += report.stats.simulated_ms;
+        detection.oracle = report.violation.map(|(_, violation)| violation.oracle);
     }
-    find
+    detection
 }
 
-impl Hunt {
+impl BugSearch {
     /// Whether the bug was found from every base.
     pub fn succeeded(&self) -> bool {
-        self.finds.iter().all(|find| find.oracle.is_some())
+        self.detections.iter().all(|detection| detection.oracle.is_some())
     }
 
     /// The oracles that fired, the most frequent first.
     pub fn oracles(&self) -> Vec<&'static str> {
-        let fired: Vec<&str> = self.finds.iter().filter_map(|find| find.oracle).collect();
+        let fired: Vec<&str> =
+            self.detections.iter().filter_map(|detection| detection.oracle).collect();
         let times = |oracle: &str| fired.iter().filter(|other| **other == oracle).count();
         let mut oracles = fired.clone();
         oracles.sort_by_key(|oracle| (std::cmp::Reverse(times(oracle)), *oracle));
@@ -115,39 +116,39 @@ impl Hunt {
 
     /// The median and the greatest number of seeds.
     pub fn seeds(&self) -> (u64, u64) {
-        median_and_most(self.finds.iter().map(|find| find.seeds).collect())
+        median_and_max(self.detections.iter().map(|detection| detection.seeds).collect())
     }
 
     /// The median and the greatest simulated time, in milliseconds.
     pub fn simulated_ms(&self) -> (u64, u64) {
-        median_and_most(self.finds.iter().map(|find| find.simulated_ms).collect())
+        median_and_max(self.detections.iter().map(|detection| detection.simulated_ms).collect())
     }
 }
 
 /// For an even number of values, the lower middle one is the median.
-fn median_and_most(mut values: Vec<u64>) -> (u64, u64) {
+fn median_and_max(mut values: Vec<u64>) -> (u64, u64) {
     values.sort_unstable();
     let middle = values.len().saturating_sub(1) / 2;
     (values.get(middle).copied().unwrap_or(0), values.last().copied().unwrap_or(0))
 }
 
 /// A row of the table that `sim-planted` prints.
-impl fmt::Display for Hunt {
+impl fmt::Display for BugSearch {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let hours = |ms: u64| format!("{}.{:02}", ms / 3_600_000, ms % 3_600_000 / 36_000);
         let oracles: Vec<String> = self.oracles().iter().map(|o| format!("`{o}`")).collect();
-        let (seeds, most) = self.seeds();
+        let (seeds, max) = self.seeds();
         let (time, longest) = self.simulated_ms();
-        let missed = self.finds.iter().filter(|find| find.oracle.is_none()).count();
+        let missed = self.detections.iter().filter(|detection| detection.oracle.is_none()).count();
         write!(f, "| `{:?}` | {} | {} ", self.bug, self.bug.what(), oracles.join(", "))?;
         if missed > 0 {
             write!(f, "(missed from {missed} bases) ")?;
         }
-        write!(f, "| {seeds} ({most}) | {} ({}) |", hours(time), hours(longest))
+        write!(f, "| {seeds} ({max}) | {} ({}) |", hours(time), hours(longest))
     }
 }
 
 /// The head of the table that `sim-planted` prints.
-pub const TABLE_HEAD: &str = "\
+pub const TABLE_HEADER: &str = "\
 | bug | what is wrong | found by | seeds | simulated hours |
 |---|---|---|---|---|";

@@ -3,8 +3,8 @@
 //! Both worlds write to it. The event log of a replay and the timeline read it. Without a
 //! recording, events are not even created.
 
+mod describe;
 mod text;
-mod words;
 
 use std::fmt::Debug;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -12,25 +12,25 @@ use std::sync::{Arc, Mutex, PoisonError};
 use quorate_core::base::note::Note;
 use quorate_core::raft::Message;
 
-pub use text::Line;
+pub use text::TraceLine;
 
 use crate::plan::Fault;
-use crate::workload::{Asked, Outcome};
+use crate::workload::{Outcome, V2Op};
 
 /// An event.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Recorded {
+pub struct TraceEntry {
     /// When, in nanoseconds of simulated time.
     pub time: u64,
     /// To which member or client.
-    pub who: Who,
+    pub actor: Actor,
     /// What.
-    pub what: What,
+    pub event: Traced,
 }
 
 /// What an event happens to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Who {
+pub enum Actor {
     /// The world as a whole.
     World,
     /// The member with this number.
@@ -41,13 +41,13 @@ pub enum Who {
 
 /// What happens.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum What {
+pub enum Traced {
     /// A process starts. Processes are counted for each host, from 0.
     Start(u32),
     /// The node ends its process, for this reason.
     Halt(String),
     /// A process was killed, lost its power, or has halted.
-    End(&'static str),
+    OpStatus(&'static str),
     /// A process is paused.
     Pause,
     /// It goes on.
@@ -99,9 +99,9 @@ pub enum What {
     /// The request of the client has ended, with or without an answer.
     Answer {
         /// How it ended.
-        end: End,
+        status: OpStatus,
         /// The answer, in words.
-        answer: String,
+        response: String,
     },
     /// A fault of the plan begins.
     Fault(Fault),
@@ -111,7 +111,7 @@ pub enum What {
 
 /// How a request of a client ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum End {
+pub enum OpStatus {
     /// It succeeded.
     Done,
     /// It was answered with an error of the store.
@@ -122,16 +122,16 @@ pub enum End {
     Unknown,
 }
 
-impl What {
+impl Traced {
     /// A client's request.
-    pub fn ask(host: usize, asked: &Asked) -> Self {
-        Self::Ask { host, request: words::asked(asked), watch: matches!(asked, Asked::Watch(_)) }
+    pub fn request(host: usize, op: &V2Op) -> Self {
+        Self::Ask { host, request: describe::op(op), watch: matches!(op, V2Op::Watch(_)) }
     }
 
     /// The end of a client's request.
-    pub fn answer(outcome: &Outcome) -> Self {
-        let (end, answer) = words::outcome(outcome);
-        Self::Answer { end, answer }
+    pub fn response(outcome: &Outcome) -> Self {
+        let (status, response) = describe::outcome(outcome);
+        Self::Answer { status, response }
     }
 }
 
@@ -147,7 +147,7 @@ pub fn brief(value: &impl Debug) -> String {
 
 /// Records events. Clones write to the same recording, so it outlives a world that panics.
 #[derive(Clone, Debug, Default)]
-pub struct Recorder(Option<Arc<Mutex<Vec<Recorded>>>>);
+pub struct Recorder(Option<Arc<Mutex<Vec<TraceEntry>>>>);
 
 impl Recorder {
     /// A recorder that records only if `on`.
@@ -155,26 +155,26 @@ impl Recorder {
         Self(on.then(Arc::default))
     }
 
-    /// Records the event that `what` creates. Does nothing if this recorder is off.
-    pub fn add(&self, time: u64, who: Who, what: impl FnOnce() -> What) {
+    /// Records the event that `event` creates. Does nothing if this recorder is off.
+    pub fn record(&self, time: u64, actor: Actor, event: impl FnOnce() -> Traced) {
         if let Some(all) = &self.0 {
-            let recorded = Recorded { time, who, what: what() };
-            all.lock().unwrap_or_else(PoisonError::into_inner).push(recorded);
+            let entry = TraceEntry { time, actor, event: event() };
+            all.lock().unwrap_or_else(PoisonError::into_inner).push(entry);
         }
     }
 
     /// When the member last sent a message equal to this one, if that was recorded.
     pub fn last_sent(&self, from: usize, like: &Message) -> Option<u64> {
         let all = self.0.as_ref()?.lock().unwrap_or_else(PoisonError::into_inner);
-        let sent = |recorded: &&Recorded| match &recorded.what {
-            What::Send { message, .. } => recorded.who == Who::Node(from) && **message == *like,
+        let sent = |entry: &&TraceEntry| match &entry.event {
+            Traced::Send { message, .. } => entry.actor == Actor::Node(from) && **message == *like,
             _ => false,
         };
-        all.iter().rev().find(sent).map(|recorded| recorded.time)
+        all.iter().rev().find(sent).map(|entry| entry.time)
     }
 
     /// Takes all recorded events.
-    pub fn take(&self) -> Vec<Recorded> {
+    pub fn take(&self) -> Vec<TraceEntry> {
         let lock = |all: &Arc<Mutex<Vec<_>>>| {
             std::mem::take(&mut *all.lock().unwrap_or_else(PoisonError::into_inner))
         };

@@ -41,16 +41,16 @@ impl Regression {
     ///
     /// # Errors
     /// The broken promise, or the counter that the run no longer reaches.
-    pub fn judge(&self, report: &Report) -> Result<(), String> {
+    pub fn check(&self, report: &Report) -> Result<(), String> {
         if let Some((time, violation)) = &report.violation {
             return Err(format!("{violation} at {} ms", time / 1_000_000));
         }
-        for (name, least) in &self.reaches {
+        for (name, min) in &self.reaches {
             match report.stats.values().find(|(counter, _)| counter == name) {
                 None => return Err(format!("there is no counter {name:?}")),
-                Some((_, value)) if value < *least => {
+                Some((_, value)) if value < *min => {
                     return Err(format!(
-                        "{name} is {value}, but must be at least {least}: {}",
+                        "{name} is {value}, but must be at least {min}: {}",
                         report.stats
                     ));
                 }
@@ -70,7 +70,7 @@ mod tests {
     use crate::stats::Stats;
 
     #[test]
-    fn a_run_must_keep_all_promises_and_get_to_what_it_is_about() {
+    fn check_requires_no_violation_and_minimum_counters() {
         let scenario = Scenario::draw(1);
         let text = format!(
             r#"{{"name": "", "found": "", "world": "lockstep", "oracle": "liveness",
@@ -80,17 +80,17 @@ mod tests {
         let mut regression = Regression::from_json(&text).expect("a regression");
         let stats = Stats { leaders: 2, no_space: 1, ..Stats::default() };
         let good = Report { scenario, stats, digest: 0, violation: None, recording: Vec::new() };
-        assert_eq!(regression.judge(&good), Ok(()));
+        assert_eq!(regression.check(&good), Ok(()));
         let mut missed = good.clone();
         missed.stats.no_space = 0;
-        let words = regression.judge(&missed).expect_err("it got nowhere");
-        assert!(words.starts_with("no_space is 0, but must be at least 1"), "{words}");
+        let message = regression.check(&missed).expect_err("it got nowhere");
+        assert!(message.starts_with("no_space is 0, but must be at least 1"), "{message}");
         let mut broken = good.clone();
         broken.violation = Some((5_000_000, Violation::safety("oracle", 1, "wrong".to_owned())));
-        let words = regression.judge(&broken).expect_err("it broke a promise");
-        assert_eq!(words, "oracle at node 1: wrong at 5 ms");
+        let message = regression.check(&broken).expect_err("it broke a promise");
+        assert_eq!(message, "oracle at node 1: wrong at 5 ms");
         regression.reaches.insert("nonsense".to_owned(), 0);
-        assert!(regression.judge(&good).is_err());
+        assert!(regression.check(&good).is_err());
         assert!(Regression::from_json("{}").is_err());
     }
 }

@@ -3,7 +3,7 @@
 use std::any::Any;
 
 use crate::oracle::{Kind, Violation};
-use crate::record::Recorded;
+use crate::record::TraceEntry;
 use crate::scenario::Scenario;
 use crate::stats::Stats;
 
@@ -19,15 +19,15 @@ pub struct Report {
     /// The first broken promise, with the simulated time in nanoseconds.
     pub violation: Option<(u64, Violation)>,
     /// The events in order, if the run was recorded.
-    pub recording: Vec<Recorded>,
+    pub recording: Vec<TraceEntry>,
 }
 
 /// The violation for a member that panicked.
-pub(crate) fn panicked(panic: &(dyn Any + Send)) -> Violation {
+pub(crate) fn panic_violation(panic: &(dyn Any + Send)) -> Violation {
     let text = panic.downcast_ref::<String>().map(String::as_str);
-    let words = text
+    let message = text
         .or_else(|| panic.downcast_ref::<&str>().copied())
         .unwrap_or("a panic without a message");
-    let (kind, oracle, detail) = (Kind::Crash, "no_panic", words.to_owned());
+    let (kind, oracle, detail) = (Kind::Crash, "no_panic", message.to_owned());
     Violation { kind, oracle, node: None, index: None, detail }
 }

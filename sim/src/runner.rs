@@ -15,9 +15,9 @@ use crate::worlds;
 
 /// A run that broke a promise, with its world. Displayed with the commands that repeat it.
 #[derive(Clone, Debug)]
-pub struct Failure(pub worlds::World, pub Report);
+pub struct FailedRun(pub worlds::WorldKind, pub Report);
 
-impl fmt::Display for Failure {
+impl fmt::Display for FailedRun {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self(world, report) = self;
         let Scenario { seed, options, .. } = &report.scenario;
@@ -32,7 +32,7 @@ impl fmt::Display for Failure {
         }
         let mut environment = String::new();
         let mut flags = String::new();
-        for (name, value) in options.changes(&world.options(*seed)) {
+        for (name, value) in options.diff(&world.options(*seed)) {
             environment.push_str(&format!("SIM_{}={value} ", name.to_uppercase()));
             flags.push_str(&format!(" --set {name}={value}"));
         }
@@ -50,18 +50,18 @@ pub fn run<M: Machine>(scenario: &Scenario, record: bool) -> Report {
     World::<M>::new(scenario.clone(), Recorder::new(record)).run()
 }
 
-/// Runs `count` seeds from `first` on, on `jobs` threads, and passes each report to `each`. Stops
-/// early once `each` returns false. `run` runs one seed.
+/// Runs `count` seeds from `first` on, on `jobs` threads, and passes each report to `on_report`. Stops
+/// early once `on_report` returns false. `run` runs one seed.
 pub fn run_many(
     first: u64,
     count: u64,
     jobs: usize,
     run: &(dyn Fn(u64) -> Report + Sync),
-    each: &mut (dyn FnMut(Report) -> bool + Send),
+    on_report: &mut (dyn FnMut(Report) -> bool + Send),
 ) {
     let next = AtomicU64::new(0);
     let stop = AtomicBool::new(false);
-    let each = Mutex::new(each);
+    let on_report = Mutex::new(on_report);
     thread::scope(|scope| {
         for _ in 0..jobs.max(1) {
             scope.spawn(|| {
@@ -71,8 +71,8 @@ pub fn run_many(
                         break;
                     }
                     let report = run(first.wrapping_add(at));
-                    let mut each = each.lock().expect("no holder of this lock panics");
-                    if !each(report) {
+                    let mut on_report = on_report.lock().expect("no holder of this lock panics");
+                    if !on_report(report) {
                         stop.store(true, Ordering::Relaxed);
                     }
                 }
@@ -83,15 +83,15 @@ pub fn run_many(
 
 /// Runs `count` seeds from `first` on, on `jobs` threads, until one breaks a promise.
 pub fn find_failure(
-    world: worlds::World,
+    world: worlds::WorldKind,
     first: u64,
     count: u64,
     jobs: usize,
-) -> Option<Box<Failure>> {
+) -> Option<Box<FailedRun>> {
     let mut failure = None;
     run_many(first, count, jobs, &|seed| world.run(&world.scenario(seed), false), &mut |report| {
         if report.violation.is_some() {
-            failure.get_or_insert_with(|| Box::new(Failure(world, report)));
+            failure.get_or_insert_with(|| Box::new(FailedRun(world, report)));
         }
         failure.is_none()
     });
@@ -102,16 +102,16 @@ pub fn find_failure(
 ///
 /// # Errors
 /// The first run that broke one.
-pub fn sound_runs(
-    world: worlds::World,
+pub fn run_checked(
+    world: worlds::WorldKind,
     count: u64,
     scenario: &(dyn Fn(u64) -> Scenario + Sync),
-) -> Result<Vec<Report>, Box<Failure>> {
+) -> Result<Vec<Report>, Box<FailedRun>> {
     let jobs = thread::available_parallelism().map_or(1, usize::from);
     let (mut reports, mut failure) = (Vec::new(), None);
     run_many(0, count, jobs, &|seed| world.run(&scenario(seed), false), &mut |report| {
         if report.violation.is_some() {
-            failure.get_or_insert_with(|| Box::new(Failure(world, report)));
+            failure.get_or_insert_with(|| Box::new(FailedRun(world, report)));
         } else {
             reports.push(report);
         }

@@ -5,9 +5,9 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::chance::{Chance, Stream};
 use crate::options::Options;
 use crate::plan::Plan;
+use crate::rng::{RngStream, SimRng};
 
 /// The whole input of a run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -29,8 +29,8 @@ impl Scenario {
 
     /// The scenario of a seed with these options. Options that exclude each other are turned off.
     pub fn with(seed: u64, options: Options) -> Self {
-        let options = options.settled();
-        let plan = Plan::draw(&options, &mut Chance::new(seed, Stream::Faults));
+        let options = options.normalized();
+        let plan = Plan::draw(&options, &mut SimRng::new(seed, RngStream::Faults));
         Self { seed, options, plan }
     }
 
@@ -72,7 +72,7 @@ mod tests {
     use super::Scenario;
 
     #[test]
-    fn a_scenario_comes_back_from_its_text() {
+    fn scenario_round_trips_through_json() {
         for seed in [0, 1, u64::MAX] {
             let mut scenario = Scenario::draw(seed);
             assert_eq!(Scenario::from_json(&scenario.to_json()), Ok(scenario.clone()));
@@ -82,7 +82,7 @@ mod tests {
     }
 
     #[test]
-    fn missing_options_are_off_and_unknown_ones_an_error() {
+    fn missing_options_are_zero_and_unknown_ones_are_rejected() {
         let text = r#"{"seed": 1, "options": {"members": 3},
             "plan": {"calm": {"order": [], "healthy": 0, "down": []}, "faults": []}}"#;
         let scenario = Scenario::from_json(text).expect("a scenario");

@@ -14,14 +14,14 @@ use crate::report::Report;
 use crate::scenario::Scenario;
 
 /// How many seeds each candidate gets.
-const SEEDS: u64 = 3;
+const SEEDS_PER_CANDIDATE: u64 = 3;
 
 /// Runs a scenario.
-pub type Run<'a> = &'a dyn Fn(&Scenario) -> Report;
+pub type RunFn<'a> = &'a dyn Fn(&Scenario) -> Report;
 
 /// The result of the search.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Shrunk {
+pub struct ShrinkResult {
     /// The smallest failing scenario that was found, with a seed under which it fails.
     pub scenario: Scenario,
     /// The oracle that fires.
@@ -30,74 +30,74 @@ pub struct Shrunk {
     pub runs: u64,
 }
 
-struct Shrinking<'a> {
-    run: Run<'a>,
-    tell: &'a mut dyn FnMut(String),
+struct Shrinker<'a> {
+    run: RunFn<'a>,
+    log: &'a mut dyn FnMut(String),
     best: Scenario,
-    broken: Broken,
+    sig: Signature,
     /// The simulated time at which the promise is broken, in microseconds.
-    broken_us: u64,
+    failure_us: u64,
     runs: u64,
-    most_runs: u64,
+    max_runs: u64,
 }
 
-/// Reduces a scenario with at most `most_runs` runs, and passes a description of each successful
-/// step to `tell`. Returns `None` if the scenario does not fail.
+/// Reduces a scenario with at most `max_runs` runs, and passes a description of each successful
+/// step to `log`. Returns `None` if the scenario does not fail.
 pub fn shrink(
     scenario: &Scenario,
-    run: Run<'_>,
-    most_runs: u64,
-    tell: &mut dyn FnMut(String),
-) -> Option<Shrunk> {
+    run: RunFn<'_>,
+    max_runs: u64,
+    log: &mut dyn FnMut(String),
+) -> Option<ShrinkResult> {
     let (time, violation) = run(scenario).violation?;
-    tell(format!("{violation}"));
-    let (best, broken) = (scenario.clone(), Broken::of(&violation));
-    let broken_us = time / 1000;
-    let mut shrinking = Shrinking { run, tell, best, broken, broken_us, runs: 1, most_runs };
+    log(format!("{violation}"));
+    let (best, sig) = (scenario.clone(), Signature::of(&violation));
+    let failure_us = time / 1000;
+    let mut shrinker = Shrinker { run, log, best, sig, failure_us, runs: 1, max_runs };
     // A step may become possible again after others.
-    while shrinking.round() && shrinking.runs < most_runs {}
-    let Shrinking { best, broken, runs, .. } = shrinking;
-    Some(Shrunk { scenario: best, oracle: broken.oracle, runs })
+    while shrinker.round() && shrinker.runs < max_runs {}
+    let Shrinker { best, sig, runs, .. } = shrinker;
+    Some(ShrinkResult { scenario: best, oracle: sig.oracle, runs })
 }
 
 /// What two failures must have in common to count as the same.
 #[derive(PartialEq, Eq)]
-struct Broken {
+struct Signature {
     oracle: &'static str,
     /// `None` for a promise of safety. Runs can fail to make progress in many ways, so the text of
     /// a liveness violation counts too, without its numbers.
-    words: Option<String>,
+    message: Option<String>,
 }
 
-impl Broken {
+impl Signature {
     fn of(violation: &Violation) -> Self {
         let is_word = |c: &char| c.is_alphabetic() || *c == ' ';
-        let words = || violation.detail.chars().filter(is_word).collect::<String>();
-        let words = (violation.kind == Kind::Liveness)
-            .then(|| words().split_whitespace().collect::<Vec<_>>().join(" "));
-        Self { oracle: violation.oracle, words }
+        let message = || violation.detail.chars().filter(is_word).collect::<String>();
+        let message = (violation.kind == Kind::Liveness)
+            .then(|| message().split_whitespace().collect::<Vec<_>>().join(" "));
+        Self { oracle: violation.oracle, message }
     }
 }
 
-impl Shrinking<'_> {
+impl Shrinker<'_> {
     /// Tries a candidate, and keeps it if it fails in the same way.
-    fn attempt(&mut self, words: &str, candidate: &Scenario) -> bool {
+    fn try_candidate(&mut self, step: &str, candidate: &Scenario) -> bool {
         if *candidate == self.best {
             return false;
         }
-        for more in 0..SEEDS {
-            if self.runs >= self.most_runs {
+        for offset in 0..SEEDS_PER_CANDIDATE {
+            if self.runs >= self.max_runs {
                 return false;
             }
             self.runs += 1;
             let mut candidate = candidate.clone();
-            candidate.seed = candidate.seed.wrapping_add(more);
+            candidate.seed = candidate.seed.wrapping_add(offset);
             if let Some((time, violation)) = (self.run)(&candidate).violation
-                && Broken::of(&violation) == self.broken
+                && Signature::of(&violation) == self.sig
             {
                 let (runs, faults) = (self.runs, candidate.plan.faults.len());
-                (self.tell)(format!("run {runs:>4}: {words}; {faults} faults are left"));
-                self.broken_us = time / 1000;
+                (self.log)(format!("run {runs:>4}: {step}; {faults} faults are left"));
+                self.failure_us = time / 1000;
                 self.best = candidate;
                 return true;
             }
@@ -106,9 +106,9 @@ impl Shrinking<'_> {
     }
 
     /// Tries a change to the best scenario so far.
-    fn change(&mut self, words: &str, change: impl FnOnce(&mut Scenario)) -> bool {
+    fn try_change(&mut self, step: &str, change: impl FnOnce(&mut Scenario)) -> bool {
         let mut candidate = self.best.clone();
         change(&mut candidate);
-        self.attempt(words, &candidate)
+        self.try_candidate(step, &candidate)
     }
 }

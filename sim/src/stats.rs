@@ -4,10 +4,10 @@ use std::fmt;
 
 use quorate_core::base::disk::Op;
 use quorate_core::base::note::Note;
-use quorate_core::base::transfer::Direction;
-use quorate_core::config::Reached;
-use quorate_core::messages::log::Proposal;
-use quorate_core::store::Action;
+use quorate_core::base::transfer::TransferDirection;
+use quorate_core::config::BoundsReached;
+use quorate_core::proto::log::Proposal;
+use quorate_core::state::v2::store::Action;
 
 use crate::oracle::ledger::Ledger;
 use crate::plan::Fault;
@@ -249,7 +249,7 @@ counters! {
 }
 
 /// The counters of what only clients of the v3 API do.
-pub const OF_V3: [&str; 10] = [
+pub const V3_COUNTERS: [&str; 10] = [
     "written_v3",
     "read_v3",
     "refused_v3",
@@ -264,7 +264,7 @@ pub const OF_V3: [&str; 10] = [
 
 impl Stats {
     /// Counts what a member reported.
-    pub(crate) const fn note(&mut self, note: &Note) {
+    pub(crate) const fn count_note(&mut self, note: &Note) {
         match note {
             Note::BecameLeader { .. } => self.leaders += 1,
             Note::Joined => self.joined += 1,
@@ -273,7 +273,9 @@ impl Stats {
             Note::AllQuorate => self.all_quorate += 1,
             Note::SnapshotSaved { .. } => self.snapshots_saved += 1,
             Note::SnapshotInstalled { .. } => self.snapshots_installed += 1,
-            Note::CheckpointTransfer { direction: Direction::Receiving, status, .. } => {
+            Note::CheckpointTransfer {
+                direction: TransferDirection::Receiving, status, ..
+            } => {
                 self.transfers += 1;
                 self.transfers_interrupted += status.failure.is_some() as u64;
             }
@@ -284,8 +286,8 @@ impl Stats {
     }
 
     /// Counts the bounds that a process has reached.
-    pub(crate) fn reached(&mut self, reached: &Reached) {
-        let Reached { apply_bytes, log_bytes, catch_up_bytes, requests, held_messages, raft } =
+    pub(crate) fn count_limits(&mut self, reached: &BoundsReached) {
+        let BoundsReached { apply_bytes, log_bytes, catch_up_bytes, requests, held_messages, raft } =
             *reached;
         self.held_back += u64::from(raft.inflight);
         self.uncommitted_full += u64::from(raft.uncommitted);
@@ -298,7 +300,7 @@ impl Stats {
     }
 
     /// Counts a sync that has failed.
-    pub(crate) const fn sync_failed(&mut self, op: &Op) {
+    pub(crate) const fn count_sync_error(&mut self, op: &Op) {
         match op {
             Op::SyncDir { .. } => self.dir_sync_errors += 1,
             _ => self.sync_errors += 1,
@@ -307,17 +309,18 @@ impl Stats {
 
     /// Counts the commits of a run whose cluster began with `members` members, and its changes
     /// between one and two voters.
-    pub(crate) fn committed(&mut self, ledger: &Ledger, members: u64) {
+    pub(crate) fn count_commits(&mut self, ledger: &Ledger, members: u64) {
         self.commits = ledger.last_index();
-        let known = ledger.configurations();
-        let times =
-            |change: [usize; 2]| known.voters(members).filter(|voters| *voters == change).count();
+        let configs = ledger.configurations();
+        let times = |change: [usize; 2]| {
+            configs.voter_counts(members).filter(|voters| *voters == change).count()
+        };
         self.grown_to_two = times([1, 2]) as u64;
         self.shrunk_to_one = times([2, 1]) as u64;
     }
 
     /// Counts a fault that cut links in so many directions.
-    pub(crate) fn cut(&mut self, fault: &Fault, directions: usize) {
+    pub(crate) fn count_cut(&mut self, fault: &Fault, directions: usize) {
         match fault {
             Fault::OneWay { .. } => self.one_way_cuts += directions as u64,
             Fault::Isolate { .. } => self.isolations += u64::from(directions > 0),
@@ -326,27 +329,27 @@ impl Stats {
     }
 
     /// Counts the end of a request of the v3 API.
-    pub(crate) const fn answered_v3(&mut self, asked: &v3::Asked, outcome: &v3::Outcome) {
+    pub(crate) const fn count_v3(&mut self, op: &v3::V3Op, outcome: &v3::Outcome) {
         match outcome {
             v3::Outcome::Written { .. } => self.written_v3 += 1,
-            v3::Outcome::Read { .. } if matches!(asked, v3::Asked::Read(_)) => self.read_v3 += 1,
+            v3::Outcome::Read { .. } if matches!(op, v3::V3Op::Read(_)) => self.read_v3 += 1,
             v3::Outcome::Read { .. } => self.plain_reads += 1,
-            v3::Outcome::Lease(Some(_)) if matches!(asked, v3::Asked::KeepAlive(_)) => {
+            v3::Outcome::Lease(Some(_)) if matches!(op, v3::V3Op::KeepAlive(_)) => {
                 self.leases_renewed += 1;
             }
             v3::Outcome::Lease(_) | v3::Outcome::Answered(_) => {}
             v3::Outcome::Refused(_) => self.refused_v3 += 1,
             v3::Outcome::Unknown => self.unknown_v3 += 1,
         }
-        if let (v3::Asked::Write(Proposal::Compaction(_)), v3::Outcome::Written { .. }) =
-            (asked, outcome)
+        if let (v3::V3Op::Write(Proposal::Compaction(_)), v3::Outcome::Written { .. }) =
+            (op, outcome)
         {
             self.compactions += 1;
         }
     }
 
     /// Counts the end of a write or quorum read. Returns true if it was an acknowledged write.
-    pub(crate) fn asked(&mut self, outcome: &Outcome) -> bool {
+    pub(crate) fn count_v2(&mut self, outcome: &Outcome) -> bool {
         match outcome {
             Outcome::Refused => self.refused += 1,
             Outcome::Unknown => self.unknown += 1,

@@ -2,7 +2,7 @@
 
 mod build;
 
-use quorate_core::timeline;
+use quorate_core::tools::timeline;
 
 use crate::report::Report;
 

@@ -10,19 +10,19 @@ mod watcher;
 use std::fmt;
 
 use bytes::Bytes;
-use quorate_core::interface::Stamp;
-use quorate_core::store;
-use quorate_core::store::{Command, Verb, Watch};
+use quorate_core::interface::IndexStamp;
+use quorate_core::state::v2::store;
+use quorate_core::state::v2::store::{Command, Verb, Watch};
 
-use crate::chance::Chance;
-use crate::machine::Shown;
+use crate::machine::ReadResponse;
 use crate::options::Options;
 use crate::oracle::{Kind, Violation};
+use crate::rng::SimRng;
 use crate::stats::Stats;
 
 /// A client's request.
 #[derive(Clone, Debug)]
-pub enum Asked {
+pub enum V2Op {
     /// A write or a quorum read.
     Keys(Command),
     /// A plain read, which the member answers alone.
@@ -39,9 +39,9 @@ pub enum Outcome {
     /// The member answered.
     Answered {
         /// The event, or the store's error.
-        result: Result<store::Event, store::Error>,
+        result: Result<store::StoreEvent, store::StoreError>,
         /// The indexes.
-        stamp: Stamp,
+        stamp: IndexStamp,
     },
     /// The request was certainly not carried out.
     Refused,
@@ -52,13 +52,13 @@ pub enum Outcome {
 /// The requests of one kind of clients.
 pub trait Workload: fmt::Debug + Send {
     /// The client's next request.
-    fn next(&mut self, client: usize, chance: &mut Chance) -> Asked;
+    fn next(&mut self, client: usize, rng: &mut SimRng) -> V2Op;
 
     /// Takes the outcome of the client's last request, made at `called` and ended at `now`.
     ///
     /// # Errors
     /// An answer that can never be right.
-    fn ended(
+    fn on_outcome(
         &mut self,
         client: usize,
         called: u64,
@@ -70,13 +70,17 @@ pub trait Workload: fmt::Debug + Send {
     ///
     /// # Errors
     /// An event that can never be right.
-    fn event(&mut self, _client: usize, _event: &store::Event) -> Result<(), Violation> {
+    fn on_event(&mut self, _client: usize, _event: &store::StoreEvent) -> Result<(), Violation> {
         Ok(())
     }
 
     /// Describes what a healthy cluster should have done by now. `now` is the clock by which the
     /// leader counts times to live, in Unix nanoseconds; `read` reads from the leader.
-    fn owes(&self, _now: i64, _read: &dyn Fn(&Command) -> Option<Shown>) -> Option<String> {
+    fn overdue(
+        &self,
+        _now: i64,
+        _read: &dyn Fn(&Command) -> Option<ReadResponse>,
+    ) -> Option<String> {
         None
     }
 
@@ -88,7 +92,7 @@ pub trait Workload: fmt::Debug + Send {
     fn finish(
         &mut self,
         stats: &mut Stats,
-        read: &dyn Fn(&Command) -> Option<Shown>,
+        read: &dyn Fn(&Command) -> Option<ReadResponse>,
     ) -> Result<(), Violation>;
 }
 
@@ -99,19 +103,20 @@ pub fn all<C>(
     new: impl Fn(usize, usize) -> C,
 ) -> (Vec<Box<dyn Workload>>, Vec<C>) {
     let (workloads, counts): (Vec<Box<dyn Workload>>, Vec<u64>) =
-        counted(options).into_iter().unzip();
+        with_client_counts(options).into_iter().unzip();
     let clients = counts.into_iter().enumerate();
-    let clients = clients.flat_map(|(work, count)| (0..count as usize).map(move |n| (work, n)));
+    let clients =
+        clients.flat_map(|(workload, count)| (0..count as usize).map(move |n| (workload, n)));
     (workloads, clients.map(|(workload, number)| new(workload, number)).collect())
 }
 
 /// The workloads of a run, each with the number of its clients.
-fn counted(options: &Options) -> Vec<(Box<dyn Workload>, u64)> {
+fn with_client_counts(options: &Options) -> Vec<(Box<dyn Workload>, u64)> {
     vec![
         (Box::new(counter::Counter::new(options)), options.counters),
         (Box::new(register::Registers::new(options)), options.registers),
         (Box::new(unique::Inserts::new(options.inserters)), options.inserters),
-        (Box::new(ttl::Leases::default()), options.ttl_writers),
+        (Box::new(ttl::TtlKeys::default()), options.ttl_writers),
         (Box::new(watcher::Watchers::new(options.watchers)), options.watchers),
     ]
 }
@@ -132,14 +137,14 @@ pub fn method(verb: Verb) -> &'static str {
     }
 }
 
-/// A value: a decimal number. Zeros before it make every fourth one `long` bytes long.
-fn text(value: u64, long: u64) -> String {
-    let width = if value % 4 == 3 { long as usize } else { 0 };
+/// A value: a decimal number. Zeros before it make every fourth one `len` bytes long.
+fn encode_value(value: u64, len: u64) -> String {
+    let width = if value % 4 == 3 { len as usize } else { 0 };
     format!("{value:0width$}")
 }
 
 /// The number in a value: the values of workloads are decimal numbers.
-fn number(value: Option<&Bytes>) -> u64 {
+fn decode_value(value: Option<&Bytes>) -> u64 {
     value.and_then(|v| std::str::from_utf8(v).ok()).and_then(|v| v.parse().ok()).unwrap_or(0)
 }
 

@@ -8,8 +8,8 @@
 //!
 //! The options, the plan, the workloads and the oracles are those of the `lockstep` world.
 
-mod agenda;
 mod clients;
+mod discovery;
 mod disk;
 mod event;
 mod faults;
@@ -21,7 +21,7 @@ mod machine;
 mod platform;
 mod process;
 mod run;
-mod service;
+mod scheduler;
 mod sleep;
 mod state;
 mod tcp;

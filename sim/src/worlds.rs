@@ -11,7 +11,7 @@ use crate::scenario::Scenario;
 
 /// The world in which a scenario runs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum World {
+pub enum WorldKind {
     /// The core alone, on a heap of events.
     #[default]
     Lockstep,
@@ -20,7 +20,7 @@ pub enum World {
     Shell,
 }
 
-impl World {
+impl WorldKind {
     /// All worlds.
     pub const ALL: &[Self] = &[
         Self::Lockstep,
@@ -83,7 +83,7 @@ impl World {
     }
 }
 
-impl fmt::Display for World {
+impl fmt::Display for WorldKind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.name())
     }

@@ -4,9 +4,9 @@ use sim::digests;
 
 /// The gate checks the same file with a release build.
 #[test]
-fn runs_give_the_digests_that_are_written_down() {
-    let runs = digests::check(include_str!("digests.txt")).unwrap_or_else(|words| {
-        panic!("{words}; if a seed is to mean something else now, write them anew and say why")
+fn runs_match_the_recorded_digests() {
+    let runs = digests::check(include_str!("digests.txt")).unwrap_or_else(|message| {
+        panic!("{message}; if a seed is to mean something else now, write them anew and say why")
     });
     assert!(runs >= 8, "only {runs} digests are written down");
 }

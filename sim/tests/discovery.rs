@@ -5,9 +5,9 @@
 //! The swarm draws this only sometimes; here every run has it.
 
 use sim::options::Options;
-use sim::runner::sound_runs;
+use sim::runner::run_checked;
 use sim::scenario::Scenario;
-use sim::worlds::World;
+use sim::worlds::WorldKind;
 
 const RUNS: u64 = 200;
 const WORLD_RUNS: u64 = 40;
@@ -34,8 +34,9 @@ fn options(seed: u64) -> Options {
 }
 
 #[test]
-fn a_token_forms_one_cluster_whatever_fails() {
-    let reports = sound_runs(World::Lockstep, RUNS, &|seed| Scenario::with(seed, options(seed)));
+fn token_forms_one_cluster_despite_faults() {
+    let reports =
+        run_checked(WorldKind::Lockstep, RUNS, &|seed| Scenario::with(seed, options(seed)));
     let reports = reports.unwrap_or_else(|failure| panic!("{failure}"));
     assert_eq!(reports.len() as u64, RUNS);
     let runs_with = |test: &dyn Fn(&sim::stats::Stats) -> bool| {
@@ -43,8 +44,8 @@ fn a_token_forms_one_cluster_whatever_fails() {
     };
     let failing = runs_with(&|stats| stats.http_failed > 0);
     assert!(failing > RUNS / 4, "the service failed in {failing} runs only");
-    let troubled = runs_with(&|stats| stats.service_troubles > 0);
-    assert!(troubled > RUNS / 2, "the service was in trouble in {troubled} runs only");
+    let faulty = runs_with(&|stats| stats.service_troubles > 0);
+    assert!(faulty > RUNS / 2, "the service was in trouble in {faulty} runs only");
     let excluded = runs_with(&|stats| stats.no_place > 0);
     assert!(excluded > RUNS / 5, "somebody was one too many in {excluded} runs only");
     let written = runs_with(&|stats| stats.acknowledged >= 10);
@@ -55,13 +56,13 @@ fn a_token_forms_one_cluster_whatever_fails() {
 /// power. Every member has a place here: members without one would become proxies, and answer with
 /// what others say.
 #[test]
-fn the_shell_forms_one_cluster_through_a_token() {
+fn shell_forms_one_cluster_through_discovery() {
     let scenario = |seed| {
         let mut options = options(seed).for_world();
         options.real_service = seed % 2;
         Scenario::with(seed, options)
     };
-    let reports = sound_runs(World::Shell, WORLD_RUNS, &scenario);
+    let reports = run_checked(WorldKind::Shell, WORLD_RUNS, &scenario);
     let reports = reports.unwrap_or_else(|failure| panic!("{failure}"));
     let runs_with = |test: &dyn Fn(&sim::stats::Stats) -> bool| {
         reports.iter().filter(|report| test(&report.stats)).count() as u64

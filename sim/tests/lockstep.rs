@@ -1,12 +1,12 @@
 //! The swarm: thousands of short runs of the core with faults. None may break a promise.
 //! `SIM_SEED=…` repeats one seed, and `SIM_<OPTION>=…` changes an option.
 
-use sim::chance::parse_seed;
 use sim::report::Report;
-use sim::runner::{Failure, sound_runs};
+use sim::rng::parse_seed;
+use sim::runner::{FailedRun, run_checked};
 use sim::scenario::Scenario;
 use sim::stats::Stats;
-use sim::worlds::World;
+use sim::worlds::WorldKind;
 
 const RUNS: u64 = 1000;
 const FEW_RUNS: u64 = 200;
@@ -17,30 +17,31 @@ const fn percent(share: u64) -> u64 {
 }
 
 fn scenario(seed: u64) -> Scenario {
-    World::Lockstep.scenario_from_environment(seed).expect("SIM_… variables are numbers")
+    WorldKind::Lockstep.scenario_from_environment(seed).expect("SIM_… variables are numbers")
 }
 
-fn one_seed() -> Option<u64> {
+fn seed_from_env() -> Option<u64> {
     std::env::var("SIM_SEED").ok().map(|text| parse_seed(&text).expect("SIM_SEED is a seed"))
 }
 
 #[test]
-fn a_small_swarm_finds_nothing() {
-    if let Some(seed) = one_seed() {
-        let report = World::Lockstep.run(&scenario(seed), false);
-        assert!(report.violation.is_none(), "{}", Failure(World::Lockstep, report));
+fn small_swarm_finds_no_violation() {
+    if let Some(seed) = seed_from_env() {
+        let report = WorldKind::Lockstep.run(&scenario(seed), false);
+        assert!(report.violation.is_none(), "{}", FailedRun(WorldKind::Lockstep, report));
         println!("seed {seed}: {}\ndigest {:016x}", report.stats, report.digest);
         return;
     }
     let reports =
-        sound_runs(World::Lockstep, FEW_RUNS, &scenario).unwrap_or_else(|f| panic!("{f}"));
+        run_checked(WorldKind::Lockstep, FEW_RUNS, &scenario).unwrap_or_else(|f| panic!("{f}"));
     assert_eq!(reports.len() as u64, FEW_RUNS);
 }
 
 #[test]
 #[ignore = "slow: runs in the gate"]
-fn the_swarm_finds_nothing() {
-    let reports = sound_runs(World::Lockstep, RUNS, &scenario).unwrap_or_else(|f| panic!("{f}"));
+fn swarm_finds_no_violation_and_covers_all_counters() {
+    let reports =
+        run_checked(WorldKind::Lockstep, RUNS, &scenario).unwrap_or_else(|f| panic!("{f}"));
     assert_eq!(reports.len() as u64, RUNS);
     let runs_with = |test: &dyn Fn(&Stats) -> bool| {
         reports.iter().filter(|report| test(&report.stats)).count() as u64
@@ -80,12 +81,12 @@ fn the_swarm_finds_nothing() {
                 | "promotions"
                 | "promotions_refused"
         );
-        let least = match (rare, seldom) {
+        let min = match (rare, seldom) {
             (true, _) => 0,
             (_, true) => percent(1),
             _ => percent(5),
         };
-        too_rare.extend((seen < least).then_some((name, seen)));
+        too_rare.extend((seen < min).then_some((name, seen)));
     }
     assert!(too_rare.is_empty(), "these happened in too few runs: {too_rare:?}");
     let undecided = runs_with(&|s| s.undecided > 0);
@@ -95,10 +96,10 @@ fn the_swarm_finds_nothing() {
 }
 
 #[test]
-fn a_seed_gives_the_same_run_again() {
+fn seed_reproduces_the_same_run() {
     for seed in 0..20 {
-        let first = World::Lockstep.run(&scenario(seed), false);
-        assert!(first.violation.is_none(), "{}", Failure(World::Lockstep, first));
-        assert_eq!(first, World::Lockstep.run(&scenario(seed), false));
+        let first = WorldKind::Lockstep.run(&scenario(seed), false);
+        assert!(first.violation.is_none(), "{}", FailedRun(WorldKind::Lockstep, first));
+        assert_eq!(first, WorldKind::Lockstep.run(&scenario(seed), false));
     }
 }

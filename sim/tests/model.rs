@@ -32,7 +32,7 @@ use invariant::{
     STATE_MACHINE_SAFETY,
 };
 use quorate_core::base::id::MemberId;
-use quorate_core::raft::Change;
+use quorate_core::raft::MemberChange;
 use scope::Scope;
 use stateright::{Checker, Expectation, HasDiscoveries, Model as _};
 
@@ -45,15 +45,15 @@ fn explore(name: &str, scope: Scope) {
 }
 
 fn run(name: &str, scope: Scope) {
-    let begun = Instant::now();
+    let started_at = Instant::now();
     let checker = Cluster::new(scope).checker().threads(2).spawn_bfs().join();
     println!(
         "{name}: {} states, {} of one member, {} transitions, depth {}, {:.1} s",
         checker.unique_state_count(),
-        checker.model().table.members(),
+        checker.model().table.member_count(),
         checker.state_count(),
         checker.max_depth(),
-        begun.elapsed().as_secs_f64()
+        started_at.elapsed().as_secs_f64()
     );
     for property in checker.model().properties() {
         let found = checker.discovery(property.name).is_some();
@@ -61,35 +61,35 @@ fn run(name: &str, scope: Scope) {
             Expectation::Sometimes => {
                 assert!(found, "{name}: it never happens that {}", property.name);
             }
-            _ => assert!(!found, "{name}: {}", story(&checker, property.name)),
+            _ => assert!(!found, "{name}: {}", counterexample(&checker, property.name)),
         }
     }
 }
 
 /// How an invariant was broken.
-fn story(checker: &impl Checker<Cluster>, invariant: &'static str) -> String {
+fn counterexample(checker: &impl Checker<Cluster>, invariant: &'static str) -> String {
     let Some(path) = checker.discovery(invariant) else { return format!("{invariant} holds") };
-    let broken = path.last_state().broken.clone().unwrap_or_default();
+    let violation = path.last_state().violation.clone().unwrap_or_default();
     let steps = path.into_actions();
     let steps: Vec<String> = steps.into_iter().map(|a| checker.model().describe(a)).collect();
-    format!("{invariant}: {}\n  {}", broken.1, steps.join("\n  "))
+    format!("{invariant}: {}\n  {}", violation.1, steps.join("\n  "))
 }
 
 /// Explores a scope with a deliberate fault, until the invariant breaks.
 fn must_break(invariant: &'static str, fault: Fault, scope: Scope) {
-    let scope = Scope { fault: Some(fault), only: Some(invariant), ..scope };
+    let scope = Scope { fault: Some(fault), only_invariant: Some(invariant), ..scope };
     let finish = HasDiscoveries::AnyFailures;
     let checker = Cluster::new(scope).checker().finish_when(finish).spawn_bfs().join();
     assert!(checker.discovery(invariant).is_some(), "{fault:?} is not found");
     println!(
         "{fault:?} after {} states: {}",
         checker.unique_state_count(),
-        story(&checker, invariant)
+        counterexample(&checker, invariant)
     );
 }
 
 #[test]
-fn a_scope_of_ones_own() {
+fn own_scope_from_the_environment_is_safe() {
     let Ok(text) = std::env::var("SIM_MODEL") else { return };
     let mut scope = Scope::three();
     scope.set(&text).expect("SIM_MODEL is a scope");
@@ -97,31 +97,31 @@ fn a_scope_of_ones_own() {
 }
 
 #[test]
-fn two_terms_with_crashes() {
+fn raft_is_safe_in_two_terms_with_crashes() {
     let scope = Scope { terms: 2, candidates: 2, crashes: true, ..Scope::three() };
     explore("two terms with crashes", scope);
 }
 
 #[test]
-fn two_terms_with_a_proposal() {
+fn raft_is_safe_in_two_terms_with_a_proposal() {
     let scope = Scope { terms: 2, candidates: 2, proposals: 1, ..Scope::three() };
     explore("two terms with a proposal", scope);
 }
 
 #[test]
-fn one_term_with_crashes_on_a_slow_disk() {
+fn raft_is_safe_with_crashes_on_a_slow_disk() {
     let scope = Scope { proposals: 1, crashes: true, slow_disk: true, ..Scope::three() };
     explore("one term with crashes on a slow disk", scope);
 }
 
 #[test]
-fn pre_votes_and_heartbeats() {
+fn raft_is_safe_with_pre_votes_and_heartbeats() {
     let scope = Scope { pre_vote: true, heartbeats: true, ..Scope::three() };
     explore("pre-votes and heartbeats", scope);
 }
 
 #[test]
-fn logs_that_differ() {
+fn raft_is_safe_with_diverging_logs() {
     let logs = vec![vec![2, 2], vec![2, 3], vec![2]];
     let scope = Scope { logs, terms: 2, candidates: 2, ..Scope::three() };
     explore("logs that differ", scope);
@@ -129,12 +129,12 @@ fn logs_that_differ() {
 
 /// Two voters, and a third member that may be added.
 fn adding() -> Scope {
-    let change = Some(Change::AddVoter(MemberId(3)));
+    let change = Some(MemberChange::AddVoter(MemberId(3)));
     Scope { voters: 2, change, slow_disk: true, ..Scope::three() }
 }
 
 #[test]
-fn a_member_is_added() {
+fn raft_is_safe_when_a_voter_is_added() {
     let scope = Scope { terms: 2, candidates: 2, ..adding() };
     explore("a member is added in two terms", scope);
     let scope = Scope { crashes: true, ..adding() };
@@ -143,76 +143,76 @@ fn a_member_is_added() {
 
 /// The learner receives the log, but neither its votes nor its acknowledgements count.
 #[test]
-fn a_learner_is_added() {
-    let change = Some(Change::AddLearner(MemberId(3)));
+fn raft_is_safe_when_a_learner_is_added() {
+    let change = Some(MemberChange::AddLearner(MemberId(3)));
     let scope = Scope { change, terms: 2, candidates: 2, proposals: 1, ..adding() };
     explore("a learner is added in two terms", Scope { slow_disk: false, ..scope });
     explore("a learner is added while all crash", Scope { change, crashes: true, ..adding() });
 }
 
 #[test]
-fn a_member_is_removed() {
+fn raft_is_safe_when_a_member_is_removed() {
     // This member is the likely leader.
-    let change = Some(Change::Remove(MemberId(1)));
+    let change = Some(MemberChange::Remove(MemberId(1)));
     let scope = Scope { change, terms: 2, candidates: 2, ..Scope::three() };
     explore("a member is removed", scope);
 }
 
 #[test]
-fn messages_before_their_time_are_found() {
+fn message_sent_before_sync_is_detected() {
     must_break(DURABILITY, Fault::NoGates, Scope { slow_disk: true, ..Scope::three() });
 }
 
 #[test]
-fn a_forgotten_vote_is_found() {
+fn forgotten_vote_is_detected() {
     must_break(ELECTION_SAFETY, Fault::ForgetsVote, Scope { crashes: true, ..Scope::three() });
 }
 
 #[test]
-fn a_vote_that_counts_twice_is_found() {
+fn double_counted_vote_is_detected() {
     must_break(ELECTION_SAFETY, Fault::CountsTwice, Scope { slow_disk: true, ..Scope::three() });
 }
 
 #[test]
-fn an_acknowledgement_that_counts_twice_is_found() {
+fn double_counted_acknowledgement_is_detected() {
     must_break(QUORUM_DURABILITY, Fault::CountsTwice, Scope { slow_disk: true, ..Scope::three() });
 }
 
 #[test]
-fn a_disk_that_lies_is_found() {
+fn lying_disk_is_detected() {
     must_break(QUORUM_DURABILITY, Fault::LyingDisk, Scope { slow_disk: true, ..Scope::three() });
 }
 
 #[test]
-fn a_lost_entry_is_found() {
+fn lost_entry_is_detected() {
     let scope = Scope { terms: 2, candidates: 2, crashes: true, ..Scope::three() };
     must_break(LEADER_COMPLETENESS, Fault::LosesTail, scope.clone());
     must_break(STATE_MACHINE_SAFETY, Fault::LosesTail, scope);
 }
 
 #[test]
-fn a_changed_entry_is_found() {
+fn changed_entry_is_detected() {
     must_break(LOG_MATCHING, Fault::ChangesTail, Scope { crashes: true, ..Scope::three() });
 }
 
 #[test]
-fn a_change_of_two_members_at_once_is_found() {
-    let change = Some(Change::Remove(MemberId(3)));
+fn removal_of_two_members_at_once_is_detected() {
+    let change = Some(MemberChange::Remove(MemberId(3)));
     let scope = Scope { change, terms: 2, candidates: 2, proposals: 1, ..Scope::three() };
     must_break(LEADER_COMPLETENESS, Fault::RemovesTwo, scope);
 }
 
 #[test]
-fn a_failed_assertion_is_found() {
+fn failed_assertion_is_detected() {
     let scope = Scope { fault: Some(Fault::Misdelivers), ..Scope::three() };
     let cluster = Cluster::new(scope);
     // Runs on this thread, so that the message of the panic is captured.
     let mut states = cluster.init_states();
-    let broken = (0..3).find_map(|_| {
+    let violation = (0..3).find_map(|_| {
         states = states.iter().flat_map(|state| cluster.next_states(state)).collect();
-        states.iter().find_map(|state| state.broken.clone())
+        states.iter().find_map(|state| state.violation.clone())
     });
-    let (invariant, words) = broken.expect("a message is delivered in three steps");
+    let (invariant, message) = violation.expect("a message is delivered in three steps");
     assert_eq!(invariant, NO_PANIC);
-    assert!(words.contains("addressee"), "{words}");
+    assert!(message.contains("addressee"), "{message}");
 }

@@ -10,42 +10,42 @@ use std::ops::Range;
 use quorate_core::base::time::Now;
 use quorate_core::interface::{Input, Output};
 use quorate_core::node::{MemberCopy, Node};
-use quorate_core::recording::{Head, Recording, Replay, Tape, Veil};
-use quorate_core::storage::dump::Dump;
-use sim::runner::{Failure, run};
+use quorate_core::storage::dump::StateSnapshot;
+use quorate_core::tools::recording::{Recorder, Recording, RecordingHeader, Redactor, Replayer};
+use sim::runner::{FailedRun, run};
 use sim::scenario::Scenario;
-use sim::worlds::World;
-use wrapped::{Wrap, Wrapped};
+use sim::worlds::WorldKind;
+use wrapped::{NodeWrapper, WrappedNode};
 
 const RELEASE: &str = "this one";
 
 /// Replaces the member by a copy of itself now and then.
 #[derive(Default)]
-struct Copying {
+struct CopyingWrapper {
     turns: u32,
 }
 
-impl Copying {
+impl CopyingWrapper {
     /// A copy is made after this many turns.
     const TURNS: u32 = 100;
 }
 
-fn copied(node: &Node) -> Option<Node> {
+fn round_trip(node: &Node) -> Option<Node> {
     let copy = node.copy()?;
-    let state = Dump::decode(&copy.state().encode()).expect("a dump can be read");
+    let state = StateSnapshot::decode(&copy.state().encode()).expect("a dump can be read");
     let read = MemberCopy::decode(&copy.encode(), state).expect("a copy can be read");
     assert_eq!(read.encode(), copy.encode(), "nothing is lost on the way");
     Some(read.into())
 }
 
-impl Wrap for Copying {
+impl NodeWrapper for CopyingWrapper {
     fn handle(&mut self, node: &mut Node, now: Now, input: Input, out: &mut Vec<Output>) {
         let woken = matches!(input, Input::Wake);
         node.handle(now, input, out);
         self.turns += u32::from(woken);
         if woken
             && self.turns >= Self::TURNS
-            && let Some(copy) = copied(node)
+            && let Some(copy) = round_trip(node)
         {
             (*node, self.turns) = (copy, 0);
         }
@@ -54,9 +54,9 @@ impl Wrap for Copying {
 
 /// Records the member, and replays each file as soon as the next one begins.
 #[derive(Default)]
-struct Recorded {
-    veil: Option<Veil>,
-    tape: Option<Tape>,
+struct RecordingWrapper {
+    veil: Option<Redactor>,
+    tape: Option<Recorder>,
     file: Vec<u8>,
     turns: u32,
 }
@@ -66,7 +66,7 @@ thread_local! {
     static REPLAYED: Cell<(u64, u64)> = const { Cell::new((0, 0)) };
 }
 
-impl Recorded {
+impl RecordingWrapper {
     /// A file has at least this many turns.
     const TURNS: u32 = 500;
 
@@ -74,8 +74,8 @@ impl Recorded {
     fn begin(&mut self, node: &Node, now: Now, copy: MemberCopy) {
         let (files, turns) = REPLAYED.get();
         // Half of the members hide the values.
-        let veil = self.veil.get_or_insert_with(|| Veil::new([7; 32], files % 2 == 1)).clone();
-        let head = Head {
+        let veil = self.veil.get_or_insert_with(|| Redactor::new([7; 32], files % 2 == 1)).clone();
+        let head = RecordingHeader {
             release: RELEASE.to_owned(),
             name: String::new(),
             owner: copy.owner(),
@@ -84,20 +84,20 @@ impl Recorded {
             continues: self.tape.is_some(),
         };
         let mut next = Vec::new();
-        let mut tape = Tape::begin(head, copy, veil.clone());
-        tape.take().into_iter().for_each(|piece| piece.write(&veil, &mut next));
+        let mut tape = Recorder::begin(head, copy, veil.clone());
+        tape.take().into_iter().for_each(|chunk| chunk.write(&veil, &mut next));
         if let Some(mut old) = self.tape.replace(tape) {
-            old.take().into_iter().for_each(|piece| piece.write(&veil, &mut self.file));
+            old.take().into_iter().for_each(|chunk| chunk.write(&veil, &mut self.file));
             let read =
                 |file: &[u8]| Recording::read(file.to_vec().into(), RELEASE).expect("a recording");
             let recording = read(&self.file);
-            let mut replay = Replay::begin(&recording).expect("a member");
+            let mut replay = Replayer::begin(&recording).expect("a member");
             for event in recording.events() {
                 replay
                     .play(event.expect("an event"))
                     .unwrap_or_else(|difference| panic!("{difference}"));
             }
-            replay.go_on(&read(&next)).unwrap_or_else(|difference| panic!("{difference}"));
+            replay.resume(&read(&next)).unwrap_or_else(|difference| panic!("{difference}"));
             assert_eq!(replay.node().deadline(), node.deadline());
             REPLAYED.set((files + 1, turns + replay.turns()));
         }
@@ -105,7 +105,7 @@ impl Recorded {
     }
 }
 
-impl Wrap for Recorded {
+impl NodeWrapper for RecordingWrapper {
     fn handle(&mut self, node: &mut Node, now: Now, input: Input, out: &mut Vec<Output>) {
         let woken = matches!(input, Input::Wake);
         if let Some(tape) = &mut self.tape {
@@ -129,24 +129,24 @@ impl Wrap for Recorded {
     }
 }
 
-fn compare<W: Wrap>(seeds: Range<u64>) {
+fn assert_same_runs<W: NodeWrapper>(seeds: Range<u64>) {
     for seed in seeds {
         let scenario = Scenario::draw(seed);
         let expected = run::<Node>(&scenario, false);
-        let wrapped = run::<Wrapped<W>>(&scenario, false);
-        assert!(wrapped.violation.is_none(), "{}", Failure(World::Lockstep, wrapped));
+        let wrapped = run::<WrappedNode<W>>(&scenario, false);
+        assert!(wrapped.violation.is_none(), "{}", FailedRun(WorldKind::Lockstep, wrapped));
         assert_eq!(wrapped, expected, "seed {seed}");
     }
 }
 
 #[test]
-fn a_copy_goes_on_like_the_original() {
-    compare::<Copying>(1000..1010);
+fn copied_member_behaves_like_the_original() {
+    assert_same_runs::<CopyingWrapper>(1000..1010);
 }
 
 #[test]
-fn a_replay_does_what_the_member_did() {
-    compare::<Recorded>(1000..1010);
+fn replay_reproduces_the_recorded_member() {
+    assert_same_runs::<RecordingWrapper>(1000..1010);
     let (files, turns) = REPLAYED.get();
     assert!(files >= 10 && turns >= 5000, "{files} files with {turns} turns");
 }
@@ -154,8 +154,8 @@ fn a_replay_does_what_the_member_did() {
 #[test]
 #[ignore = "slow: runs in the gate"]
 fn many_members_are_copied_and_replayed() {
-    compare::<Copying>(2000..2030);
-    compare::<Recorded>(3000..3060);
+    assert_same_runs::<CopyingWrapper>(2000..2030);
+    assert_same_runs::<RecordingWrapper>(3000..3060);
     let (files, turns) = REPLAYED.get();
     println!("{files} files with {turns} turns");
 }

@@ -5,10 +5,10 @@ use std::fs;
 use std::path::Path;
 
 use sim::regression::Regression;
-use sim::worlds::World;
+use sim::worlds::WorldKind;
 
 #[test]
-fn no_failure_comes_back() {
+fn regression_scenarios_pass() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("regressions");
     let mut paths: Vec<_> = fs::read_dir(&folder)
         .expect("the folder of regressions")
@@ -19,9 +19,9 @@ fn no_failure_comes_back() {
     for path in paths {
         let text = fs::read_to_string(&path).expect("a readable file");
         let regression = Regression::from_json(&text).and_then(|regression| {
-            let report = World::parse(&regression.world)?.run(&regression.scenario, false);
-            regression.judge(&report).map_err(|words| format!("{}: {words}", regression.name))
+            let report = WorldKind::parse(&regression.world)?.run(&regression.scenario, false);
+            regression.check(&report).map_err(|message| format!("{}: {message}", regression.name))
         });
-        regression.unwrap_or_else(|words| panic!("{}: {words}", path.display()));
+        regression.unwrap_or_else(|message| panic!("{}: {message}", path.display()));
     }
 }

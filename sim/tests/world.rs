@@ -6,19 +6,19 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
 
-use sim::chance::parse_seed;
 use sim::report::Report;
-use sim::runner::Failure;
+use sim::rng::parse_seed;
+use sim::runner::FailedRun;
 use sim::scenario::Scenario;
-use sim::stats::{OF_V3, Stats};
-use sim::worlds::World;
+use sim::stats::{Stats, V3_COUNTERS};
+use sim::worlds::WorldKind;
 
 const RUNS: u64 = 145;
 const FEW_RUNS: u64 = 10;
 
 /// Counters that these runs need not reach: what is rare by its nature, and what only the lockstep
 /// world has.
-const RARE: [&str; 20] = [
+const RARE_COUNTERS: [&str; 20] = [
     "undecided",
     "torn_tails",
     "cleared",
@@ -47,10 +47,10 @@ const fn percent(share: u64) -> u64 {
 }
 
 fn scenario(seed: u64) -> Scenario {
-    World::Shell.scenario_from_environment(seed).expect("SIM_… variables are numbers")
+    WorldKind::Shell.scenario_from_environment(seed).expect("SIM_… variables are numbers")
 }
 
-fn one_seed() -> Option<u64> {
+fn seed_from_env() -> Option<u64> {
     std::env::var("SIM_SEED").ok().map(|text| parse_seed(&text).expect("SIM_SEED is a seed"))
 }
 
@@ -67,9 +67,13 @@ fn run_all(runs: u64) -> Vec<Report> {
                         return;
                     }
                     let scenario = scenario(seed);
-                    let report = World::Shell.run(&scenario, false);
-                    assert!(report.violation.is_none(), "{}", Failure(World::Shell, report));
-                    assert_eq!(report, World::Shell.run(&scenario, false), "seed {seed} differs");
+                    let report = WorldKind::Shell.run(&scenario, false);
+                    assert!(report.violation.is_none(), "{}", FailedRun(WorldKind::Shell, report));
+                    assert_eq!(
+                        report,
+                        WorldKind::Shell.run(&scenario, false),
+                        "seed {seed} differs"
+                    );
                     reports.lock().expect("not poisoned").push(report);
                 }
             });
@@ -79,10 +83,10 @@ fn run_all(runs: u64) -> Vec<Report> {
 }
 
 #[test]
-fn a_few_runs_keep_every_promise_and_repeat() {
-    if let Some(seed) = one_seed() {
-        let report = World::Shell.run(&scenario(seed), false);
-        assert!(report.violation.is_none(), "{}", Failure(World::Shell, report));
+fn small_swarm_passes_and_is_deterministic() {
+    if let Some(seed) = seed_from_env() {
+        let report = WorldKind::Shell.run(&scenario(seed), false);
+        assert!(report.violation.is_none(), "{}", FailedRun(WorldKind::Shell, report));
         println!("seed {seed}: {}\ndigest {:016x}", report.stats, report.digest);
         return;
     }
@@ -91,7 +95,7 @@ fn a_few_runs_keep_every_promise_and_repeat() {
 
 #[test]
 #[ignore = "slow: runs in the gate"]
-fn the_world_keeps_every_promise_and_every_run_repeats() {
+fn swarm_passes_is_deterministic_and_covers_counters() {
     let reports = run_all(RUNS);
     let runs_with = |test: &dyn Fn(&Stats) -> bool| {
         reports.iter().filter(|report| test(&report.stats)).count() as u64
@@ -107,9 +111,9 @@ fn the_world_keeps_every_promise_and_every_run_repeats() {
         let seen = runs_with(&|s| s.values().nth(at).is_some_and(|v| v.1 > 0));
         println!("{name} in {seen} runs");
         // This world has no clients of the v3 API.
-        let is_rare = RARE.contains(&name) || OF_V3.contains(&name);
-        let least = if is_rare { 0 } else { percent(2) };
-        too_rare.extend((seen < least).then_some((name, seen)));
+        let is_rare = RARE_COUNTERS.contains(&name) || V3_COUNTERS.contains(&name);
+        let min = if is_rare { 0 } else { percent(2) };
+        too_rare.extend((seen < min).then_some((name, seen)));
     }
     assert!(too_rare.is_empty(), "these happened in too few runs: {too_rare:?}");
 }

@@ -8,16 +8,16 @@ use std::net::{Ipv4Addr, TcpListener};
 use std::sync::atomic::{AtomicU64, Ordering};
 
 /// How many addresses are tried.
-const ATTEMPTS: usize = 100;
+const MAX_ATTEMPTS: usize = 100;
 
 /// A loopback address for one test, with etcd's ports free on it.
 ///
 /// All of 127/8 is this machine. Free ports of 127.0.0.1 do not work: while a member is down, any
 /// outgoing connection may take its port, and the member could not restart.
-pub(crate) fn own_address() -> Ipv4Addr {
+pub(crate) fn unique_address() -> Ipv4Addr {
     static COUNTER: AtomicU64 = AtomicU64::new(0);
     let random = RandomState::new();
-    for _ in 0..ATTEMPTS {
+    for _ in 0..MAX_ATTEMPTS {
         let number = random.hash_one(COUNTER.fetch_add(1, Ordering::Relaxed));
         let [a, b, c, ..] = number.to_be_bytes();
         // Neither 127.0.x.y, which other programs like to use, nor the first or last address of a
@@ -27,18 +27,18 @@ pub(crate) fn own_address() -> Ipv4Addr {
             return address;
         }
     }
-    panic!("no free loopback address found in {ATTEMPTS} attempts");
+    panic!("no free loopback address found in {MAX_ATTEMPTS} attempts");
 }
 
 /// A lock on addresses that are the same in every run. It is held until this is dropped. Test runs
 /// at the same time take turns.
-pub(crate) struct Fixed {
+pub(crate) struct FixedAddressLock {
     _lock: File,
 }
 
-impl Fixed {
+impl FixedAddressLock {
     /// Waits for the lock. Fails if one of the addresses is taken nevertheless.
-    pub(crate) fn claim(addresses: &[&str]) -> Result<Self, String> {
+    pub(crate) fn acquire(addresses: &[&str]) -> Result<Self, String> {
         let path = temp_dir().join("quorate-tests-fixed-addresses.lock");
         // Opening the file for reading is enough for the lock, if another user has created it.
         drop(OpenOptions::new().append(true).create(true).open(&path));

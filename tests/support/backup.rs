@@ -7,8 +7,8 @@ use super::binary;
 use super::cluster::{Cluster, isolate, name};
 
 /// `quorate backup` with these members as endpoints.
-pub(crate) fn backup_command(program: &Path, endpoints: &str, to: &Path) -> Command {
-    let mut command = Command::new(program);
+pub(crate) fn backup_command(executable: &Path, endpoints: &str, to: &Path) -> Command {
+    let mut command = Command::new(executable);
     command.args(["backup", "-endpoints", endpoints, "-to"]).arg(to);
     isolate(&mut command);
     command
@@ -24,7 +24,7 @@ pub(crate) fn restore_command(cluster: &Cluster, member: usize, from: &Path) -> 
         .args(["-name", &name(member), "-data-dir"])
         .arg(cluster.data_dir(member))
         .args(["-initial-advertise-peer-urls", &cluster.peer_url(member)])
-        .args(["-initial-cluster", &cluster.list()]);
+        .args(["-initial-cluster", &cluster.initial_cluster()]);
     isolate(&mut command);
     command
 }

@@ -4,9 +4,9 @@ use std::process::{Command, Stdio};
 
 use tempfile::TempDir;
 
-use super::{Missing, left_out};
+use super::{SkipReason, report_skipped};
 
-const PROGRAM: &str = "chromium";
+const CHROMIUM: &str = "chromium";
 
 /// Chromium, with a profile of its own.
 #[derive(Debug)]
@@ -15,13 +15,13 @@ pub(crate) struct Browser {
 }
 
 impl Browser {
-    /// Chromium. If it is missing, reports that `what` is left out.
-    pub(crate) fn for_test(what: &str) -> Option<Self> {
-        let version = Command::new(PROGRAM).arg("--version").stderr(Stdio::null()).output();
+    /// Chromium. If it is missing, reports that `test` is left out.
+    pub(crate) fn for_test(test: &str) -> Option<Self> {
+        let version = Command::new(CHROMIUM).arg("--version").stderr(Stdio::null()).output();
         if version.is_ok_and(|output| output.status.success()) {
             return Some(Self { profile: tempfile::tempdir().expect("a directory for a profile") });
         }
-        left_out(what, Missing::Program(PROGRAM.to_owned()));
+        report_skipped(test, SkipReason::Program(CHROMIUM.to_owned()));
         None
     }
 
@@ -29,7 +29,7 @@ impl Browser {
     /// then is, as HTML.
     pub(crate) fn open(&self, url: &str) -> String {
         let profile = self.profile.path().display();
-        let output = Command::new(PROGRAM)
+        let output = Command::new(CHROMIUM)
             .args(["--headless=new", "--no-sandbox", "--disable-gpu", "--no-first-run"])
             .args(["--disable-background-networking", "--disable-component-update"])
             .args(["--no-proxy-server", "--virtual-time-budget=3000", "--dump-dom"])

@@ -10,30 +10,30 @@ use rcgen::{
 };
 
 /// The serial number of the next certificate.
-static NEXT: AtomicU64 = AtomicU64::new(1);
+static NEXT_SERIAL: AtomicU64 = AtomicU64::new(1);
 
 /// An authority that signs certificates.
-pub(crate) struct Authority {
+pub(crate) struct TestCa {
     issuer: Issuer<'static, KeyPair>,
     /// Its own certificate, in PEM.
     pub(crate) pem: String,
 }
 
-/// A self-signed certificate without the flag of an authority, and an `Authority` that signs with
+/// A self-signed certificate without the flag of an authority, and an `TestCa` that signs with
 /// its key nevertheless.
-pub(crate) fn alone(names: &[&str]) -> (Authority, Issued) {
+pub(crate) fn self_signed_leaf(names: &[&str]) -> (TestCa, IssuedCert) {
     let names: Vec<String> = names.iter().map(ToString::to_string).collect();
     let mut params = CertificateParams::new(names).expect("names that are names");
-    Valid::Now.limit(&mut params);
+    ValidityPeriod::Current.apply_to(&mut params);
     let key = key();
     let pem = params.self_signed(&key).expect("a key signs").pem();
-    let issued = Issued { certificate: pem.clone(), key: key.serialize_pem(), serial: 0 };
-    (Authority { issuer: Issuer::new(params, key), pem }, issued)
+    let issued = IssuedCert { certificate: pem.clone(), key: key.serialize_pem(), serial: 0 };
+    (TestCa { issuer: Issuer::new(params, key), pem }, issued)
 }
 
 /// A certificate and its key, in PEM.
 #[derive(Clone, Debug)]
-pub(crate) struct Issued {
+pub(crate) struct IssuedCert {
     pub(crate) certificate: String,
     pub(crate) key: String,
     serial: u64,
@@ -41,23 +41,23 @@ pub(crate) struct Issued {
 
 /// When a certificate is valid.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Valid {
+pub(crate) enum ValidityPeriod {
     /// From 2001 to 2200.
-    Now,
+    Current,
     /// Until 2001: expired.
-    Once,
+    Expired,
     /// From 2200: not valid yet.
-    Later,
+    NotYetValid,
 }
 
-impl Authority {
+impl TestCa {
     pub(crate) fn new(name: &str) -> Self {
-        Self::valid(name, Valid::Now)
+        Self::with_validity(name, ValidityPeriod::Current)
     }
 
-    pub(crate) fn valid(name: &str, valid: Valid) -> Self {
+    pub(crate) fn with_validity(name: &str, valid: ValidityPeriod) -> Self {
         let mut params = CertificateParams::default();
-        valid.limit(&mut params);
+        valid.apply_to(&mut params);
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         params.distinguished_name.push(DnType::CommonName, name);
         let key = key();
@@ -66,25 +66,25 @@ impl Authority {
     }
 
     /// Issues a certificate that is valid now, for names and addresses.
-    pub(crate) fn issue(&self, names: &[&str]) -> Issued {
-        self.issue_for(names, Valid::Now)
+    pub(crate) fn issue(&self, names: &[&str]) -> IssuedCert {
+        self.issue_with(names, ValidityPeriod::Current)
     }
 
-    pub(crate) fn issue_for(&self, names: &[&str], valid: Valid) -> Issued {
+    pub(crate) fn issue_with(&self, names: &[&str], validity: ValidityPeriod) -> IssuedCert {
         let names: Vec<String> = names.iter().map(ToString::to_string).collect();
         let mut params = CertificateParams::new(names).expect("names that are names");
         params.distinguished_name.push(DnType::CommonName, "infra");
-        valid.limit(&mut params);
-        let serial = NEXT.fetch_add(1, Ordering::Relaxed);
+        validity.apply_to(&mut params);
+        let serial = NEXT_SERIAL.fetch_add(1, Ordering::Relaxed);
         params.serial_number = Some(SerialNumber::from(serial));
         let key = key();
         let certificate = params.signed_by(&key, &self.issuer).expect("an authority signs");
-        Issued { certificate: certificate.pem(), key: key.serialize_pem(), serial }
+        IssuedCert { certificate: certificate.pem(), key: key.serialize_pem(), serial }
     }
 
     /// The revocation list (CRL) of these certificates, in PEM.
-    pub(crate) fn revoke(&self, revoked: &[&Issued]) -> String {
-        let entry = |issued: &&Issued| RevokedCertParams {
+    pub(crate) fn crl(&self, revoked: &[&IssuedCert]) -> String {
+        let entry = |issued: &&IssuedCert| RevokedCertParams {
             serial_number: SerialNumber::from(issued.serial),
             revocation_time: date_time_ymd(2002, 1, 1),
             reason_code: None,
@@ -104,27 +104,27 @@ impl Authority {
 
     /// Writes its certificate to a file.
     pub(crate) fn write(&self, path: &Path) {
-        replace(path, &self.pem);
+        replace_file(path, &self.pem);
     }
 }
 
-impl Valid {
-    fn limit(self, params: &mut CertificateParams) {
+impl ValidityPeriod {
+    fn apply_to(self, params: &mut CertificateParams) {
         let (from, to) = match self {
-            Self::Now => (2001, 2200),
-            Self::Once => (2000, 2001),
-            Self::Later => (2200, 2201),
+            Self::Current => (2001, 2200),
+            Self::Expired => (2000, 2001),
+            Self::NotYetValid => (2200, 2201),
         };
         params.not_before = date_time_ymd(from, 1, 1);
         params.not_after = date_time_ymd(to, 1, 1);
     }
 }
 
-impl Issued {
+impl IssuedCert {
     /// Writes the certificate to `NAME.pem` and the key to `NAME.key`.
     pub(crate) fn write(&self, dir: &Path, name: &str) {
-        replace(&dir.join(format!("{name}.pem")), &self.certificate);
-        replace(&dir.join(format!("{name}.key")), &self.key);
+        replace_file(&dir.join(format!("{name}.pem")), &self.certificate);
+        replace_file(&dir.join(format!("{name}.key")), &self.key);
     }
 }
 
@@ -133,7 +133,7 @@ fn key() -> KeyPair {
 }
 
 /// Replaces a file atomically, as a careful administrator does.
-pub(crate) fn replace(path: &Path, text: &str) {
+pub(crate) fn replace_file(path: &Path, text: &str) {
     let new = path.with_extension("new");
     fs::write(&new, text).expect("a file is written");
     fs::rename(&new, path).expect("a file is renamed");

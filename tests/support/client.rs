@@ -11,15 +11,15 @@ use ureq::http::{HeaderMap, Request, Response};
 use ureq::tls::{Certificate, ClientCert, PrivateKey, RootCerts, TlsConfig};
 use ureq::{Agent, Body};
 
-use super::certificates::{Authority, Issued};
+use super::certificates::{IssuedCert, TestCa};
 
 /// The timeout of a request. It is longer than the server lets a client wait for a quorum.
-const REQUEST: Duration = Duration::from_secs(20);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
 /// The timeout of a watch.
-pub(crate) const WATCH: Duration = Duration::from_secs(60);
+pub(crate) const WATCH_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Why there was no answer.
-pub(crate) type NoAnswer = ureq::Error;
+pub(crate) type TransportError = ureq::Error;
 
 /// Sends requests. By default each has its own connection, so that none uses the connection of a
 /// killed process.
@@ -30,89 +30,89 @@ pub(crate) struct Client {
 
 /// An answer of any status.
 #[derive(Debug)]
-pub(crate) struct Answer {
+pub(crate) struct TestResponse {
     pub(crate) status: u16,
     pub(crate) body: String,
     headers: HeaderMap,
 }
 
 /// A watch whose headers have arrived.
-pub(crate) struct Watch {
-    pub(crate) head: Answer,
+pub(crate) struct WatchStream {
+    pub(crate) head: TestResponse,
     pub(crate) lines: Box<dyn Iterator<Item = std::io::Result<String>> + Send>,
 }
 
 impl Client {
     pub(crate) fn new() -> Self {
-        Self::with_patience(REQUEST)
+        Self::with_timeout(REQUEST_TIMEOUT)
     }
 
-    /// A client that gives up on a request after `patience`.
-    pub(crate) fn with_patience(patience: Duration) -> Self {
-        Self::with(patience, 0)
+    /// A client that gives up on a request after `timeout`.
+    pub(crate) fn with_timeout(timeout: Duration) -> Self {
+        Self::plain(timeout, 0)
     }
 
     /// A client for many requests to processes that are not killed.
-    pub(crate) fn keeping_connections() -> Self {
-        Self::with(REQUEST, 1)
+    pub(crate) fn pooled() -> Self {
+        Self::plain(REQUEST_TIMEOUT, 1)
     }
 
-    /// A client for TLS. It trusts `authority`, and shows its `own` certificate if it has one.
-    pub(crate) fn secure(authority: &Authority, own: Option<&Issued>) -> Self {
+    /// A client for TLS. It trusts `ca`, and shows its `identity` certificate if it has one.
+    pub(crate) fn with_tls(ca: &TestCa, identity: Option<&IssuedCert>) -> Self {
         let chain = |pem: &str| {
             let certificate = Certificate::from_pem(pem.as_bytes()).expect("a certificate in PEM");
             vec![certificate.to_owned()]
         };
-        let own = own.map(|own| {
-            let key = PrivateKey::from_pem(own.key.as_bytes()).expect("a key in PEM");
-            ClientCert::new_with_certs(&chain(&own.certificate), key)
+        let identity = identity.map(|identity| {
+            let key = PrivateKey::from_pem(identity.key.as_bytes()).expect("a key in PEM");
+            ClientCert::new_with_certs(&chain(&identity.certificate), key)
         });
         let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
         let tls = TlsConfig::builder()
-            .root_certs(RootCerts::from(chain(&authority.pem)))
-            .client_cert(own)
+            .root_certs(RootCerts::from(chain(&ca.pem)))
+            .client_cert(identity)
             .unversioned_rustls_crypto_provider(provider)
             .build();
-        Self::over(tls, REQUEST, 0)
+        Self::build(tls, REQUEST_TIMEOUT, 0)
     }
 
-    fn with(patience: Duration, kept: usize) -> Self {
-        Self::over(TlsConfig::default(), patience, kept)
+    fn plain(timeout: Duration, max_idle: usize) -> Self {
+        Self::build(TlsConfig::default(), timeout, max_idle)
     }
 
-    fn over(tls: TlsConfig, patience: Duration, kept: usize) -> Self {
+    fn build(tls: TlsConfig, timeout: Duration, max_idle: usize) -> Self {
         let config = Agent::config_builder()
             .tls_config(tls)
             .http_status_as_error(false)
             .max_redirects(0)
             .allow_non_standard_methods(true)
             .proxy(None)
-            .max_idle_connections(kept)
-            .timeout_global(Some(patience))
+            .max_idle_connections(max_idle)
+            .timeout_global(Some(timeout))
             .build();
         Self { agent: config.new_agent() }
     }
 
-    pub(crate) fn get(&self, url: &str) -> Result<Answer, NoAnswer> {
-        Answer::read(self.agent.get(url).call()?)
+    pub(crate) fn get(&self, url: &str) -> Result<TestResponse, TransportError> {
+        TestResponse::read(self.agent.get(url).call()?)
     }
 
-    pub(crate) fn head(&self, url: &str) -> Result<Answer, NoAnswer> {
-        Answer::read(self.agent.head(url).call()?)
+    pub(crate) fn head(&self, url: &str) -> Result<TestResponse, TransportError> {
+        TestResponse::read(self.agent.head(url).call()?)
     }
 
-    pub(crate) fn delete(&self, url: &str) -> Result<Answer, NoAnswer> {
-        Answer::read(self.agent.delete(url).call()?)
+    pub(crate) fn delete(&self, url: &str) -> Result<TestResponse, TransportError> {
+        TestResponse::read(self.agent.delete(url).call()?)
     }
 
     /// Like `curl -XPUT -d form`.
-    pub(crate) fn put(&self, url: &str, form: &str) -> Result<Answer, NoAnswer> {
-        Answer::read(self.agent.put(url).content_type(FORM).send(form)?)
+    pub(crate) fn put(&self, url: &str, form: &str) -> Result<TestResponse, TransportError> {
+        TestResponse::read(self.agent.put(url).content_type(FORM_CONTENT_TYPE).send(form)?)
     }
 
     /// Like `curl -XPOST -d form`.
-    pub(crate) fn post(&self, url: &str, form: &str) -> Result<Answer, NoAnswer> {
-        Answer::read(self.agent.post(url).content_type(FORM).send(form)?)
+    pub(crate) fn post(&self, url: &str, form: &str) -> Result<TestResponse, TransportError> {
+        TestResponse::read(self.agent.post(url).content_type(FORM_CONTENT_TYPE).send(form)?)
     }
 
     /// Any request, with any headers.
@@ -122,35 +122,39 @@ impl Client {
         url: &str,
         headers: &BTreeMap<String, String>,
         body: Option<&str>,
-    ) -> Result<Answer, NoAnswer> {
+    ) -> Result<TestResponse, TransportError> {
         let request = builder(method, url, headers);
-        Answer::read(match body {
+        TestResponse::read(match body {
             Some(body) => self.agent.run(request.body(body.to_owned())?)?,
             None => self.agent.run(request.body(())?)?,
         })
     }
 
     /// Like `curl -XGET -d body`.
-    pub(crate) fn get_with_body(&self, url: &str, body: &str) -> Result<Answer, NoAnswer> {
-        Answer::read(self.agent.get(url).force_send_body().send(body)?)
+    pub(crate) fn get_with_body(
+        &self,
+        url: &str,
+        body: &str,
+    ) -> Result<TestResponse, TransportError> {
+        TestResponse::read(self.agent.get(url).force_send_body().send(body)?)
     }
 
     /// Sends a POST whose answer ends only when the client closes it. Returns once the headers have
     /// arrived.
-    pub(crate) fn post_watch(&self, url: &str, body: &str) -> Result<Watch, NoAnswer> {
-        self.post_watch_as(url, &BTreeMap::new(), body)
+    pub(crate) fn post_watch(&self, url: &str, body: &str) -> Result<WatchStream, TransportError> {
+        self.post_watch_with(url, &BTreeMap::new(), body)
     }
 
     /// The same with headers.
-    pub(crate) fn post_watch_as(
+    pub(crate) fn post_watch_with(
         &self,
         url: &str,
         headers: &BTreeMap<String, String>,
         body: &str,
-    ) -> Result<Watch, NoAnswer> {
+    ) -> Result<WatchStream, TransportError> {
         let request = builder("POST", url, headers).body(body.to_owned())?;
-        let config = self.agent.configure_request(request).timeout_global(Some(WATCH));
-        Ok(Watch::of(self.agent.run(config.build())?))
+        let config = self.agent.configure_request(request).timeout_global(Some(WATCH_TIMEOUT));
+        Ok(WatchStream::new(self.agent.run(config.build())?))
     }
 
     /// A POST of any bytes, with any headers.
@@ -159,37 +163,37 @@ impl Client {
         url: &str,
         headers: &BTreeMap<String, String>,
         body: &[u8],
-    ) -> Result<Answer, NoAnswer> {
+    ) -> Result<TestResponse, TransportError> {
         let request = builder("POST", url, headers);
-        Answer::read(self.agent.run(request.body(body.to_vec())?)?)
+        TestResponse::read(self.agent.run(request.body(body.to_vec())?)?)
     }
 
     /// Starts a request whose answer ends only when something has happened, or never.
-    pub(crate) fn begin(
+    pub(crate) fn open_stream(
         &self,
         method: &str,
         url: &str,
         headers: &BTreeMap<String, String>,
-    ) -> Result<Watch, NoAnswer> {
+    ) -> Result<WatchStream, TransportError> {
         let request = builder(method, url, headers).body(())?;
-        let config = self.agent.configure_request(request).timeout_global(Some(WATCH));
-        Ok(Watch::of(self.agent.run(config.build())?))
+        let config = self.agent.configure_request(request).timeout_global(Some(WATCH_TIMEOUT));
+        Ok(WatchStream::new(self.agent.run(config.build())?))
     }
 
     /// Like `curl -XPOST -H 'Content-Type: application/json' -d body`.
-    pub(crate) fn post_json(&self, url: &str, body: &str) -> Result<Answer, NoAnswer> {
-        Answer::read(self.agent.post(url).content_type("application/json").send(body)?)
+    pub(crate) fn post_json(&self, url: &str, body: &str) -> Result<TestResponse, TransportError> {
+        TestResponse::read(self.agent.post(url).content_type("application/json").send(body)?)
     }
 
     /// Like `curl -XPUT -H 'Content-Type: application/json' -d body`.
-    pub(crate) fn put_json(&self, url: &str, body: &str) -> Result<Answer, NoAnswer> {
-        Answer::read(self.agent.put(url).content_type("application/json").send(body)?)
+    pub(crate) fn put_json(&self, url: &str, body: &str) -> Result<TestResponse, TransportError> {
+        TestResponse::read(self.agent.put(url).content_type("application/json").send(body)?)
     }
 
     /// Starts a watch. Returns once the headers have arrived.
-    pub(crate) fn watch(&self, url: &str) -> Result<Watch, NoAnswer> {
-        let request = self.agent.get(url).config().timeout_global(Some(WATCH)).build();
-        Ok(Watch::of(request.call()?))
+    pub(crate) fn watch(&self, url: &str) -> Result<WatchStream, TransportError> {
+        let request = self.agent.get(url).config().timeout_global(Some(WATCH_TIMEOUT)).build();
+        Ok(WatchStream::new(request.call()?))
     }
 }
 
@@ -198,10 +202,10 @@ fn builder(method: &str, url: &str, headers: &BTreeMap<String, String>) -> Build
     headers.iter().fold(request, |request, (name, value)| request.header(name, value))
 }
 
-const FORM: &str = "application/x-www-form-urlencoded";
+const FORM_CONTENT_TYPE: &str = "application/x-www-form-urlencoded";
 
-impl Answer {
-    fn read(response: Response<Body>) -> Result<Self, NoAnswer> {
+impl TestResponse {
+    fn read(response: Response<Body>) -> Result<Self, TransportError> {
         let (parts, body) = response.into_parts();
         let body = body.into_with_config().limit(u64::MAX).read_to_string()?;
         Ok(Self { status: parts.status.as_u16(), body, headers: parts.headers })
@@ -244,16 +248,19 @@ impl Answer {
     }
 }
 
-impl Watch {
-    fn of(response: Response<Body>) -> Self {
+impl WatchStream {
+    fn new(response: Response<Body>) -> Self {
         let (parts, body) = response.into_parts();
-        let head =
-            Answer { status: parts.status.as_u16(), body: String::new(), headers: parts.headers };
+        let head = TestResponse {
+            status: parts.status.as_u16(),
+            body: String::new(),
+            headers: parts.headers,
+        };
         Self { head, lines: Box::new(BufReader::new(body.into_reader()).lines()) }
     }
 
     /// The next event; `None` if the answer has ended or was cut off.
-    pub(crate) fn event_unless_broken(&mut self) -> Option<Value> {
+    pub(crate) fn try_next_event(&mut self) -> Option<Value> {
         let line = self.lines.next()?.ok().filter(|line| !line.is_empty())?;
         Some(serde_json::from_str(&line).expect("an event is JSON"))
     }

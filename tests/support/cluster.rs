@@ -6,10 +6,10 @@ use std::process::{Command, ExitStatus};
 
 use tempfile::TempDir;
 
-use super::address::own_address;
+use super::address::unique_address;
 use super::binary;
-use super::certificates::Authority;
-use super::client::{Answer, Client};
+use super::certificates::TestCa;
+use super::client::{Client, TestResponse};
 use super::process::{Process, Signal};
 use super::wait::wait_for;
 
@@ -31,7 +31,7 @@ pub(crate) struct Cluster {
     host: String,
     flags: Vec<String>,
     /// The members in `-initial-cluster`.
-    listed: Vec<usize>,
+    initial_members: Vec<usize>,
     /// The members that run etcd, and etcd's program.
     etcd: Option<(Vec<usize>, PathBuf)>,
     /// Whether the advertised peer ports are left to a relay.
@@ -45,9 +45,9 @@ impl Cluster {
             client: Client::new(),
             dir: tempfile::tempdir().expect("a directory for the test"),
             scheme: "http",
-            host: own_address().to_string(),
+            host: unique_address().to_string(),
             flags: Vec::new(),
-            listed: (0..size).collect(),
+            initial_members: (0..size).collect(),
             etcd: None,
             is_relayed: false,
             members: (0..size).map(|_| None).collect(),
@@ -69,7 +69,7 @@ impl Cluster {
     }
 
     /// Uses `https` in all URLs, and a client that supports that.
-    pub(crate) fn speaking_tls(mut self, client: Client) -> Self {
+    pub(crate) fn with_https(mut self, client: Client) -> Self {
         self.scheme = "https";
         self.client = client;
         self
@@ -77,20 +77,19 @@ impl Cluster {
 
     /// Uses TLS for members and clients. All must show certificates.
     pub(crate) fn with_tls(self) -> Self {
-        let authority = Authority::new("members and clients");
-        let issued = authority.issue(&[self.host()]);
-        authority.write(&self.dir().join("ca.pem"));
+        let ca = TestCa::new("members and clients");
+        let issued = ca.issue(&[self.host()]);
+        ca.write(&self.dir().join("ca.pem"));
         issued.write(self.dir(), "member");
-        let client = Client::secure(&authority, Some(&issued));
-        let mut cluster = self.speaking_tls(client);
+        let client = Client::with_tls(&ca, Some(&issued));
+        let mut cluster = self.with_https(client);
         let file = |name: &str| cluster.dir().join(name).to_string_lossy().into_owned();
-        let (certificate, key, authorities) =
-            (file("member.pem"), file("member.key"), file("ca.pem"));
+        let (certificate, key, ca_file) = (file("member.pem"), file("member.key"), file("ca.pem"));
         for side in ["", "peer-"] {
             cluster.flags.extend([
                 format!("-{side}cert-file={certificate}"),
                 format!("-{side}key-file={key}"),
-                format!("-{side}trusted-ca-file={authorities}"),
+                format!("-{side}trusted-ca-file={ca_file}"),
                 format!("-{side}client-cert-auth"),
             ]);
         }
@@ -103,7 +102,7 @@ impl Cluster {
     }
 
     /// Puts all members on this host. An IPv6 address needs its brackets.
-    pub(crate) fn at(mut self, host: &str) -> Self {
+    pub(crate) fn with_host(mut self, host: &str) -> Self {
         self.host = host.to_owned();
         self
     }
@@ -114,8 +113,8 @@ impl Cluster {
     }
 
     /// Runs some of the members with real etcd.
-    pub(crate) fn with_etcd(mut self, program: &Path, members: &[usize]) -> Self {
-        self.etcd = Some((members.to_vec(), program.to_owned()));
+    pub(crate) fn with_etcd(mut self, executable: &Path, members: &[usize]) -> Self {
+        self.etcd = Some((members.to_vec(), executable.to_owned()));
         self
     }
 
@@ -126,8 +125,8 @@ impl Cluster {
     }
 
     /// Lists only these members in `-initial-cluster`.
-    pub(crate) fn listing(mut self, members: &[usize]) -> Self {
-        self.listed = members.to_vec();
+    pub(crate) fn with_initial(mut self, members: &[usize]) -> Self {
+        self.initial_members = members.to_vec();
         self
     }
 
@@ -145,12 +144,12 @@ impl Cluster {
     }
 
     /// The value of `-initial-cluster`.
-    pub(crate) fn list(&self) -> String {
-        self.list_of(&self.listed)
+    pub(crate) fn initial_cluster(&self) -> String {
+        self.peer_list(&self.initial_members)
     }
 
     /// A list of these members.
-    pub(crate) fn list_of(&self, members: &[usize]) -> String {
+    pub(crate) fn peer_list(&self, members: &[usize]) -> String {
         let pair = |member: &usize| format!("{}={}", name(*member), self.peer_url(*member));
         members.iter().map(pair).collect::<Vec<_>>().join(",")
     }
@@ -181,14 +180,14 @@ impl Cluster {
 
     /// The command line of a member, without the flags for bootstrap.
     pub(crate) fn command(&self, member: usize) -> Command {
-        self.command_of(&binary(), member)
+        self.command_for(&binary(), member)
     }
 
     /// The same command line for another program with etcd's flags.
-    pub(crate) fn command_of(&self, program: &Path, member: usize) -> Command {
+    pub(crate) fn command_for(&self, executable: &Path, member: usize) -> Command {
         let client_url = self.url(member, "");
         let listen_url = format!("{}://{}", self.scheme, self.peer_listen_address(member));
-        let mut command = Command::new(program);
+        let mut command = Command::new(executable);
         command
             .args(["-name", &name(member), "-data-dir"])
             .arg(self.data_dir(member))
@@ -205,18 +204,23 @@ impl Cluster {
     pub(crate) fn start(&mut self, member: usize) {
         let mut command = match &self.etcd {
             Some((members, etcd)) if members.contains(&member) => {
-                let mut command = self.command_of(etcd, member);
-                command.args(super::etcd::flags(etcd));
+                let mut command = self.command_for(etcd, member);
+                command.args(super::etcd::v2_flags(etcd));
                 command
             }
             _ => self.command(member),
         };
-        command.args(["-initial-cluster", &self.list(), "-initial-cluster-state", "new"]);
-        self.start_as(member, command);
+        command.args([
+            "-initial-cluster",
+            &self.initial_cluster(),
+            "-initial-cluster-state",
+            "new",
+        ]);
+        self.start_with(member, command);
     }
 
     /// Starts a member with another command.
-    pub(crate) fn start_as(&mut self, member: usize, command: Command) {
+    pub(crate) fn start_with(&mut self, member: usize, command: Command) {
         assert!(self.members[member].is_none(), "member {member} runs already");
         let log = self.dir().join(format!("{}.log", name(member)));
         self.members[member] = Some(Process::start(command, &log));
@@ -254,8 +258,8 @@ impl Cluster {
     }
 
     /// Records that a member has exited by itself.
-    pub(crate) fn forget(&mut self, member: usize) {
-        assert!(!self.process(member).runs(), "member {member} has not ended");
+    pub(crate) fn mark_exited(&mut self, member: usize) {
+        assert!(!self.process(member).is_running(), "member {member} has not ended");
         self.members[member] = None;
     }
 
@@ -264,13 +268,13 @@ impl Cluster {
         self.members[member].as_mut().expect("the member runs")
     }
 
-    pub(crate) fn runs(&self, member: usize) -> bool {
+    pub(crate) fn is_running(&self, member: usize) -> bool {
         self.members[member].is_some()
     }
 
     /// The members that run.
     pub(crate) fn running(&self) -> Vec<usize> {
-        (0..self.size()).filter(|member| self.runs(*member)).collect()
+        (0..self.size()).filter(|member| self.is_running(*member)).collect()
     }
 
     /// Waits until every running member answers a quorum read.
@@ -290,11 +294,15 @@ impl Cluster {
     pub(crate) fn await_member(&mut self, member: usize) {
         let url = self.url(member, "/v2/keys/?quorum=true");
         wait_for("the member answers through the quorum", || {
-            assert!(self.process(member).runs(), "member {member} ended");
+            assert!(self.process(member).is_running(), "member {member} ended");
             // v3 auth closes the v2 keys. A member says so only once it has reached a quorum.
-            let is_closed =
-                |answer: &Answer| answer.status == 401 && answer.body.contains("-enable-v2");
-            self.client.get(&url).ok().filter(|answer| answer.status == 200 || is_closed(answer))
+            let is_closed = |response: &TestResponse| {
+                response.status == 401 && response.body.contains("-enable-v2")
+            };
+            self.client
+                .get(&url)
+                .ok()
+                .filter(|response| response.status == 200 || is_closed(response))
         });
     }
 
@@ -305,49 +313,50 @@ impl Cluster {
 
     /// The leader, as the first running member knows it.
     pub(crate) fn leader(&self) -> usize {
-        let asked = self.running()[0];
+        let via = self.running()[0];
         let leader = wait_for("there is a leader", || {
-            let answer = self.client.get(&self.url(asked, "/v2/members/leader")).ok()?;
-            Some(answer.at("/name").as_str()?.to_owned())
+            let response = self.client.get(&self.url(via, "/v2/members/leader")).ok()?;
+            Some(response.at("/name").as_str()?.to_owned())
         });
         (0..self.size()).find(|member| name(*member) == leader).expect("the leader is a member")
     }
 
     /// Sets a key, with retries: the leader may just be gone.
-    pub(crate) fn put(&self, member: usize, key: &str, value: &str) -> Answer {
+    pub(crate) fn put(&self, member: usize, key: &str, value: &str) -> TestResponse {
         let url = self.url(member, &format!("/v2/keys{key}"));
         wait_for("the write is acknowledged", || {
-            let answer = self.client.put(&url, &format!("value={value}")).ok()?;
-            (answer.status < 500).then_some(answer)
+            let response = self.client.put(&url, &format!("value={value}")).ok()?;
+            (response.status < 500).then_some(response)
         })
         .ok()
     }
 
     /// Reads a key with `quorum=true`.
-    pub(crate) fn get_quorum(&self, member: usize, key: &str) -> Answer {
+    pub(crate) fn get_quorum(&self, member: usize, key: &str) -> TestResponse {
         let url = self.url(member, &format!("/v2/keys{key}?quorum=true"));
         wait_for("the read is answered", || {
-            let answer = self.client.get(&url).ok()?;
-            (answer.status < 500).then_some(answer)
+            let response = self.client.get(&url).ok()?;
+            (response.status < 500).then_some(response)
         })
     }
 
     /// Reads a key from the member's own state.
-    pub(crate) fn get_local(&self, member: usize, key: &str) -> Answer {
+    pub(crate) fn get_local(&self, member: usize, key: &str) -> TestResponse {
         let url = self.url(member, &format!("/v2/keys{key}"));
         self.client.get(&url).unwrap_or_else(|error| panic!("member {member}: {error}"))
     }
 
     /// Waits until all members give the same answer for `key` at the same `X-Etcd-Index`. Returns
     /// that answer, with the whole tree below `key`.
-    pub(crate) fn await_equal(&self, key: &str) -> Answer {
+    pub(crate) fn await_converged(&self, key: &str) -> TestResponse {
         let path = format!("{key}?recursive=true&sorted=true");
         wait_for("all members show the same at the same index", || {
-            let mut answers: Vec<Answer> =
+            let mut responses: Vec<TestResponse> =
                 (0..self.size()).map(|member| self.get_local(member, &path)).collect();
-            let last = answers.pop()?;
-            let same = |other: &Answer| other.body == last.body && other.index() == last.index();
-            answers.iter().all(same).then_some(last)
+            let last = responses.pop()?;
+            let same =
+                |other: &TestResponse| other.body == last.body && other.index() == last.index();
+            responses.iter().all(same).then_some(last)
         })
     }
 }
@@ -378,13 +387,13 @@ pub(crate) fn with_ulimits(command: &Command, limits: &[String]) -> Command {
 }
 
 /// The files below a directory with their contents, sorted; empty if the directory is absent.
-pub(crate) fn contents(dir: &Path) -> Vec<(PathBuf, Vec<u8>)> {
+pub(crate) fn dir_contents(dir: &Path) -> Vec<(PathBuf, Vec<u8>)> {
     let Ok(entries) = fs::read_dir(dir) else { return Vec::new() };
     let mut found = Vec::new();
     for entry in entries {
         let path = entry.expect("a directory can be listed").path();
         if path.is_dir() {
-            found.extend(contents(&path));
+            found.extend(dir_contents(&path));
         } else {
             let bytes = fs::read(&path).unwrap_or_else(|e| panic!("{}: {e}", path.display()));
             found.push((path, bytes));

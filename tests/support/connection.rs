@@ -9,27 +9,27 @@ use super::raw::connect;
 
 /// A connection that stays open. Its answers come in the order of the requests.
 #[derive(Debug)]
-pub(crate) struct Connection {
+pub(crate) struct KeepAliveConnection {
     url: String,
     stream: BufReader<TcpStream>,
     /// The server will close the connection.
-    ends: bool,
+    is_closing: bool,
 }
 
 /// The beginning of an answer.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Head {
+pub(crate) struct RawResponseHead {
     pub(crate) status: u16,
     /// The bytes of the body. `None` if it comes in chunks.
     length: Option<usize>,
 }
 
-impl Connection {
+impl KeepAliveConnection {
     /// Connects to the host and port of an `http` URL.
     pub(crate) fn open(url: &str) -> Self {
         let stream = connect(url);
         stream.set_nodelay(true).expect("it can be set");
-        Self { url: url.to_owned(), stream: BufReader::new(stream), ends: false }
+        Self { url: url.to_owned(), stream: BufReader::new(stream), is_closing: false }
     }
 
     /// Sends a request, and does not wait for its answer. An empty token is left out.
@@ -40,7 +40,7 @@ impl Connection {
         token: &str,
         body: &str,
     ) -> io::Result<()> {
-        if self.ends {
+        if self.is_closing {
             *self = Self::open(&self.url);
         }
         let token =
@@ -53,59 +53,59 @@ impl Connection {
     }
 
     /// Reads the next answer: its status and its body.
-    pub(crate) fn answer(&mut self) -> io::Result<(u16, String)> {
-        let answer = self.head().and_then(|head| Ok((head.status, self.body(head)?)));
-        self.ends |= answer.is_err();
-        answer
+    pub(crate) fn read_response(&mut self) -> io::Result<(u16, String)> {
+        let response = self.read_head().and_then(|head| Ok((head.status, self.read_body(head)?)));
+        self.is_closing |= response.is_err();
+        response
     }
 
     /// Reads the beginning of an answer. If it is a stream, [`chunk`](Self::chunk) reads the rest.
-    pub(crate) fn head(&mut self) -> io::Result<Head> {
-        let first = self.line()?;
+    pub(crate) fn read_head(&mut self) -> io::Result<RawResponseHead> {
+        let first = self.read_line()?;
         let status = super::raw::status(&first).ok_or_else(|| io::Error::other(first))?;
         let mut length = Some(0);
         loop {
-            let line = self.line()?.to_ascii_lowercase();
+            let line = self.read_line()?.to_ascii_lowercase();
             let Some((name, value)) = line.split_once(':') else { break };
             match (name, value.trim()) {
                 ("content-length", value) => length = value.parse().ok(),
                 ("transfer-encoding", "chunked") => length = None,
-                ("connection", "close") => self.ends = true,
+                ("connection", "close") => self.is_closing = true,
                 _ => {}
             }
         }
-        Ok(Head { status, length })
+        Ok(RawResponseHead { status, length })
     }
 
     /// Reads the rest of an answer.
-    pub(crate) fn body(&mut self, head: Head) -> io::Result<String> {
+    pub(crate) fn read_body(&mut self, head: RawResponseHead) -> io::Result<String> {
         let Some(length) = head.length else {
             let mut body = String::new();
-            while let Some(chunk) = self.chunk()? {
+            while let Some(chunk) = self.read_chunk()? {
                 body += &chunk;
             }
             return Ok(body);
         };
-        self.text(length)
+        self.read_text(length)
     }
 
     /// The next chunk of a stream. `None` if it has ended.
-    pub(crate) fn chunk(&mut self) -> io::Result<Option<String>> {
-        let size = self.line()?;
+    pub(crate) fn read_chunk(&mut self) -> io::Result<Option<String>> {
+        let size = self.read_line()?;
         let size = usize::from_str_radix(&size, 16).map_err(io::Error::other)?;
-        let chunk = self.text(size)?;
+        let chunk = self.read_text(size)?;
         // Fields may follow the last chunk.
-        while !self.line()?.is_empty() {}
+        while !self.read_line()?.is_empty() {}
         Ok(Some(chunk).filter(|_| size > 0))
     }
 
-    fn text(&mut self, length: usize) -> io::Result<String> {
+    fn read_text(&mut self, length: usize) -> io::Result<String> {
         let mut bytes = vec![0; length];
         self.stream.read_exact(&mut bytes)?;
         String::from_utf8(bytes).map_err(io::Error::other)
     }
 
-    fn line(&mut self) -> io::Result<String> {
+    fn read_line(&mut self) -> io::Result<String> {
         let mut line = String::new();
         if self.stream.read_line(&mut line)? == 0 {
             return Err(io::ErrorKind::UnexpectedEof.into());

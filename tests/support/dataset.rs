@@ -11,9 +11,9 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
-use super::client::{Answer, Client};
+use super::client::{Client, TestResponse};
 use super::cluster::Cluster;
-use super::wait::{PATIENCE, wait_for};
+use super::wait::{WAIT_TIMEOUT, wait_for};
 
 const VALUE_BYTES: u64 = 4096;
 /// The keys of one transaction, and of one read.
@@ -57,30 +57,30 @@ impl Dataset {
             let range = json!({"key": self.key(batch, 0), "range_end": self.key(batch + 1, 0)});
             let body = post(url, "kv/range", &range.to_string()).body;
             let mut strings = body.split('"');
-            for place in 0..BATCH_KEYS {
+            for index in 0..BATCH_KEYS {
                 let mut field = |name| strings.find(|it| *it == name).and_then(|_| strings.nth(1));
-                let key = self.key(batch, place);
+                let key = self.key(batch, index);
                 assert_eq!(field("key"), Some(&*key), "at {url}");
-                assert_eq!(field("value"), Some(&*self.value(batch, place)), "{key} at {url}");
+                assert_eq!(field("value"), Some(&*self.value(batch, index)), "{key} at {url}");
             }
         }
     }
 
     fn transaction(&self, batch: usize) -> String {
-        let puts = (0..BATCH_KEYS).map(|place| {
-            let (key, value) = (self.key(batch, place), self.value(batch, place));
+        let puts = (0..BATCH_KEYS).map(|index| {
+            let (key, value) = (self.key(batch, index), self.value(batch, index));
             format!(r#"{{"request_put":{{"key":"{key}","value":"{value}"}}}}"#)
         });
         format!(r#"{{"success":[{}]}}"#, puts.collect::<Vec<_>>().join(","))
     }
 
-    fn key(&self, batch: usize, place: usize) -> String {
-        format!("{}{batch:08}{place:04}", self.prefix)
+    fn key(&self, batch: usize, index: usize) -> String {
+        format!("{}{batch:08}{index:04}", self.prefix)
     }
 
     /// 273 times 15 bytes, and one more.
-    fn value(&self, batch: usize, place: usize) -> String {
-        format!("{}{:04}", self.key(batch, place), self.writes[batch]).repeat(273) + "AA=="
+    fn value(&self, batch: usize, index: usize) -> String {
+        format!("{}{:04}", self.key(batch, index), self.writes[batch]).repeat(273) + "AA=="
     }
 }
 
@@ -101,15 +101,15 @@ impl PacedWriter {
         let interval = Duration::from_secs_f64(BATCH_BYTES as f64 / bytes_per_second as f64);
         let thread = thread::spawn(move || {
             let (mut data, mut urls) = (Dataset::new("pace", 0), urls.iter().cycle());
-            let mut due = Instant::now();
+            let mut next_write = Instant::now();
             loop {
                 data.writes.push(1);
                 let body = data.transaction(data.batches() - 1);
                 wait_for("a member takes the write", || try_post(urls.next()?, "kv/txn", &body));
                 acknowledged.fetch_add(BATCH_BYTES, Ordering::Relaxed);
-                due += interval;
-                let pause = due.saturating_duration_since(Instant::now());
-                if stopped.recv_timeout(pause) != Err(RecvTimeoutError::Timeout) {
+                next_write += interval;
+                let delay = next_write.saturating_duration_since(Instant::now());
+                if stopped.recv_timeout(delay) != Err(RecvTimeoutError::Timeout) {
                     return data;
                 }
             }
@@ -152,17 +152,17 @@ pub(crate) fn assert_equal_hashes(cluster: &Cluster) {
     assert!(hashes.iter().all(|hash| *hash == hashes[0]), "the hashes differ: {hashes:?}");
 }
 
-fn revision(answer: &Answer) -> u64 {
-    answer.at("/header/revision").as_str().and_then(|text| text.parse().ok()).expect("a revision")
+fn revision(response: &TestResponse) -> u64 {
+    response.at("/header/revision").as_str().and_then(|text| text.parse().ok()).expect("a revision")
 }
 
-fn post(url: &str, path: &str, body: &str) -> Answer {
+fn post(url: &str, path: &str, body: &str) -> TestResponse {
     wait_for(&format!("{url} serves {path}"), || try_post(url, path, body))
 }
 
 /// `None` if the request may succeed later: there is no leader, or v3 is not enabled yet.
-fn try_post(url: &str, path: &str, body: &str) -> Option<Answer> {
-    let answer =
-        Client::with_patience(PATIENCE).post_json(&format!("{url}/v3/{path}"), body).ok()?;
-    (answer.status < 500).then(|| answer.ok())
+fn try_post(url: &str, path: &str, body: &str) -> Option<TestResponse> {
+    let response =
+        Client::with_timeout(WAIT_TIMEOUT).post_json(&format!("{url}/v3/{path}"), body).ok()?;
+    (response.status < 500).then(|| response.ok())
 }

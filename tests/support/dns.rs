@@ -13,7 +13,7 @@ const TTL: u32 = 300;
 
 /// The server. It runs until the test process ends.
 #[derive(Clone, Debug)]
-pub(crate) struct NameServer {
+pub(crate) struct MockDnsServer {
     address: SocketAddr,
     zone: Arc<Mutex<Zone>>,
 }
@@ -26,17 +26,17 @@ struct Zone {
     /// Names for which it answers SERVFAIL.
     failing: Vec<String>,
     /// The names that were queried.
-    asked: Vec<String>,
+    queries: Vec<String>,
 }
 
-impl NameServer {
+impl MockDnsServer {
     /// Starts a server without records.
     pub(crate) fn start() -> Self {
-        Self::at("127.0.0.1:0")
+        Self::start_at("127.0.0.1:0")
     }
 
     /// Starts a server at an address where the system's resolver may look for it.
-    pub(crate) fn at(address: &str) -> Self {
+    pub(crate) fn start_at(address: &str) -> Self {
         let socket = UdpSocket::bind(address).expect("the address is free");
         let address = socket.local_addr().expect("it is bound");
         let server = Self { address, zone: Arc::default() };
@@ -51,31 +51,31 @@ impl NameServer {
     }
 
     /// Sets the SRV records of a name.
-    pub(crate) fn services(&self, name: &str, records: &[(&str, u16)]) {
+    pub(crate) fn set_srv(&self, name: &str, records: &[(&str, u16)]) {
         let records = records.iter().map(|(target, port)| ((*target).to_owned(), *port)).collect();
-        self.change(|zone| drop(zone.services.insert(name.to_owned(), records)));
+        self.with_zone(|zone| drop(zone.services.insert(name.to_owned(), records)));
     }
 
     /// Sets the addresses of a host.
-    pub(crate) fn host(&self, name: &str, addresses: &[&str]) {
+    pub(crate) fn set_host(&self, name: &str, addresses: &[&str]) {
         let addresses = addresses.iter().map(|ip| ip.parse().expect("an address")).collect();
-        self.change(|zone| drop(zone.hosts.insert(name.to_owned(), addresses)));
+        self.with_zone(|zone| drop(zone.hosts.insert(name.to_owned(), addresses)));
     }
 
     /// Sets whether queries for a name fail.
-    pub(crate) fn fail(&self, name: &str, fails: bool) {
-        self.change(|zone| {
+    pub(crate) fn set_failing(&self, name: &str, fails: bool) {
+        self.with_zone(|zone| {
             zone.failing.retain(|other| other != name);
             zone.failing.extend(fails.then(|| name.to_owned()));
         });
     }
 
     /// The names that were queried.
-    pub(crate) fn asked(&self) -> Vec<String> {
-        self.change(|zone| zone.asked.clone())
+    pub(crate) fn queries(&self) -> Vec<String> {
+        self.with_zone(|zone| zone.queries.clone())
     }
 
-    fn change<T>(&self, change: impl FnOnce(&mut Zone) -> T) -> T {
+    fn with_zone<T>(&self, change: impl FnOnce(&mut Zone) -> T) -> T {
         change(&mut self.zone.lock().unwrap_or_else(PoisonError::into_inner))
     }
 }
@@ -86,26 +86,26 @@ fn serve(socket: &UdpSocket, zone: &Mutex<Zone>) {
         let Ok((len, from)) = socket.recv_from(&mut bytes) else { return };
         let Ok(request) = Message::from_vec(&bytes[..len]) else { continue };
         let mut zone = zone.lock().unwrap_or_else(PoisonError::into_inner);
-        let answer = zone.answer(&request).to_vec().expect("an answer is encoded");
+        let response = zone.respond(&request).to_vec().expect("an answer is encoded");
         drop(zone);
         // The sender may be gone by now.
-        let _ = socket.send_to(&answer, from);
+        let _ = socket.send_to(&response, from);
     }
 }
 
 impl Zone {
-    fn answer(&mut self, request: &Message) -> Message {
-        let mut answer = Message::response(request.metadata.id, request.metadata.op_code);
-        answer.metadata.recursion_desired = request.metadata.recursion_desired;
-        answer.metadata.recursion_available = true;
-        let Some(query) = request.queries.first() else { return answer };
-        answer.add_query(query.clone());
+    fn respond(&mut self, request: &Message) -> Message {
+        let mut response = Message::response(request.metadata.id, request.metadata.op_code);
+        response.metadata.recursion_desired = request.metadata.recursion_desired;
+        response.metadata.recursion_available = true;
+        let Some(query) = request.queries.first() else { return response };
+        response.add_query(query.clone());
         let name = query.name().to_ascii().to_ascii_lowercase();
         let name = name.trim_end_matches('.').to_owned();
-        self.asked.push(name.clone());
+        self.queries.push(name.clone());
         if self.failing.contains(&name) {
-            answer.metadata.response_code = ResponseCode::ServFail;
-            return answer;
+            response.metadata.response_code = ResponseCode::ServFail;
+            return response;
         }
         let data: Vec<RData> = match query.query_type() {
             RecordType::SRV => {
@@ -123,11 +123,11 @@ impl Zone {
         };
         let exists = self.hosts.contains_key(&name) || self.services.contains_key(&name);
         if !exists {
-            answer.metadata.response_code = ResponseCode::NXDomain;
+            response.metadata.response_code = ResponseCode::NXDomain;
         }
         let record = |data| Record::from_rdata(query.name().clone(), TTL, data);
-        answer.add_answers(data.into_iter().map(record));
-        answer
+        response.add_answers(data.into_iter().map(record));
+        response
     }
 }
 

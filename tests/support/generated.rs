@@ -5,32 +5,32 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// If this variable is set, the documents are rewritten.
-const REWRITE: &str = "QUORATE_REWRITE";
+const REWRITE_VAR: &str = "QUORATE_REWRITE";
 
 /// The root of the repository.
 pub(crate) fn root() -> PathBuf {
     PathBuf::from(concat!(env!("CARGO_MANIFEST_DIR"), "/../.."))
 }
 
-/// Checks that `document` (below `docs/`) has `text` between the marks of `part`. Rewrites it if
+/// Checks that `document` (below `docs/`) has `text` between the marks of `section`. Rewrites it if
 /// the environment says so.
 ///
 /// # Panics
 /// If the text differs and is not to be rewritten, or if the marks are missing.
-pub(crate) fn assert_generated(document: &str, part: &str, text: &str) {
+pub(crate) fn assert_generated(document: &str, section: &str, text: &str) {
     let path = root().join("docs").join(document);
-    let whole = fs::read_to_string(&path).unwrap_or_else(|e| panic!("{}: {e}", path.display()));
-    let (begin, end) = (format!("<!-- generated: {part} -->\n"), "<!-- /generated -->");
-    let from = whole.find(&begin).unwrap_or_else(|| panic!("{document} has no {begin}"));
+    let content = fs::read_to_string(&path).unwrap_or_else(|e| panic!("{}: {e}", path.display()));
+    let (begin, end) = (format!("<!-- generated: {section} -->\n"), "<!-- /generated -->");
+    let from = content.find(&begin).unwrap_or_else(|| panic!("{document} has no {begin}"));
     let from = from + begin.len();
-    let length = whole[from..].find(end).unwrap_or_else(|| panic!("{document} has no {end}"));
+    let length = content[from..].find(end).unwrap_or_else(|| panic!("{document} has no {end}"));
     let text = format!("{}\n", text.trim_end());
-    if whole[from..from + length] == text {
+    if content[from..from + length] == text {
         return;
     }
-    assert_rewrites(&format!("docs/{document}"));
-    let anew = format!("{}{text}{}", &whole[..from], &whole[from + length..]);
-    fs::write(&path, anew).unwrap_or_else(|e| panic!("{}: {e}", path.display()));
+    require_rewrite(&format!("docs/{document}"));
+    let updated = format!("{}{text}{}", &content[..from], &content[from + length..]);
+    fs::write(&path, updated).unwrap_or_else(|e| panic!("{}: {e}", path.display()));
 }
 
 /// Checks that a file has `text`. Rewrites it if the environment says so.
@@ -39,20 +39,20 @@ pub(crate) fn assert_generated(document: &str, part: &str, text: &str) {
 /// If the text differs and is not to be rewritten.
 pub(crate) fn assert_file(file: &str, text: &str) {
     let path = root().join(file);
-    if fs::read_to_string(&path).is_ok_and(|whole| whole == text) {
+    if fs::read_to_string(&path).is_ok_and(|content| content == text) {
         return;
     }
-    assert_rewrites(file);
+    require_rewrite(file);
     fs::write(&path, text).unwrap_or_else(|e| panic!("{}: {e}", path.display()));
 }
 
 /// # Panics
 /// If the environment does not say that stale documents are rewritten.
-fn assert_rewrites(file: &str) {
+fn require_rewrite(file: &str) {
     assert!(
-        std::env::var_os(REWRITE).is_some(),
+        std::env::var_os(REWRITE_VAR).is_some(),
         "{file} is stale; write it anew with: \
-         {REWRITE}=1 cargo test -p quorate --test daemon -- --include-ignored"
+         {REWRITE_VAR}=1 cargo test -p quorate --test daemon -- --include-ignored"
     );
 }
 
@@ -73,14 +73,14 @@ fn collect(dir: &Path, names: &mut BTreeSet<String>) {
         } else if path.extension().is_some_and(|kind| kind == "rs") {
             let text = fs::read_to_string(&path).expect("a source is text");
             for mark in ["#[test]", "#[tokio::test"] {
-                names.extend(text.split(mark).skip(1).filter_map(name_of).map(str::to_owned));
+                names.extend(text.split(mark).skip(1).filter_map(next_fn_name).map(str::to_owned));
             }
         }
     }
 }
 
 /// The name of the next function in the text.
-fn name_of(text: &str) -> Option<&str> {
+fn next_fn_name(text: &str) -> Option<&str> {
     let (_, rest) = text.split_once("fn ")?;
     rest.split_once('(').map(|(name, _)| name.trim())
 }

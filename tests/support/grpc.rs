@@ -6,25 +6,25 @@ use bytes::Bytes;
 use h2::client::{Builder, ResponseFuture, SendRequest};
 use h2::{RecvStream, SendStream};
 use hyper::HeaderMap;
-use quorate_core::api::v3::frame::Reader;
-use quorate_core::api::v3::{Answer, Method, Request};
+use quorate_core::api::v3::frame::FrameReader;
+use quorate_core::api::v3::{RpcMethod, RpcRequest, RpcResponse};
 use tokio::net::TcpStream;
 
 /// One connection. Clones share it.
 #[derive(Clone)]
-pub(crate) struct Grpc {
+pub(crate) struct GrpcClient {
     sender: SendRequest<Bytes>,
     url: String,
     token: String,
 }
 
 /// One call. An error is the gRPC status and its message, or what broke the stream.
-pub(crate) struct Call {
-    method: Method,
+pub(crate) struct GrpcCall {
+    method: RpcMethod,
     requests: SendStream<Bytes>,
     response: Option<ResponseFuture>,
     body: Option<RecvStream>,
-    reader: Reader,
+    reader: FrameReader,
     data: Bytes,
 }
 
@@ -34,53 +34,54 @@ pub(crate) fn frame(message: &[u8]) -> Bytes {
     [&[0], &len.to_be_bytes()[..], message].concat().into()
 }
 
-impl Grpc {
+impl GrpcClient {
     /// Connects to an `http` URL. `token` is empty for a client without a login.
     pub(crate) async fn connect(url: &str, token: &str) -> Result<Self, String> {
-        let stream = TcpStream::connect(url.trim_start_matches("http://")).await.map_err(text)?;
-        stream.set_nodelay(true).map_err(text)?;
+        let stream =
+            TcpStream::connect(url.trim_start_matches("http://")).await.map_err(to_message)?;
+        stream.set_nodelay(true).map_err(to_message)?;
         let mut builder = Builder::new();
         builder.initial_connection_window_size(1 << 30).data_frame_budget(1 << 30);
-        let (sender, connection) = builder.handshake(stream).await.map_err(text)?;
+        let (sender, connection) = builder.handshake(stream).await.map_err(to_message)?;
         tokio::spawn(connection);
         Ok(Self { sender, url: url.to_owned(), token: token.to_owned() })
     }
 
     /// Begins a call.
-    pub(crate) async fn open(&self, method: Method) -> Result<Call, String> {
+    pub(crate) async fn open(&self, method: RpcMethod) -> Result<GrpcCall, String> {
         let mut head = hyper::Request::post(format!("{}{}", self.url, method.path()))
             .header("content-type", "application/grpc");
         if !self.token.is_empty() {
             head = head.header("token", &self.token);
         }
-        let mut sender = self.sender.clone().ready().await.map_err(text)?;
+        let mut sender = self.sender.clone().ready().await.map_err(to_message)?;
         let (response, requests) =
-            sender.send_request(head.body(()).map_err(text)?, false).map_err(text)?;
-        let (reader, data) = (Reader::new(usize::MAX), Bytes::new());
-        Ok(Call { method, requests, response: Some(response), body: None, reader, data })
+            sender.send_request(head.body(()).map_err(to_message)?, false).map_err(to_message)?;
+        let (reader, data) = (FrameReader::new(usize::MAX), Bytes::new());
+        Ok(GrpcCall { method, requests, response: Some(response), body: None, reader, data })
     }
 
     /// Begins a call, and sends its first request.
-    pub(crate) async fn start(&self, request: &Request) -> Result<Call, String> {
+    pub(crate) async fn start(&self, request: &RpcRequest) -> Result<GrpcCall, String> {
         let mut call = self.open(request.method()).await?;
         call.send(request);
         Ok(call)
     }
 
     /// Makes a call with one request, and returns the first response.
-    pub(crate) async fn call(&self, request: &Request) -> Result<Answer, String> {
+    pub(crate) async fn call(&self, request: &RpcRequest) -> Result<RpcResponse, String> {
         let mut call = self.start(request).await?;
         call.send_bytes(Bytes::new(), true);
-        let answer = call.next().await?;
+        let response = call.next().await?;
         // Dropping a stream before its end would reset it.
         drop(call.next().await);
-        Ok(answer)
+        Ok(response)
     }
 }
 
-impl Call {
+impl GrpcCall {
     /// Queues a request, in a DATA frame of its own as Go's client does.
-    pub(crate) fn send(&mut self, request: &Request) {
+    pub(crate) fn send(&mut self, request: &RpcRequest) {
         self.send_bytes(frame(&request.encode()), false);
     }
 
@@ -92,7 +93,7 @@ impl Call {
     /// Waits until the call has a response head, or has failed.
     pub(crate) async fn head(&mut self) -> Result<(), String> {
         if let Some(response) = self.response.take() {
-            let (head, body) = response.await.map_err(text)?.into_parts();
+            let (head, body) = response.await.map_err(to_message)?.into_parts();
             if head.headers.contains_key("grpc-status") {
                 return Err(status(&head.headers));
             }
@@ -102,18 +103,20 @@ impl Call {
     }
 
     /// The next response.
-    pub(crate) async fn next(&mut self) -> Result<Answer, String> {
+    pub(crate) async fn next(&mut self) -> Result<RpcResponse, String> {
         self.head().await?;
         let body = self.body.as_mut().ok_or("the call has failed")?;
         loop {
-            if let Some(message) = self.reader.read(&mut self.data).map_err(text)? {
-                return Answer::decode(self.method, message).map_err(text);
+            if let Some(message) = self.reader.read(&mut self.data).map_err(to_message)? {
+                return RpcResponse::decode(self.method, message).map_err(to_message);
             }
             let Some(data) = poll_fn(|cx| body.poll_data(cx)).await else {
-                return Err(status(&body.trailers().await.map_err(text)?.unwrap_or_default()));
+                return Err(status(
+                    &body.trailers().await.map_err(to_message)?.unwrap_or_default(),
+                ));
             };
-            self.data = data.map_err(text)?;
-            body.flow_control().release_capacity(self.data.len()).map_err(text)?;
+            self.data = data.map_err(to_message)?;
+            body.flow_control().release_capacity(self.data.len()).map_err(to_message)?;
         }
     }
 }
@@ -124,6 +127,6 @@ fn status(headers: &HeaderMap) -> String {
 }
 
 #[allow(clippy::needless_pass_by_value, reason = "it is passed to `map_err`")]
-fn text(error: impl ToString) -> String {
+fn to_message(error: impl ToString) -> String {
     error.to_string()
 }

@@ -6,7 +6,7 @@ const VECTORS: &str = include_str!("../../core/tests/data/id-vectors.json");
 
 /// The IDs for one command line.
 #[derive(Debug)]
-pub(crate) struct Identity {
+pub(crate) struct ClusterIds {
     pub(crate) cluster: String,
     /// Name and ID of each member, by name.
     pub(crate) members: Vec<(String, String)>,
@@ -16,16 +16,16 @@ pub(crate) struct Identity {
 ///
 /// # Panics
 /// If none was recorded.
-pub(crate) fn recorded(initial_cluster: &str, token: &str) -> Identity {
+pub(crate) fn recorded(initial_cluster: &str, token: &str) -> ClusterIds {
     let vectors: Vec<Value> = serde_json::from_str(VECTORS).expect("the vectors are JSON");
-    let wanted =
+    let matches =
         |vector: &&Value| vector["initial_cluster"] == initial_cluster && vector["token"] == token;
-    let vector = vectors.iter().find(wanted);
+    let vector = vectors.iter().find(matches);
     let vector = vector.unwrap_or_else(|| panic!("no vector for {initial_cluster} and {token}"));
     let text = |value: &Value| value.as_str().expect("a text").to_owned();
     let members = vector["members"].as_array().expect("members");
     let mut members: Vec<_> =
         members.iter().map(|m| (text(&m["name"]), text(&m["id_hex"]))).collect();
     members.sort_unstable();
-    Identity { cluster: text(&vector["cluster_id_hex"]), members }
+    ClusterIds { cluster: text(&vector["cluster_id_hex"]), members }
 }

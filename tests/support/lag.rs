@@ -2,13 +2,13 @@
 
 use std::thread;
 
-use super::client::{Answer, Client, NoAnswer};
+use super::client::{Client, TestResponse, TransportError};
 use super::cluster::Cluster;
 use super::wait::wait_until;
 
 /// More entries than a leader keeps for slow followers. A follower that misses so many gets a
 /// snapshot.
-const LAG: usize = 5_600;
+const LAG_ENTRIES: usize = 5_600;
 /// How many clients send requests at the same time.
 pub(crate) const CLIENTS: usize = 32;
 
@@ -17,17 +17,17 @@ pub(crate) const CLIENTS: usize = 32;
 pub(crate) fn fill_log(
     cluster: &Cluster,
     members: [usize; 2],
-    send: impl Fn(&Client, &str, usize, usize) -> Result<Answer, NoAnswer> + Sync,
+    send: impl Fn(&Client, &str, usize, usize) -> Result<TestResponse, TransportError> + Sync,
 ) {
     thread::scope(|scope| {
         for number in 0..CLIENTS {
             let (url, send) = (cluster.url(members[number % 2], ""), &send);
             scope.spawn(move || {
-                let client = Client::keeping_connections();
-                for round in 0..LAG.div_ceil(CLIENTS) {
+                let client = Client::pooled();
+                for round in 0..LAG_ENTRIES.div_ceil(CLIENTS) {
                     wait_until("the request is carried out", || {
-                        let answer = send(&client, &url, number, round);
-                        answer.expect("nobody is killed meanwhile").status < 500
+                        let response = send(&client, &url, number, round);
+                        response.expect("nobody is killed meanwhile").status < 500
                     });
                 }
             });

@@ -2,7 +2,7 @@
 //!
 //! The member connects to the others, and they connect to it, so every peer port needs a relay. A
 //! relay cannot tell which member has connected. But the others keep their connections to each
-//! other, so the link carries those that are opened after [`Link::throttle`].
+//! other, so the link carries those that are opened after [`ThrottledLink::throttle`].
 
 use std::io::{self, Read as _, Write as _};
 use std::net::{Shutdown, TcpListener, TcpStream};
@@ -13,24 +13,24 @@ use std::time::{Duration, Instant};
 use super::cluster::Cluster;
 
 /// A direction makes up for so much lost time, because threads sleep longer than they ask for.
-const BURST: Duration = Duration::from_millis(20);
+const MAX_BURST: Duration = Duration::from_millis(20);
 
 /// The relays of a cluster that was made with [`Cluster::relayed`].
 #[derive(Clone, Default)]
-pub(crate) struct Link(Arc<Mutex<State>>);
+pub(crate) struct ThrottledLink(Arc<Mutex<LinkState>>);
 
 #[derive(Default)]
-struct State {
+struct LinkState {
     /// The member at the far end of the link.
     member: Option<usize>,
     bytes_per_second: u64,
     /// From the member, and to it. All connections share them.
-    directions: [Direction; 2],
+    directions: [LinkDirection; 2],
     sockets: Vec<TcpStream>,
 }
 
 #[derive(Default)]
-struct Direction {
+struct LinkDirection {
     bytes: u64,
     /// The direction stalls once it has carried so many bytes.
     stall_at: Option<u64>,
@@ -39,7 +39,7 @@ struct Direction {
 
 const TO_MEMBER: usize = 1;
 
-impl Link {
+impl ThrottledLink {
     /// Starts the relays, without any limit.
     pub(crate) fn open(cluster: &Cluster) -> Self {
         let link = Self::default();
@@ -77,14 +77,14 @@ impl Link {
     }
 
     /// Closes all connections over the link. New ones can be opened.
-    pub(crate) fn cut(&self) {
+    pub(crate) fn disconnect(&self) {
         self.state().sockets.drain(..).for_each(|socket| close(&socket));
     }
 
     fn relay(&self, client: TcpStream, member: usize, target: &str) -> io::Result<()> {
         let server = TcpStream::connect(target)?;
         let mut state = self.state();
-        let inbound = state.member.map(|far| usize::from(far == member));
+        let inbound = state.member.map(|throttled| usize::from(throttled == member));
         if inbound.is_some() {
             state.sockets.extend([client.try_clone()?, server.try_clone()?]);
         }
@@ -113,32 +113,32 @@ impl Link {
                 return Ok(());
             }
             if let Some(direction) = direction {
-                self.await_turn(direction, length as u64);
+                self.pace(direction, length as u64);
             }
             to.write_all(&buffer[..length])?;
         }
     }
 
-    fn await_turn(&self, direction: usize, bytes: u64) {
+    fn pace(&self, direction: usize, bytes: u64) {
         while self.state().directions[direction].is_stalled() {
-            sleep(BURST);
+            sleep(MAX_BURST);
         }
         let (mut state, now) = (self.state(), Instant::now());
         let time = Duration::from_secs_f64(bytes as f64 / state.bytes_per_second as f64);
         let direction = &mut state.directions[direction];
-        let end = direction.busy_until.unwrap_or(now).max(now - BURST) + time;
+        let end = direction.busy_until.unwrap_or(now).max(now - MAX_BURST) + time;
         direction.busy_until = Some(end);
         direction.bytes += bytes;
         drop(state);
         sleep(end.saturating_duration_since(now));
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
+    fn state(&self) -> MutexGuard<'_, LinkState> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl Direction {
+impl LinkDirection {
     fn is_stalled(&self) -> bool {
         self.stall_at.is_some_and(|limit| self.bytes >= limit)
     }

@@ -8,7 +8,7 @@ use std::process::{Command, Stdio};
 
 use tempfile::TempDir;
 
-use super::Missing;
+use super::SkipReason;
 use super::client::Client;
 use super::cluster::{Cluster, isolate};
 use super::process::Process;
@@ -19,23 +19,23 @@ const USER: &str = "postgres";
 
 /// The required programs. Patroni and its processes run in their own process namespace, so that all
 /// can be killed at once, like a machine.
-const PROGRAMS: &[&str] = &["patroni", "unshare", "setpriv"];
+const REQUIRED_TOOLS: &[&str] = &["patroni", "unshare", "setpriv"];
 
 /// The API that Patroni uses.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Api {
+pub(crate) enum PatroniApi {
     V2,
     V3,
 }
 
 /// The servers, each on a simulated machine that can be killed.
-pub(crate) struct Servers {
+pub(crate) struct PatroniCluster {
     host: String,
-    api: Api,
+    api: PatroniApi,
     client: Client,
     // Declared before the directory, so dropped first: a failing test still shows the logs in it.
     machines: Vec<Option<Process>>,
-    programs: PathBuf,
+    bin_dir: PathBuf,
     dir: TempDir,
 }
 
@@ -43,34 +43,33 @@ pub(crate) struct Servers {
 ///
 /// # Errors
 /// The first thing that is missing.
-pub(crate) fn installed() -> Result<PathBuf, Missing> {
+pub(crate) fn find_bin_dir() -> Result<PathBuf, SkipReason> {
     if !rustix::process::geteuid().is_root() {
         return Err("only root can become the user postgres and make namespaces".into());
     }
-    for program in PROGRAMS {
+    for program in REQUIRED_TOOLS {
         let found = shell(&format!("command -v {program}"));
-        found.ok_or_else(|| Missing::Program((*program).to_owned()))?;
+        found.ok_or_else(|| SkipReason::Program((*program).to_owned()))?;
     }
     let versions = fs::read_dir("/usr/lib/postgresql").into_iter().flatten().flatten();
-    let programs = versions.map(|version| version.path().join("bin"));
-    let installed = programs.filter(|programs| programs.join("initdb").exists()).max();
-    let programs = installed.ok_or_else(|| Missing::Program("postgresql".to_owned()))?;
+    let bin_dir = versions.map(|version| version.path().join("bin"));
+    let newest = bin_dir.filter(|bin_dir| bin_dir.join("initdb").exists()).max();
+    let bin_dir = newest.ok_or_else(|| SkipReason::Program("postgresql".to_owned()))?;
     shell("unshare --pid --fork --kill-child --mount-proc true")
         .ok_or("a process namespace cannot be made here")?;
-    Ok(programs)
+    Ok(bin_dir)
 }
 
-impl Servers {
+impl PatroniCluster {
     /// Creates the directories of the servers. Nothing is started yet.
-    pub(crate) fn new(cluster: &Cluster, api: Api, programs: PathBuf, count: usize) -> Self {
+    pub(crate) fn new(cluster: &Cluster, api: PatroniApi, bin_dir: PathBuf, count: usize) -> Self {
         let dir = tempfile::tempdir().expect("a directory for the servers");
         // The user of the servers needs access.
         let open = fs::set_permissions(dir.path(), Permissions::from_mode(0o755));
         open.expect("it is this test's own directory");
         let machines = (0..count).map(|_| None).collect();
         let client = cluster.client.clone();
-        let servers =
-            Self { host: cluster.host().to_owned(), api, client, machines, programs, dir };
+        let servers = Self { host: cluster.host().to_owned(), api, client, machines, bin_dir, dir };
         for server in 0..count {
             servers.prepare(server, &cluster.client_urls());
         }
@@ -94,11 +93,11 @@ impl Servers {
     fn configuration(&self, server: usize, etcd: &[String]) -> String {
         let hosts: Vec<&str> = etcd.iter().map(|url| url.trim_start_matches("http://")).collect();
         let (name, home, host) = (name(server), self.home(server), &self.host);
-        let (home, programs) = (home.display(), self.programs.display());
+        let (home, bin_dir) = (home.display(), self.bin_dir.display());
         let Ports { sql, rest } = ports(server);
         let section = match self.api {
-            Api::V2 => "etcd",
-            Api::V3 => "etcd3",
+            PatroniApi::V2 => "etcd",
+            PatroniApi::V3 => "etcd3",
         };
         format!(
             "scope: soak
@@ -118,7 +117,7 @@ postgresql:
   listen: '{host}:{sql}'
   connect_address: '{host}:{sql}'
   data_dir: {home}/data
-  bin_dir: {programs}
+  bin_dir: {bin_dir}
   pgpass: {home}/pgpass
   parameters: {{unix_socket_directories: {home}}}
   pg_hba: ['local all all trust', 'host all all 127.0.0.0/8 trust', 'host replication all 127.0.0.0/8 trust']
@@ -156,19 +155,19 @@ postgresql:
     pub(crate) fn await_primary(&self) -> usize {
         wait_for("a server is the primary", || {
             let mut running = (0..self.machines.len()).filter(|s| self.machines[*s].is_some());
-            running.find(|server| self.is(*server, "primary"))
+            running.find(|server| self.has_role(*server, "primary"))
         })
     }
 
     /// Waits until a server follows the primary.
     pub(crate) fn await_replica(&self, server: usize) {
-        wait_for("the server is a replica", || self.is(server, "replica").then_some(()));
+        wait_for("the server is a replica", || self.has_role(server, "replica").then_some(()));
     }
 
     /// Whether a server has this role, according to Patroni.
-    fn is(&self, server: usize, role: &str) -> bool {
+    fn has_role(&self, server: usize, role: &str) -> bool {
         let url = format!("http://{}:{}/{role}", self.host, ports(server).rest);
-        self.client.get(&url).is_ok_and(|answer| answer.status == 200)
+        self.client.get(&url).is_ok_and(|response| response.status == 200)
     }
 
     /// The output of a statement; `None` if it fails.
@@ -178,9 +177,9 @@ postgresql:
             self.host,
             ports(server).sql
         );
-        let mut command = Command::new(self.programs.join("psql"));
+        let mut command = Command::new(self.bin_dir.join("psql"));
         command.args(["--no-psqlrc", "-qAt", "-c", statement, &target]);
-        said(&mut command).map(|said| said.trim().to_owned())
+        stdout_of(&mut command).map(|output| output.trim().to_owned())
     }
 
     fn home(&self, server: usize) -> PathBuf {
@@ -205,11 +204,11 @@ fn ports(server: usize) -> Ports {
 }
 
 fn shell(script: &str) -> Option<String> {
-    said(Command::new("sh").args(["-c", script]))
+    stdout_of(Command::new("sh").args(["-c", script]))
 }
 
 /// The output of a command, if it succeeds.
-fn said(command: &mut Command) -> Option<String> {
+fn stdout_of(command: &mut Command) -> Option<String> {
     let output = command.stdin(Stdio::null()).output().ok()?;
     output.status.success().then(|| String::from_utf8_lossy(&output.stdout).into_owned())
 }

@@ -12,7 +12,7 @@ pub(crate) use rustix::process::Signal;
 use super::wait::wait_for;
 
 /// How many lines of the log are shown when a test fails.
-const SHOWN: usize = 60;
+const LOG_TAIL_LINES: usize = 60;
 
 /// A running process. Its output goes to a file. Dropping this kills the process. If the test has
 /// failed by then, the end of the file is printed.
@@ -21,18 +21,18 @@ pub(crate) struct Process {
     child: Child,
     log: PathBuf,
     /// The length of the file when the process started.
-    begin: u64,
+    log_offset: u64,
 }
 
 impl Process {
     /// Starts `command`, and appends its output to the file `log`.
     pub(crate) fn start(mut command: Command, log: &Path) -> Self {
-        let file = append(log);
-        let begin = file.metadata().expect("the log is a file").len();
+        let file = open_append(log);
+        let log_offset = file.metadata().expect("the log is a file").len();
         let output = file.try_clone().expect("a descriptor is duplicated");
         command.stdin(Stdio::null()).stdout(output).stderr(file);
         let child = command.spawn().unwrap_or_else(|error| panic!("{command:?}: {error}"));
-        Self { child, log: log.to_owned(), begin }
+        Self { child, log: log.to_owned(), log_offset }
     }
 
     /// Sends SIGKILL, and waits for the end.
@@ -62,7 +62,7 @@ impl Process {
     }
 
     /// Whether it still runs.
-    pub(crate) fn runs(&mut self) -> bool {
+    pub(crate) fn is_running(&mut self) -> bool {
         self.child.try_wait().expect("a process can be waited for").is_none()
     }
 
@@ -75,8 +75,8 @@ impl Process {
     pub(crate) fn log(&self) -> String {
         // This also runs while a test fails, so read errors are ignored.
         let bytes = fs::read(&self.log).unwrap_or_default();
-        let begin = usize::try_from(self.begin).expect("a log fits into memory");
-        String::from_utf8_lossy(bytes.get(begin..).unwrap_or_default()).into_owned()
+        let log_offset = usize::try_from(self.log_offset).expect("a log fits into memory");
+        String::from_utf8_lossy(bytes.get(log_offset..).unwrap_or_default()).into_owned()
     }
 }
 
@@ -87,13 +87,13 @@ impl Drop for Process {
         if thread::panicking() {
             let log = self.log();
             let lines: Vec<&str> = log.lines().collect();
-            let shown = &lines[lines.len().saturating_sub(SHOWN)..];
-            eprintln!("---- the end of {}\n{}", self.log.display(), shown.join("\n"));
+            let tail = &lines[lines.len().saturating_sub(LOG_TAIL_LINES)..];
+            eprintln!("---- the end of {}\n{}", self.log.display(), tail.join("\n"));
         }
     }
 }
 
-fn append(path: &Path) -> File {
+fn open_append(path: &Path) -> File {
     let opened = OpenOptions::new().append(true).create(true).open(path);
     opened.unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }

@@ -7,8 +7,8 @@ use std::process::Command;
 use tempfile::TempDir;
 
 use super::QUORATE;
-use super::address::own_address;
-use super::client::{Answer, Client};
+use super::address::unique_address;
+use super::client::{Client, TestResponse};
 use super::cluster::isolate;
 use super::process::Process;
 use super::wait::{wait_for, wait_until};
@@ -25,7 +25,7 @@ impl Proxy {
     /// A proxy that is not started yet.
     pub(crate) fn new() -> Self {
         let dir = tempfile::tempdir().expect("a directory for the test");
-        Self { process: None, dir, host: own_address().to_string() }
+        Self { process: None, dir, host: unique_address().to_string() }
     }
 
     pub(crate) fn data_dir(&self) -> PathBuf {
@@ -66,10 +66,10 @@ impl Proxy {
         let client = Client::new();
         let url = self.url("/v2/config/local/proxy");
         wait_for("the proxy has endpoints", || {
-            assert!(self.process.as_mut().expect("it was started").runs(), "the proxy ended");
+            assert!(self.process.as_mut().expect("it was started").is_running(), "the proxy ended");
             // Until it knows that it is a proxy, this path does not exist.
-            let answer = client.get(&url).ok().filter(|answer| answer.status == 200)?;
-            let found = answer.at("/endpoints");
+            let response = client.get(&url).ok().filter(|response| response.status == 200)?;
+            let found = response.at("/endpoints");
             let found: Vec<String> = found
                 .as_array()?
                 .iter()
@@ -83,10 +83,10 @@ impl Proxy {
         self.process.as_ref().map(Process::log).unwrap_or_default()
     }
 
-    pub(crate) fn await_said(&mut self, words: &str) {
-        wait_until(&format!("the proxy says {words}"), || {
-            assert!(self.process.as_mut().expect("it was started").runs(), "the proxy ended");
-            self.log().contains(words)
+    pub(crate) fn await_log(&mut self, text: &str) {
+        wait_until(&format!("the proxy says {text}"), || {
+            assert!(self.process.as_mut().expect("it was started").is_running(), "the proxy ended");
+            self.log().contains(text)
         });
     }
 
@@ -95,18 +95,18 @@ impl Proxy {
         self.process.take().expect("it runs").kill();
     }
 
-    pub(crate) fn get(&self, path: &str) -> Answer {
+    pub(crate) fn get(&self, path: &str) -> TestResponse {
         Client::new().get(&self.url(path)).expect("the proxy answers")
     }
 
-    pub(crate) fn put(&self, path: &str, form: &str) -> Answer {
+    pub(crate) fn put(&self, path: &str, form: &str) -> TestResponse {
         Client::new().put(&self.url(path), form).expect("the proxy answers")
     }
 }
 
 /// A listening socket for a server that the test plays, and its URL.
 pub(crate) fn listener() -> (TcpListener, String) {
-    let address = own_address();
+    let address = unique_address();
     let listener = TcpListener::bind((address, 2379)).expect("the address is free");
     (listener, format!("http://{address}:2379"))
 }

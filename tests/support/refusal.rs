@@ -11,30 +11,32 @@ use super::process::Process;
 
 /// How a process exited.
 #[derive(Debug)]
-pub(crate) struct Ended {
+pub(crate) struct ProcessExit {
     pub(crate) status: Option<i32>,
     /// Standard output and standard error.
     pub(crate) output: String,
 }
 
 /// Runs a command until it exits by itself.
-pub(crate) fn run(mut command: Command) -> Ended {
+pub(crate) fn run(mut command: Command) -> ProcessExit {
     let dir = tempfile::tempdir().expect("a directory for the output");
     isolate(&mut command);
     let is_start = command.get_args().next().is_some_and(|arg| arg.as_encoded_bytes()[0] == b'-');
-    let found = (command.get_program() == QUORATE && is_start).then(|| explained(&command));
+    let explanation = (command.get_program() == QUORATE && is_start).then(|| run_explain(&command));
     let mut process = Process::start(command, &dir.path().join("output"));
     let status = process.wait().code();
-    let ended = Ended { status, output: process.log() };
+    let exit = ProcessExit { status, output: process.log() };
     // Others may answer later than it was explained. A malformed command line is not explained.
-    if let Some(found) = found.flatten().filter(|found| found["decision"] != "wait") {
-        assert_eq!(refusal(&ended.output), said(&found), "{ended:?}");
+    if let Some(explanation) =
+        explanation.flatten().filter(|explanation| explanation["decision"] != "wait")
+    {
+        assert_eq!(refusal_lines(&exit.output), explained_refusal(&explanation), "{exit:?}");
     }
-    ended
+    exit
 }
 
 /// What `quorate explain` says about a start with this command line. `None` if that is malformed.
-pub(crate) fn explained(start: &Command) -> Option<Value> {
+pub(crate) fn run_explain(start: &Command) -> Option<Value> {
     let mut command = Command::new(start.get_program());
     command.args(["explain", "-json"]).args(start.get_args());
     isolate(&mut command);
@@ -42,15 +44,15 @@ pub(crate) fn explained(start: &Command) -> Option<Value> {
     if output.status.code() == Some(2) {
         return None;
     }
-    let found: Value = serde_json::from_slice(&output.stdout)
+    let explanation: Value = serde_json::from_slice(&output.stdout)
         .unwrap_or_else(|error| panic!("{error}: {command:?} {output:?}"));
-    let refuses = found["decision"] == "refuse";
-    assert_eq!(output.status.code(), Some(refuses.into()), "{found:#}");
-    Some(found)
+    let refuses = explanation["decision"] == "refuse";
+    assert_eq!(output.status.code(), Some(refuses.into()), "{explanation:#}");
+    Some(explanation)
 }
 
 /// The message and the hints that a start has printed.
-pub(crate) fn refusal(output: &str) -> Vec<String> {
+pub(crate) fn refusal_lines(output: &str) -> Vec<String> {
     let lines = output.lines().skip_while(|line| !line.starts_with("quorate: "));
     let text = |line: &str| {
         let text = line.strip_prefix("quorate: ").or_else(|| line.strip_prefix("  hint: "));
@@ -60,13 +62,13 @@ pub(crate) fn refusal(output: &str) -> Vec<String> {
 }
 
 /// The same, as it was explained.
-pub(crate) fn said(found: &Value) -> Vec<String> {
-    let hints = found["hints"].as_array().into_iter().flatten();
-    let texts = [&found["refusal"]].into_iter().chain(hints);
+pub(crate) fn explained_refusal(explanation: &Value) -> Vec<String> {
+    let hints = explanation["hints"].as_array().into_iter().flatten();
+    let texts = [&explanation["refusal"]].into_iter().chain(hints);
     texts.flat_map(|text| text.as_str().expect("a text").lines()).map(str::to_owned).collect()
 }
 
-impl Ended {
+impl ProcessExit {
     /// Checks that it exited with `status` after the line `quorate: <text>` and at least one hint.
     ///
     /// # Panics
@@ -94,9 +96,9 @@ pub(crate) fn is_absent(path: &std::path::Path) -> bool {
 
 /// Checks that a command was refused with these words and at least one hint, and wrote nothing to
 /// standard output.
-pub(crate) fn assert_refused(output: &Output, words: &str) {
+pub(crate) fn assert_refused(output: &Output, text: &str) {
     assert_eq!(output.status.code(), Some(1), "{output:?}");
     let error = String::from_utf8_lossy(&output.stderr);
-    assert!(error.contains(words) && error.contains("  hint: "), "{words}: {error}");
+    assert!(error.contains(text) && error.contains("  hint: "), "{text}: {error}");
     assert!(output.stdout.is_empty(), "{output:?}");
 }

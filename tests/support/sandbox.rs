@@ -5,61 +5,61 @@
 
 use std::process::{Command, Stdio};
 
-use super::{Missing, left_out};
+use super::{SkipReason, report_skipped};
 
-const INSIDE: &str = "QUORATE_TEST_INSIDE";
+const SANDBOX_VAR: &str = "QUORATE_TEST_INSIDE";
 
 /// Returns true within the namespaces, where the test `name` of `module` continues. Otherwise runs
 /// the test there to its end, or reports it as left out if namespaces are not available.
 ///
 /// # Panics
 /// If it ran there and failed.
-pub(crate) fn inside(module: &str, name: &str, namespaces: &[&str], tools: &[&str]) -> bool {
-    if std::env::var_os(INSIDE).is_some_and(|inside| inside == name) {
+pub(crate) fn enter(module: &str, name: &str, namespaces: &[&str], tools: &[&str]) -> bool {
+    if std::env::var_os(SANDBOX_VAR).is_some_and(|value| value == name) {
         return true;
     }
-    if let Err(why) = available(namespaces, tools) {
-        left_out(name, why);
+    if let Err(reason) = check_available(namespaces, tools) {
+        report_skipped(name, reason);
         return false;
     }
-    let itself = std::env::current_exe().expect("the test binary has a path");
+    let test_binary = std::env::current_exe().expect("the test binary has a path");
     let output = Command::new("unshare")
         .args(namespaces)
-        .arg(itself)
-        .args(["--exact", &path(module, name), "--include-ignored"])
+        .arg(test_binary)
+        .args(["--exact", &test_path(module, name), "--include-ignored"])
         .args(["--nocapture", "--test-threads=1"])
-        .env(INSIDE, name)
+        .env(SANDBOX_VAR, name)
         .stdin(Stdio::null())
         .output()
         .expect("unshare was there before");
-    let [said, errors] = [output.stdout, output.stderr].map(|bytes| lossy(&bytes));
-    assert!(output.status.success(), "{name} failed within its namespaces:\n{said}\n{errors}");
+    let [stdout, stderr] = [output.stdout, output.stderr].map(|bytes| lossy(&bytes));
+    assert!(output.status.success(), "{name} failed within its namespaces:\n{stdout}\n{stderr}");
     // The harness also succeeds if no test has this name.
-    assert!(said.contains("1 passed"), "{name} did not run within its namespaces:\n{said}");
-    for line in errors.lines().filter_map(|line| line.strip_prefix("LEFT OUT: ")) {
-        left_out("in namespaces", line);
+    assert!(stdout.contains("1 passed"), "{name} did not run within its namespaces:\n{stdout}");
+    for line in stderr.lines().filter_map(|line| line.strip_prefix("LEFT OUT: ")) {
+        report_skipped("in namespaces", line);
     }
     false
 }
 
 /// The harness's name of a test: its path within the program.
-fn path(module: &str, name: &str) -> String {
+fn test_path(module: &str, name: &str) -> String {
     match module.split_once("::") {
         Some((_, module)) => format!("{module}::{name}"),
         None => name.to_owned(),
     }
 }
 
-fn available(namespaces: &[&str], tools: &[&str]) -> Result<(), Missing> {
+fn check_available(namespaces: &[&str], tools: &[&str]) -> Result<(), SkipReason> {
     if !rustix::process::geteuid().is_root() {
         return Err("only root can make the namespaces that it needs".into());
     }
     for tool in ["unshare"].iter().chain(tools) {
         run(Command::new("sh").args(["-c", &format!("command -v {tool}")]))
-            .map_err(|_| Missing::Program((*tool).to_owned()))?;
+            .map_err(|_| SkipReason::Program((*tool).to_owned()))?;
     }
     run(Command::new("unshare").args(namespaces).arg("true"))
-        .map_err(|why| format!("namespaces cannot be made here: {why}").into())
+        .map_err(|reason| format!("namespaces cannot be made here: {reason}").into())
 }
 
 /// Runs a command that has to succeed. Otherwise returns its error output.

@@ -2,49 +2,49 @@
 
 use serde_json::Value;
 
-use super::refusal::Ended;
+use super::refusal::ProcessExit;
 
 /// The recordings.
-const RECORDED: &str = include_str!("../data/bootstrap-transcripts.json");
+const TRANSCRIPTS: &str = include_str!("../data/bootstrap-transcripts.json");
 /// The release that Quorate is compared with.
-const RELEASE: &str = "2.3.8";
+const ETCD_RELEASE: &str = "2.3.8";
 
 /// One recorded command line.
 #[derive(Debug)]
-pub(crate) struct Scenario {
+pub(crate) struct BootstrapScenario {
     /// The series in which it was recorded.
     pub(crate) suite: String,
     pub(crate) title: String,
     pub(crate) args: Vec<String>,
     pub(crate) environment: Vec<(String, String)>,
     /// What the release did.
-    pub(crate) etcd: Outcome,
+    pub(crate) etcd: StartOutcome,
 }
 
 /// How a start ended, reduced to what two programs can be compared by.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Outcome {
+pub(crate) enum StartOutcome {
     /// It exited with this status, and this line as the reason.
-    Ended(i32, String),
+    Exited(i32, String),
     /// It runs. The IDs of member and cluster, if it has logged them.
-    Runs(Option<(String, String)>),
+    Running(Option<(String, String)>),
 }
 
 /// All recordings.
-pub(crate) fn recorded() -> Vec<Scenario> {
-    let all: Vec<Value> = serde_json::from_str(RECORDED).expect("the recordings are JSON");
-    all.iter().map(scenario).collect()
+pub(crate) fn recorded() -> Vec<BootstrapScenario> {
+    let all: Vec<Value> = serde_json::from_str(TRANSCRIPTS).expect("the recordings are JSON");
+    all.iter().map(parse_scenario).collect()
 }
 
-fn scenario(value: &Value) -> Scenario {
+fn parse_scenario(value: &Value) -> BootstrapScenario {
     let text = |value: &Value| value.as_str().expect("a text").to_owned();
     let list = |value: &Value| -> Vec<String> {
         value.as_array().into_iter().flatten().map(text).collect()
     };
     let environment = value["env"].as_object().into_iter().flatten();
-    let result = &value["results"][RELEASE];
+    let result = &value["results"][ETCD_RELEASE];
     let lines = list(&result["lines"]);
-    Scenario {
+    BootstrapScenario {
         suite: text(&value["suite"]),
         title: text(&value["title"]),
         args: list(&value["args"]),
@@ -52,16 +52,16 @@ fn scenario(value: &Value) -> Scenario {
         etcd: match result["exit"].as_i64() {
             Some(status) => {
                 let status = i32::try_from(status).expect("an exit status");
-                Outcome::Ended(status, etcd_reason(&lines))
+                StartOutcome::Exited(status, etcd_reason(&lines))
             }
-            None => Outcome::Runs(ids(lines.iter().map(String::as_str))),
+            None => StartOutcome::Running(parse_ids(lines.iter().map(String::as_str))),
         },
     }
 }
 
 /// The line in which etcd says why it exited, without the prefix of its log.
 fn etcd_reason(lines: &[String]) -> String {
-    let bare = |line: &str| {
+    let strip_prefix = |line: &str| {
         let line = match line.split_once(" | ") {
             Some((level, rest)) if level.len() == 1 => {
                 rest.split_once(": ").map_or(rest, |(_, text)| text)
@@ -70,18 +70,18 @@ fn etcd_reason(lines: &[String]) -> String {
         };
         line.trim_end_matches(". See 'etcd --help'.").to_owned()
     };
-    let of_level = |level: &str| lines.iter().find(|line| line.starts_with(level));
-    let reason = of_level("C |").or_else(|| {
+    let find_level = |level: &str| lines.iter().find(|line| line.starts_with(level));
+    let reason = find_level("C |").or_else(|| {
         // Errors in flags have their own log level, and advice follows them.
-        of_level("E | etcdmain")
+        find_level("E | etcdmain")
             .or_else(|| lines.iter().find(|line| line.contains("--initial-cluster must")))
     });
-    bare(reason.or_else(|| lines.first()).map_or("", String::as_str))
+    strip_prefix(reason.or_else(|| lines.first()).map_or("", String::as_str))
 }
 
 /// The IDs of member and cluster in the log of either program. For a member, Quorate writes
 /// `NAME (ID)`.
-pub(crate) fn ids<'a>(lines: impl Iterator<Item = &'a str>) -> Option<(String, String)> {
+pub(crate) fn parse_ids<'a>(lines: impl Iterator<Item = &'a str>) -> Option<(String, String)> {
     let word = |text: &str| text.split_whitespace().next().map(str::to_owned);
     for line in lines {
         for (before_member, before_cluster) in
@@ -101,20 +101,20 @@ pub(crate) fn ids<'a>(lines: impl Iterator<Item = &'a str>) -> Option<(String, S
     None
 }
 
-impl Outcome {
+impl StartOutcome {
     /// The outcome of a process of Quorate that has exited.
-    pub(crate) fn of(ended: &Ended) -> Self {
-        let line = ended.output.lines().find_map(|line| line.strip_prefix("quorate: "));
-        Self::Ended(ended.status.unwrap_or(-1), line.unwrap_or_default().to_owned())
+    pub(crate) fn of(exit: &ProcessExit) -> Self {
+        let line = exit.output.lines().find_map(|line| line.strip_prefix("quorate: "));
+        Self::Exited(exit.status.unwrap_or(-1), line.unwrap_or_default().to_owned())
     }
 
     /// Whether both outcomes are the same, as far as both are known.
-    pub(crate) fn same(&self, other: &Self) -> bool {
+    pub(crate) fn matches(&self, other: &Self) -> bool {
         match (self, other) {
-            (Self::Runs(Some(one)), Self::Runs(Some(other))) => one == other,
-            (Self::Runs(_), Self::Runs(_)) => true,
-            (Self::Ended(0, _), Self::Ended(0, _)) => true,
-            (Self::Ended(one, why), Self::Ended(other, reason)) => {
+            (Self::Running(Some(one)), Self::Running(Some(other))) => one == other,
+            (Self::Running(_), Self::Running(_)) => true,
+            (Self::Exited(0, _), Self::Exited(0, _)) => true,
+            (Self::Exited(one, why), Self::Exited(other, reason)) => {
                 one == other && why.trim_end_matches('.') == reason.trim_end_matches('.')
             }
             _ => false,
@@ -122,15 +122,15 @@ impl Outcome {
     }
 }
 
-impl std::fmt::Display for Outcome {
+impl std::fmt::Display for StartOutcome {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
-            Self::Runs(Some((member, cluster))) => {
+            Self::Running(Some((member, cluster))) => {
                 write!(f, "runs as {member} in {cluster}")
             }
-            Self::Runs(None) => write!(f, "runs"),
-            Self::Ended(status, reason) if reason.is_empty() => write!(f, "exit {status}"),
-            Self::Ended(status, reason) => write!(f, "exit {status}: `{reason}`"),
+            Self::Running(None) => write!(f, "runs"),
+            Self::Exited(status, reason) if reason.is_empty() => write!(f, "exit {status}"),
+            Self::Exited(status, reason) => write!(f, "exit {status}: `{reason}`"),
         }
     }
 }

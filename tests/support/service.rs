@@ -6,16 +6,16 @@ use std::process::Command;
 use tempfile::TempDir;
 
 use super::QUORATE;
-use super::address::own_address;
-use super::certificates::Authority;
-use super::client::{Answer, Client};
+use super::address::unique_address;
+use super::certificates::TestCa;
+use super::client::{Client, TestResponse};
 use super::cluster::isolate;
 use super::process::Process;
 use super::wait::wait_until;
 
 /// A service with its own directory.
 #[derive(Debug)]
-pub(crate) struct Service {
+pub(crate) struct DiscoveryProcess {
     pub(crate) process: Option<Process>,
     dir: TempDir,
     pub(crate) base: String,
@@ -24,21 +24,21 @@ pub(crate) struct Service {
     pub(crate) client: Client,
 }
 
-impl Service {
+impl DiscoveryProcess {
     /// A service that answers.
     pub(crate) fn started(flags: &[&str]) -> Self {
-        let base = format!("http://{}:2379", own_address());
+        let base = format!("http://{}:2379", unique_address());
         let mut service = Self::new(base, flags, Client::new());
         service.start();
         service
     }
 
-    /// The same, with https and a certificate of `authority`.
-    pub(crate) fn secured(authority: &Authority, flags: &[&str]) -> Self {
-        let host = own_address().to_string();
-        let client = Client::secure(authority, None);
+    /// The same, with https and a certificate of `ca`.
+    pub(crate) fn started_tls(ca: &TestCa, flags: &[&str]) -> Self {
+        let host = unique_address().to_string();
+        let client = Client::with_tls(ca, None);
         let mut service = Self::new(format!("https://{host}:2379"), flags, client);
-        authority.issue(&[&host]).write(service.dir(), "own");
+        ca.issue(&[&host]).write(service.dir(), "own");
         for (flag, file) in [("-cert-file", "own.pem"), ("-key-file", "own.key")] {
             let file = service.dir().join(file).to_str().expect("a path in UTF-8").to_owned();
             service.flags.extend([flag.to_owned(), file]);
@@ -48,22 +48,22 @@ impl Service {
     }
 
     /// A service that keeps its tokens in the cluster at `endpoints`.
-    pub(crate) fn in_front_of(endpoints: &str, flags: &[&str]) -> Self {
-        let mut service = Self::of(endpoints, flags);
+    pub(crate) fn with_backend(endpoints: &str, flags: &[&str]) -> Self {
+        let mut service = Self::for_backend(endpoints, flags);
         service.start();
         service
     }
 
     /// The same, but ready as soon as the service answers anything, even an error.
-    pub(crate) fn unwell(endpoints: &str) -> Self {
-        let mut service = Self::of(endpoints, &[]);
+    pub(crate) fn unhealthy(endpoints: &str) -> Self {
+        let mut service = Self::for_backend(endpoints, &[]);
         service.launch();
         wait_until("the service answers", || service.client.get(&service.url("/health")).is_ok());
         service
     }
 
-    fn of(endpoints: &str, flags: &[&str]) -> Self {
-        let base = format!("http://{}:2379", own_address());
+    fn for_backend(endpoints: &str, flags: &[&str]) -> Self {
+        let base = format!("http://{}:2379", unique_address());
         let mut service = Self::new(base, flags, Client::new());
         service.endpoints = Some(endpoints.to_owned());
         service
@@ -78,7 +78,7 @@ impl Service {
     pub(crate) fn start(&mut self) {
         self.launch();
         wait_until("the service is well", || {
-            self.client.get(&self.url("/health")).is_ok_and(|answer| answer.status == 200)
+            self.client.get(&self.url("/health")).is_ok_and(|response| response.status == 200)
         });
     }
 
@@ -110,12 +110,12 @@ impl Service {
         format!("{}{path}", self.base)
     }
 
-    pub(crate) fn get(&self, path: &str) -> Answer {
+    pub(crate) fn get(&self, path: &str) -> TestResponse {
         self.client.get(&self.url(path)).expect("the service answers")
     }
 
     /// Like `curl https://discovery.etcd.io/new?size=N`.
-    pub(crate) fn token(&self, query: &str) -> String {
+    pub(crate) fn new_token(&self, query: &str) -> String {
         self.get(&format!("/new{query}")).ok().body
     }
 }

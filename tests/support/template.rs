@@ -20,33 +20,34 @@ impl Variables {
     }
 }
 
-const TTL: &str = "\"ttl\":";
+const TTL_FIELD: &str = "\"ttl\":";
 
 /// The byte of the text at which it differs from the template; `None` if it does not.
-pub(crate) fn differs(template: &str, text: &str) -> Option<usize> {
-    let (mut wanted, mut given) = (template, text);
-    let at = |given: &str| Some(text.len() - given.len());
-    while !wanted.is_empty() {
-        if let Some((kind, quoted, rest)) = placeholder(wanted) {
-            let Some(left) = take(kind, quoted, given) else { return at(given) };
-            (wanted, given) = (rest, left);
-        } else if let (Some(want), Some(got)) = (wanted.strip_prefix(TTL), given.strip_prefix(TTL))
+pub(crate) fn first_mismatch(template: &str, text: &str) -> Option<usize> {
+    let (mut expected, mut actual) = (template, text);
+    let at = |actual: &str| Some(text.len() - actual.len());
+    while !expected.is_empty() {
+        if let Some((kind, quoted, rest)) = placeholder(expected) {
+            let Some(left) = skip_value(kind, quoted, actual) else { return at(actual) };
+            (expected, actual) = (rest, left);
+        } else if let (Some(want), Some(got)) =
+            (expected.strip_prefix(TTL_FIELD), actual.strip_prefix(TTL_FIELD))
         {
             let (want, rest) = digits(want);
             let (got, left) = digits(got);
             let (want, got) = (want.parse::<u64>().ok(), got.parse::<u64>().ok());
-            let fits = want == got || want.is_some_and(|w| Some(w) == got.map(|g| g + 1));
-            if !fits {
-                return at(given);
+            let is_match = want == got || want.is_some_and(|w| Some(w) == got.map(|g| g + 1));
+            if !is_match {
+                return at(actual);
             }
-            (wanted, given) = (rest, left);
+            (expected, actual) = (rest, left);
         } else {
-            let next = wanted.chars().next().expect("it is not empty");
-            let Some(left) = given.strip_prefix(next) else { return at(given) };
-            (wanted, given) = (&wanted[next.len_utf8()..], left);
+            let next = expected.chars().next().expect("it is not empty");
+            let Some(left) = actual.strip_prefix(next) else { return at(actual) };
+            (expected, actual) = (&expected[next.len_utf8()..], left);
         }
     }
-    if given.is_empty() { None } else { at(given) }
+    if actual.is_empty() { None } else { at(actual) }
 }
 
 /// The placeholder at the beginning: its kind, whether it is quoted, and what follows.
@@ -60,18 +61,18 @@ fn placeholder(template: &str) -> Option<(&str, bool, &str)> {
 }
 
 /// The rest of the text after a value of this kind at its beginning.
-fn take<'a>(kind: &str, quoted: bool, text: &'a str) -> Option<&'a str> {
+fn skip_value<'a>(kind: &str, quoted: bool, text: &'a str) -> Option<&'a str> {
     if matches!(kind, "uint" | "number") {
         let (digits, rest) = digits(text);
         return (!digits.is_empty()).then_some(rest);
     }
     let (value, rest) = if quoted { text.strip_prefix('"')?.split_once('"')? } else { (text, "") };
-    let fits = match kind {
+    let is_match = match kind {
         "hex" => value.len() <= 16 && u64::from_str_radix(value, 16).is_ok(),
         "string" => !value.is_empty(),
         _ => is_time(value),
     };
-    fits.then_some(rest)
+    is_match.then_some(rest)
 }
 
 fn digits(text: &str) -> (&str, &str) {

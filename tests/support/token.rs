@@ -6,12 +6,12 @@ use super::client::Client;
 use super::cluster::Cluster;
 
 /// A cluster of one member that hosts tokens.
-pub(crate) fn service() -> Cluster {
+pub(crate) fn start_service() -> Cluster {
     Cluster::started(1)
 }
 
 /// Creates a token for `size` members, as the guide does with curl. Returns its URL.
-pub(crate) fn token(service: &Cluster, name: &str, size: &str) -> String {
+pub(crate) fn create_token(service: &Cluster, name: &str, size: &str) -> String {
     let path = format!("/v2/keys/discovery/{name}");
     let url = service.url(0, &format!("{path}/_config/size"));
     service.client.put(&url, &format!("value={size}")).expect("the service answers").ok();
@@ -19,21 +19,21 @@ pub(crate) fn token(service: &Cluster, name: &str, size: &str) -> String {
 }
 
 /// The registrations of a token, in their order.
-pub(crate) fn registered(service: &Cluster, url: &str) -> Vec<String> {
-    registered_at(&service.client, url)
+pub(crate) fn registrations(service: &Cluster, url: &str) -> Vec<String> {
+    registrations_at(&service.client, url)
 }
 
 /// The same, for any service.
-pub(crate) fn registered_at(client: &Client, url: &str) -> Vec<String> {
-    let answer = client.get(&format!("{url}?sorted=true")).expect("the service answers");
-    let nodes = answer.at("/node/nodes");
+pub(crate) fn registrations_at(client: &Client, url: &str) -> Vec<String> {
+    let response = client.get(&format!("{url}?sorted=true")).expect("the service answers");
+    let nodes = response.at("/node/nodes");
     let mut nodes: Vec<_> = nodes.as_array().into_iter().flatten().collect();
     nodes.sort_by_key(|node| node["createdIndex"].as_u64());
     nodes.iter().map(|node| node["value"].as_str().expect("a value").to_owned()).collect()
 }
 
 /// The command line of a member that uses a token.
-pub(crate) fn through(cluster: &Cluster, member: usize, url: &str) -> Command {
+pub(crate) fn discovery_command(cluster: &Cluster, member: usize, url: &str) -> Command {
     let mut command = cluster.command(member);
     command.args(["-discovery", url]);
     command

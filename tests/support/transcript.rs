@@ -7,30 +7,30 @@ use std::time::{Duration, Instant};
 
 use serde::Deserialize;
 
-use super::client::{Answer, Client, Watch};
-use super::template::{Variables, differs};
-use super::wait::PATIENCE;
+use super::client::{Client, TestResponse, WatchStream};
+use super::template::{Variables, first_mismatch};
+use super::wait::WAIT_TIMEOUT;
 
 /// Requests to etcd 3.4.23 with `--enable-v2` as Debian builds it, and its answers, one a line.
 /// Each scenario begins on a fresh server named `n1`. The children of directories were sorted,
 /// because etcd's own order is random without `sorted`.
-const RECORDED: &str = include_str!("../data/v2-transcripts.jsonl");
+const TRANSCRIPTS: &str = include_str!("../data/v2-transcripts.jsonl");
 
 /// Answers that replace recorded ones, in the same form. Either Quorate differs on purpose, as
 /// listed in `docs/generated/differences.md`, or the order depends on random IDs.
-const WANTED: &str = include_str!("../data/v2-wanted.jsonl");
+const OVERRIDES: &str = include_str!("../data/v2-wanted.jsonl");
 
 /// The pause between two requests of a polling step.
-const PAUSE: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// One recorded action and its result.
 #[derive(Debug, Deserialize)]
-pub(crate) struct Step {
+pub(crate) struct V2Step {
     scenario: String,
     step: u32,
     /// The kind of action, if it is not a single request with its answer.
     #[serde(default)]
-    op: Op,
+    op: V2StepOp,
     /// Which of the open watches.
     #[serde(default)]
     id: String,
@@ -68,12 +68,12 @@ pub(crate) struct Step {
     #[serde(default)]
     lines: Vec<String>,
     /// What follows the events of a watch.
-    then: Option<Then>,
+    then: Option<WatchEnd>,
 }
 
 #[derive(Clone, Copy, Debug, Default, Deserialize)]
 #[serde(rename_all = "lowercase")]
-enum Op {
+enum V2StepOp {
     /// A request; its answer is compared.
     #[default]
     Request,
@@ -95,7 +95,7 @@ enum Op {
 
 #[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq)]
 #[serde(rename_all = "lowercase")]
-enum Then {
+enum WatchEnd {
     /// The server ends the answer.
     Eof,
     /// The client gives up.
@@ -103,9 +103,9 @@ enum Then {
 }
 
 /// All recorded scenarios by name, in their order.
-pub(crate) fn recorded() -> Vec<(String, Vec<Step>)> {
-    let mut scenarios: Vec<(String, Vec<Step>)> = Vec::new();
-    for step in steps(RECORDED) {
+pub(crate) fn recorded() -> Vec<(String, Vec<V2Step>)> {
+    let mut scenarios: Vec<(String, Vec<V2Step>)> = Vec::new();
+    for step in steps(TRANSCRIPTS) {
         match scenarios.last_mut() {
             Some((name, steps)) if *name == step.scenario => steps.push(step),
             _ => scenarios.push((step.scenario.clone(), vec![step])),
@@ -118,172 +118,178 @@ pub(crate) fn recorded() -> Vec<(String, Vec<Step>)> {
 ///
 /// # Panics
 /// If a replacement belongs to no recorded request, or equals the recorded answer.
-pub(crate) fn wanted() -> Vec<(String, Vec<Step>)> {
+pub(crate) fn expected() -> Vec<(String, Vec<V2Step>)> {
     let mut scenarios = recorded();
-    for wanted in steps(WANTED) {
+    for replacement in steps(OVERRIDES) {
         let all = scenarios.iter_mut().flat_map(|(_, steps)| steps);
-        let mut same =
-            all.filter(|step| (&step.scenario, step.step) == (&wanted.scenario, wanted.step));
-        let step = same.next().unwrap_or_else(|| panic!("nothing was recorded for {wanted:?}"));
+        let mut matching = all.filter(|step| {
+            (&step.scenario, step.step) == (&replacement.scenario, replacement.step)
+        });
+        let step =
+            matching.next().unwrap_or_else(|| panic!("nothing was recorded for {replacement:?}"));
         assert_eq!(
             (&step.method, &step.path, &step.body),
-            (&wanted.method, &wanted.path, &wanted.body)
+            (&replacement.method, &replacement.path, &replacement.body)
         );
-        assert_ne!((step.status, &step.text), (wanted.status, &wanted.text), "it is as in etcd");
-        *step = wanted;
+        assert_ne!(
+            (step.status, &step.text),
+            (replacement.status, &replacement.text),
+            "it is as in etcd"
+        );
+        *step = replacement;
     }
     scenarios
 }
 
-fn steps(lines: &str) -> impl Iterator<Item = Step> {
+fn steps(lines: &str) -> impl Iterator<Item = V2Step> {
     let step = |line| serde_json::from_str(line).unwrap_or_else(|e| panic!("{e}: {line}"));
     lines.lines().map(step)
 }
 
 /// A replay against one server.
-pub(crate) struct Replay {
+pub(crate) struct V2Replayer {
     client: Client,
-    root: String,
+    base_url: String,
     variables: Variables,
-    open: BTreeMap<String, Receiver<Option<String>>>,
+    watches: BTreeMap<String, Receiver<Option<String>>>,
 }
 
-impl Replay {
-    /// `root` is the URL of the server without a path. `variables` has the values that differ from
+impl V2Replayer {
+    /// `base_url` is the URL of the server without a path. `variables` has the values that differ from
     /// server to server, by their names in the recording.
-    pub(crate) fn new(root: String, variables: Variables) -> Self {
-        Self { client: Client::new(), root, variables, open: BTreeMap::new() }
+    pub(crate) fn new(base_url: String, variables: Variables) -> Self {
+        Self { client: Client::new(), base_url, variables, watches: BTreeMap::new() }
     }
 
     /// Repeats a step. If the answer differs, the error says how and where.
-    pub(crate) fn step(&mut self, step: &Step) -> Result<(), String> {
-        let found = self.carry_out(step);
-        found.map_err(|found| {
-            let Step { scenario, step: number, op, method, path, .. } = step;
-            format!("{scenario} #{number} {op:?} {method} {path}\n    {found}")
+    pub(crate) fn step(&mut self, step: &V2Step) -> Result<(), String> {
+        let result = self.execute(step);
+        result.map_err(|error| {
+            let V2Step { scenario, step: number, op, method, path, .. } = step;
+            format!("{scenario} #{number} {op:?} {method} {path}\n    {error}")
         })
     }
 
-    fn carry_out(&mut self, step: &Step) -> Result<(), String> {
-        let pause = Duration::from_millis(step.ms);
-        let answer = match step.op {
-            Op::Request => self.ask(step, 0)?,
-            Op::Repeat => {
-                (1..step.count).try_for_each(|round| self.ask(step, round).map(drop))?;
-                self.ask(step, step.count)?
+    fn execute(&mut self, step: &V2Step) -> Result<(), String> {
+        let duration = Duration::from_millis(step.ms);
+        let response = match step.op {
+            V2StepOp::Request => self.send(step, 0)?,
+            V2StepOp::Repeat => {
+                (1..step.count).try_for_each(|round| self.send(step, round).map(drop))?;
+                self.send(step, step.count)?
             }
-            Op::Poll => self.poll(step)?,
-            Op::Start => {
-                let watch = self.client.begin(&step.method, &self.url(step, 0), &step.sent);
-                let (head, events) = follow(watch.map_err(|error| error.to_string())?);
-                self.open.insert(step.id.clone(), events);
+            V2StepOp::Poll => self.poll(step)?,
+            V2StepOp::Start => {
+                let watch = self.client.open_stream(&step.method, &self.url(step, 0), &step.sent);
+                let (head, events) = spawn_reader(watch.map_err(|error| error.to_string())?);
+                self.watches.insert(step.id.clone(), events);
                 head
             }
-            Op::Await => return self.events(step),
-            Op::Silent => {
-                return match self.open[&step.id].recv_timeout(pause) {
+            V2StepOp::Await => return self.expect_events(step),
+            V2StepOp::Silent => {
+                return match self.watches[&step.id].recv_timeout(duration) {
                     Err(RecvTimeoutError::Timeout) => Ok(()),
                     other => Err(format!("it is not silent: {other:?}")),
                 };
             }
-            Op::Close => {
-                self.open.remove(&step.id);
+            V2StepOp::Close => {
+                self.watches.remove(&step.id);
                 return Ok(());
             }
-            Op::Sleep => {
-                thread::sleep(pause);
+            V2StepOp::Sleep => {
+                thread::sleep(duration);
                 return Ok(());
             }
         };
-        self.compare(step, &answer)?;
+        self.compare(step, &response)?;
         for (name, field) in &step.capture {
-            let value = answer.at(&format!("/{field}"));
+            let value = response.at(&format!("/{field}"));
             self.variables.set(name, value.as_str().unwrap_or_default());
         }
         Ok(())
     }
 
-    fn url(&self, step: &Step, round: u32) -> String {
+    fn url(&self, step: &V2Step, round: u32) -> String {
         let path = step.path.replace("{i}", &round.to_string());
-        format!("{}{}", self.root, self.variables.fill(&path))
+        format!("{}{}", self.base_url, self.variables.fill(&path))
     }
 
-    fn ask(&self, step: &Step, round: u32) -> Result<Answer, String> {
+    fn send(&self, step: &V2Step, round: u32) -> Result<TestResponse, String> {
         let body = step.body.as_deref().map(|body| body.replace("{i}", &round.to_string()));
         let body = body.map(|body| self.variables.fill(&body));
         let url = self.url(step, round);
-        let answer = self.client.request(&step.method, &url, &step.sent, body.as_deref());
-        answer.map_err(|error| format!("no answer: {error}"))
+        let response = self.client.request(&step.method, &url, &step.sent, body.as_deref());
+        response.map_err(|error| format!("no answer: {error}"))
     }
 
-    fn poll(&self, step: &Step) -> Result<Answer, String> {
-        let end = Instant::now() + PATIENCE;
+    fn poll(&self, step: &V2Step) -> Result<TestResponse, String> {
+        let deadline = Instant::now() + WAIT_TIMEOUT;
         loop {
-            let answer = self.ask(step, 0)?;
-            if answer.status == step.until || Instant::now() > end {
-                return Ok(answer);
+            let response = self.send(step, 0)?;
+            if response.status == step.until || Instant::now() > deadline {
+                return Ok(response);
             }
-            thread::sleep(PAUSE);
+            thread::sleep(POLL_INTERVAL);
         }
     }
 
-    fn events(&mut self, step: &Step) -> Result<(), String> {
-        let events = &self.open[&step.id];
-        for wanted in &step.lines {
-            let Ok(Some(event)) = events.recv_timeout(PATIENCE) else {
-                return Err(format!("no event where {wanted} was"));
+    fn expect_events(&mut self, step: &V2Step) -> Result<(), String> {
+        let events = &self.watches[&step.id];
+        for expected in &step.lines {
+            let Ok(Some(event)) = events.recv_timeout(WAIT_TIMEOUT) else {
+                return Err(format!("no event where {expected} was"));
             };
-            same("event", &self.variables.fill(wanted), &format!("{event}\n"))?;
+            compare_text("event", &self.variables.fill(expected), &format!("{event}\n"))?;
         }
-        if step.then == Some(Then::Eof) {
-            match events.recv_timeout(PATIENCE) {
+        if step.then == Some(WatchEnd::Eof) {
+            match events.recv_timeout(WAIT_TIMEOUT) {
                 Ok(None) => {}
                 other => return Err(format!("the answer does not end: {other:?}")),
             }
         }
         if step.then.is_some() {
-            self.open.remove(&step.id);
+            self.watches.remove(&step.id);
         }
         Ok(())
     }
 
-    fn compare(&self, step: &Step, answer: &Answer) -> Result<(), String> {
+    fn compare(&self, step: &V2Step, response: &TestResponse) -> Result<(), String> {
         let Some(status) = step.status else { return Ok(()) };
-        if answer.status != status {
-            return Err(format!("status {status} became {}: {}", answer.status, answer.body));
+        if response.status != status {
+            return Err(format!("status {status} became {}: {}", response.status, response.body));
         }
-        for (name, wanted) in &step.headers {
-            match (wanted, answer.header(name)) {
-                (Some(wanted), Some(given)) => same(name, wanted, given)?,
+        for (name, expected) in &step.headers {
+            match (expected, response.header(name)) {
+                (Some(expected), Some(actual)) => compare_text(name, expected, actual)?,
                 (None, None) => {}
-                (wanted, given) => {
-                    return Err(format!("header {name}: {wanted:?} became {given:?}"));
+                (expected, actual) => {
+                    return Err(format!("header {name}: {expected:?} became {actual:?}"));
                 }
             }
         }
         if let Some(text) = &step.text {
-            same("body", &self.variables.fill(text), &answer.body)?;
+            compare_text("body", &self.variables.fill(text), &response.body)?;
         }
         let contains: Vec<String> =
             step.contains.iter().map(|part| self.variables.fill(part)).collect();
-        match contains.iter().find(|part| !answer.body.contains(*part)) {
-            Some(part) => Err(format!("the body lacks {part}: {}", answer.body)),
+        match contains.iter().find(|part| !response.body.contains(*part)) {
+            Some(part) => Err(format!("the body lacks {part}: {}", response.body)),
             None => Ok(()),
         }
     }
 }
 
-fn same(what: &str, wanted: &str, given: &str) -> Result<(), String> {
-    match differs(wanted, given) {
+fn compare_text(what: &str, expected: &str, actual: &str) -> Result<(), String> {
+    match first_mismatch(expected, actual) {
         None => Ok(()),
-        Some(at) => Err(format!("{what}, from byte {at} on: want {wanted}\n    got {given}")),
+        Some(at) => Err(format!("{what}, from byte {at} on: want {expected}\n    got {actual}")),
     }
 }
 
 /// Reads the events of a watch on another thread. `None` marks the end.
-pub(crate) fn follow(watch: Watch) -> (Answer, Receiver<Option<String>>) {
+pub(crate) fn spawn_reader(watch: WatchStream) -> (TestResponse, Receiver<Option<String>>) {
     let (sender, events) = channel();
-    let Watch { head, mut lines } = watch;
+    let WatchStream { head, mut lines } = watch;
     thread::spawn(move || {
         while let Some(Ok(line)) = lines.next() {
             if sender.send(Some(line)).is_err() {

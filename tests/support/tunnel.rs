@@ -7,27 +7,27 @@ use std::thread;
 
 /// The proxy. It only supports CONNECT.
 #[derive(Debug)]
-pub(crate) struct Tunnel {
+pub(crate) struct ConnectProxy {
     /// `HOST:PORT`
-    pub(crate) place: String,
+    pub(crate) address: String,
     heads: Arc<Mutex<Vec<String>>>,
 }
 
-impl Tunnel {
+impl ConnectProxy {
     /// Starts the proxy. If there are `credentials`, requests need them in `Proxy-Authorization`.
     pub(crate) fn open(credentials: Option<&'static str>) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a port is free");
-        let place = listener.local_addr().expect("it is bound").to_string();
+        let address = listener.local_addr().expect("it is bound").to_string();
         let heads = Arc::<Mutex<Vec<String>>>::default();
         let seen = Arc::clone(&heads);
         thread::spawn(move || {
             for stream in listener.incoming().flatten() {
                 let seen = Arc::clone(&seen);
                 // The client itself notices a broken connection.
-                thread::spawn(move || drop(pass_on(stream, credentials, &seen)));
+                thread::spawn(move || drop(relay(stream, credentials, &seen)));
             }
         });
-        Self { place, heads }
+        Self { address, heads }
     }
 
     /// The heads of all requests so far.
@@ -36,33 +36,33 @@ impl Tunnel {
     }
 }
 
-fn pass_on(
-    mut near: TcpStream,
+fn relay(
+    mut client: TcpStream,
     credentials: Option<&str>,
     seen: &Mutex<Vec<String>>,
 ) -> io::Result<()> {
     let mut head = String::new();
-    let mut reader = BufReader::new(near.try_clone()?.take(64 << 10));
+    let mut reader = BufReader::new(client.try_clone()?.take(64 << 10));
     while !head.ends_with("\r\n\r\n") {
         if reader.read_line(&mut head)? == 0 {
             return Ok(());
         }
     }
     seen.lock().unwrap_or_else(PoisonError::into_inner).push(head.clone());
-    let place = head.strip_prefix("CONNECT ").and_then(|rest| rest.split(' ').next());
+    let address = head.strip_prefix("CONNECT ").and_then(|rest| rest.split(' ').next());
     let known = credentials.is_none_or(|known| {
         head.lines().any(|line| line.eq_ignore_ascii_case(&format!("proxy-authorization: {known}")))
     });
-    let (Some(place), true) = (place, known) else {
-        return near.write_all(b"HTTP/1.1 407 Who are you\r\nContent-Length: 0\r\n\r\n");
+    let (Some(address), true) = (address, known) else {
+        return client.write_all(b"HTTP/1.1 407 Who are you\r\nContent-Length: 0\r\n\r\n");
     };
-    let Ok(far) = TcpStream::connect(place) else {
-        return near.write_all(b"HTTP/1.1 502 Nobody there\r\nContent-Length: 0\r\n\r\n");
+    let Ok(upstream) = TcpStream::connect(address) else {
+        return client.write_all(b"HTTP/1.1 502 Nobody there\r\nContent-Length: 0\r\n\r\n");
     };
-    near.write_all(b"HTTP/1.1 200 Connection established\r\n\r\n")?;
-    let (from, to) = (near.try_clone()?, far.try_clone()?);
+    client.write_all(b"HTTP/1.1 200 Connection established\r\n\r\n")?;
+    let (from, to) = (client.try_clone()?, upstream.try_clone()?);
     thread::spawn(move || copy(from, to));
-    copy(far, near);
+    copy(upstream, client);
     Ok(())
 }
 

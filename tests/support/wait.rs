@@ -4,38 +4,38 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 /// The timeout of every wait. Only a failing test waits so long.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
+pub(crate) const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
-const PAUSE: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// Calls `ask` until it returns a value.
+/// Calls `poll` until it returns a value.
 ///
 /// # Panics
-/// If there is none within [`PATIENCE`].
-pub(crate) fn wait_for<T>(what: &str, ask: impl FnMut() -> Option<T>) -> T {
-    wait_within(PATIENCE, what, ask)
+/// If there is none within [`WAIT_TIMEOUT`].
+pub(crate) fn wait_for<T>(what: &str, poll: impl FnMut() -> Option<T>) -> T {
+    wait_within(WAIT_TIMEOUT, what, poll)
 }
 
-/// Like [`wait_for`], for work that may take longer than [`PATIENCE`].
+/// Like [`wait_for`], for work that may take longer than [`WAIT_TIMEOUT`].
 pub(crate) fn wait_within<T>(
     timeout: Duration,
     what: &str,
-    mut ask: impl FnMut() -> Option<T>,
+    mut poll: impl FnMut() -> Option<T>,
 ) -> T {
-    let until = Instant::now() + timeout;
+    let deadline = Instant::now() + timeout;
     loop {
-        if let Some(answer) = ask() {
-            return answer;
+        if let Some(value) = poll() {
+            return value;
         }
-        assert!(Instant::now() < until, "waited {timeout:?} in vain for: {what}");
-        sleep(PAUSE);
+        assert!(Instant::now() < deadline, "waited {timeout:?} in vain for: {what}");
+        sleep(POLL_INTERVAL);
     }
 }
 
-/// Calls `ask` until it returns true.
+/// Calls `poll` until it returns true.
 ///
 /// # Panics
-/// If it does not within [`PATIENCE`].
-pub(crate) fn wait_until(what: &str, mut ask: impl FnMut() -> bool) {
-    wait_for(what, || ask().then_some(()));
+/// If it does not within [`WAIT_TIMEOUT`].
+pub(crate) fn wait_until(what: &str, mut poll: impl FnMut() -> bool) {
+    wait_for(what, || poll().then_some(()));
 }

@@ -8,44 +8,44 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use super::client::{Answer, Client};
+use super::client::{Client, TestResponse};
 
 /// The timeout of a write. A write that takes longer may or may not have happened.
-const PATIENCE: Duration = Duration::from_secs(3);
+const WRITE_TIMEOUT: Duration = Duration::from_secs(3);
 /// The pause of a client when a member does not answer.
-const PAUSE: Duration = Duration::from_millis(20);
+const RETRY_DELAY: Duration = Duration::from_millis(20);
 /// How many clients write at the same time.
 const CLIENTS: usize = 4;
 
 /// The directory that is written to.
-pub(crate) const ACKED: &str = "/acked";
+pub(crate) const ACKED_DIR: &str = "/acked";
 
-/// Clients that write numbered keys below [`ACKED`], one after the other, to one member after the
+/// Clients that write numbered keys below [`ACKED_DIR`], one after the other, to one member after the
 /// other. Each client also writes every number to a single key of its own.
-pub(crate) struct Writer {
+pub(crate) struct BackgroundWriter {
     stop: Arc<AtomicBool>,
-    threads: Vec<JoinHandle<Acknowledged>>,
+    threads: Vec<JoinHandle<AckedWrites>>,
 }
 
 /// What was acknowledged.
 #[derive(Debug, Default)]
-pub(crate) struct Acknowledged {
+pub(crate) struct AckedWrites {
     /// Keys that were written once: the value, and the `modifiedIndex` in the answer.
     keys: BTreeMap<String, (String, u64)>,
     /// Keys that were written again and again.
-    registers: BTreeMap<String, Register>,
+    registers: BTreeMap<String, RegisterValues>,
 }
 
 /// The possible values of a key that one client overwrites.
 #[derive(Debug, Default)]
-struct Register {
+struct RegisterValues {
     /// The last acknowledged value.
     last: Option<String>,
     /// Values that were sent but not acknowledged. Each may be written late, or never.
     unknown: BTreeSet<String>,
 }
 
-impl Writer {
+impl BackgroundWriter {
     /// Starts to write to the members with these client URLs.
     pub(crate) fn start(urls: &[String]) -> Self {
         let stop = Arc::new(AtomicBool::new(false));
@@ -61,9 +61,9 @@ impl Writer {
     }
 
     /// Stops the clients, and returns what was acknowledged.
-    pub(crate) fn stop(self) -> Acknowledged {
+    pub(crate) fn stop(self) -> AckedWrites {
         self.stop.store(true, Ordering::Relaxed);
-        let mut all = Acknowledged::default();
+        let mut all = AckedWrites::default();
         for thread in self.threads {
             let one = thread.join().expect("a client saw an answer that cannot be");
             all.keys.extend(one.keys);
@@ -73,26 +73,26 @@ impl Writer {
     }
 }
 
-fn write(client: usize, urls: &[String], stop: &AtomicBool) -> Acknowledged {
-    let http = Client::with_patience(PATIENCE);
+fn write(client: usize, urls: &[String], stop: &AtomicBool) -> AckedWrites {
+    let http = Client::with_timeout(WRITE_TIMEOUT);
     let put = |url: &str, key: &str, value: &str| {
-        let answer = http.put(&format!("{url}/v2/keys{key}"), &format!("value={value}")).ok()?;
-        has_happened(&answer).then_some(answer)
+        let response = http.put(&format!("{url}/v2/keys{key}"), &format!("value={value}")).ok()?;
+        is_acknowledged(&response).then_some(response)
     };
     let mut keys = BTreeMap::new();
-    let mut register = Register::default();
-    let last = format!("{ACKED}/last{client}");
+    let mut register = RegisterValues::default();
+    let last = format!("{ACKED_DIR}/last{client}");
     for (number, url) in (1..).zip(urls.iter().cycle()) {
         if stop.load(Ordering::Relaxed) {
             break;
         }
         let value = format!("{client}-{number:08}");
-        let key = format!("{ACKED}/{value}");
-        let Some(answer) = put(url, &key, &value) else {
-            thread::sleep(PAUSE);
+        let key = format!("{ACKED_DIR}/{value}");
+        let Some(response) = put(url, &key, &value) else {
+            thread::sleep(RETRY_DELAY);
             continue;
         };
-        let index = answer.at("/node/modifiedIndex").as_u64().expect("a write has an index");
+        let index = response.at("/node/modifiedIndex").as_u64().expect("a write has an index");
         keys.insert(key, (value.clone(), index));
         if put(url, &last, &value).is_some() {
             register.last = Some(value);
@@ -100,27 +100,27 @@ fn write(client: usize, urls: &[String], stop: &AtomicBool) -> Acknowledged {
             register.unknown.insert(value);
         }
     }
-    Acknowledged { keys, registers: BTreeMap::from([(last, register)]) }
+    AckedWrites { keys, registers: BTreeMap::from([(last, register)]) }
 }
 
 /// Whether the write has certainly happened. Any other answer must be due to a missing quorum,
 /// because the requests are valid.
-fn has_happened(answer: &Answer) -> bool {
-    assert!(matches!(answer.status, 200 | 201 | 500 | 503), "an unexpected answer: {answer:?}");
-    answer.status < 500
+fn is_acknowledged(response: &TestResponse) -> bool {
+    assert!(matches!(response.status, 200 | 201 | 500 | 503), "an unexpected answer: {response:?}");
+    response.status < 500
 }
 
-impl Acknowledged {
+impl AckedWrites {
     /// How many keys were acknowledged.
     pub(crate) fn len(&self) -> usize {
         self.keys.len()
     }
 
-    /// Checks that all of it is in a recursive listing of [`ACKED`].
+    /// Checks that all of it is in a recursive listing of [`ACKED_DIR`].
     ///
     /// # Panics
     /// If something was lost, or has another index than its acknowledgement.
-    pub(crate) fn assert_kept(&self, listing: &Answer) {
+    pub(crate) fn assert_stored(&self, listing: &TestResponse) {
         let nodes = listing.at("/node/nodes");
         let nodes: BTreeMap<&str, &Value> = nodes
             .as_array()
@@ -136,9 +136,9 @@ impl Acknowledged {
         }
         for (key, register) in &self.registers {
             let value = nodes.get(key.as_str()).and_then(|node| node["value"].as_str());
-            let can_be = value == register.last.as_deref()
+            let is_possible = value == register.last.as_deref()
                 || value.is_some_and(|value| register.unknown.contains(value));
-            assert!(can_be, "{key} is {value:?}, and cannot be after {register:?}");
+            assert!(is_possible, "{key} is {value:?}, and cannot be after {register:?}");
         }
     }
 }

@@ -4,30 +4,30 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 
-use super::requests::{Ask, Sequence, USERS, bytes};
-use super::server::{Answer, Server, compare};
-use super::watching::{Watches, number};
+use super::requests::{Sequence, USERS, V3Request, b64};
+use super::server::{RawResponse, Server, compare};
+use super::watching::{WatchStreams, number};
 use crate::support::etcd;
 
 /// Both servers: first etcd, then Quorate.
 #[derive(Debug)]
-pub(super) struct Pair {
+pub(super) struct ServerPair {
     servers: [Server; 2],
     /// The current revision of the keys.
     revision: i64,
     /// The revision of the last compaction.
     compacted: i64,
     /// Whether authentication is on.
-    guarded: bool,
+    auth_enabled: bool,
     /// Whether [`USERS`] exist.
     has_users: bool,
-    watches: Vec<Watches>,
+    watches: Vec<WatchStreams>,
     /// What was sent since the beginning of the sequence.
     log: Vec<String>,
     pub(super) requests: u64,
 }
 
-impl Pair {
+impl ServerPair {
     /// Starts both servers without data. `None` if etcd is not installed.
     pub(super) fn start() -> Option<Self> {
         // With its other logger, etcd fails to refuse a checksum of compacted keys.
@@ -37,7 +37,7 @@ impl Pair {
             servers,
             revision: 1,
             compacted: 0,
-            guarded: false,
+            auth_enabled: false,
             has_users: false,
             watches: Vec::new(),
             log: Vec::new(),
@@ -53,41 +53,41 @@ impl Pair {
             *self = Self { requests, ..Self::start().expect("it is installed") };
         }
         self.log.clear();
-        self.carry_out(sequence).map_err(|difference| {
+        self.execute(sequence).map_err(|difference| {
             let last = self.log.len().saturating_sub(40);
             format!("{}\n{difference}", self.log[last..].join("\n"))
         })
     }
 
-    fn carry_out(&mut self, sequence: &Sequence) -> Result<(), String> {
-        if sequence.guarded {
-            self.turn_on()?;
+    fn execute(&mut self, sequence: &Sequence) -> Result<(), String> {
+        if sequence.with_auth {
+            self.enable_auth()?;
         }
-        for ask in &sequence.asks {
-            self.take(ask)?;
+        for request in &sequence.requests {
+            self.execute_request(request)?;
         }
-        self.end_watches()?;
-        self.ask("", "hash", "{}").map(drop)
+        self.finish_watches()?;
+        self.call("", "hash", "{}").map(drop)
     }
 
-    fn take(&mut self, ask: &Ask) -> Result<(), String> {
-        let Ask { user, path, .. } = *ask;
-        let mut body = self.placed(&ask.body);
+    fn execute_request(&mut self, request: &V3Request) -> Result<(), String> {
+        let V3Request { user, path, .. } = *request;
+        let mut body = self.resolve_revisions(&request.body);
         if path == "hash" {
             // Members ask each other in plain numbers.
             body = body.replace(":\"", ":").replace("\"}", "}");
         }
-        if self.is_left_out(ask) {
+        if self.is_skipped(request) {
             return Ok(());
         }
         if path == "watch" {
             self.requests += 1;
             self.log.push(format!("{user} {path} {body}"));
-            let watches = Watches::open(&self.servers, user, &body)?;
-            self.watches.extend(watches.filter(|_| !self.guarded));
+            let watches = WatchStreams::open(&self.servers, user, &body)?;
+            self.watches.extend(watches.filter(|_| !self.auth_enabled));
             return Ok(());
         }
-        let (status, _) = self.ask(user, path, &body)?;
+        let (status, _) = self.call(user, path, &body)?;
         match path {
             "auth/enable" if status == 200 => self.log_in()?,
             "auth/disable" if status == 200 => self.log_out(),
@@ -97,9 +97,9 @@ impl Pair {
     }
 
     /// Requests to which the answers are known to differ, or depend on the time.
-    fn is_left_out(&self, ask: &Ask) -> bool {
-        let has = |text: &str| ask.body.contains(text);
-        match ask.path {
+    fn is_skipped(&self, request: &V3Request) -> bool {
+        let has = |text: &str| request.body.contains(text);
+        match request.path {
             // etcd reads the history for its watches when it comes to it.
             "kv/compaction" if !self.watches.is_empty() => return true,
             // etcd overlooks that a deletion from a key onwards concerns later keys. If a write then
@@ -108,11 +108,11 @@ impl Pair {
             // Later releases refuse permissions that concern no key.
             "auth/role/grant" if has("\"key\":\"\"") || has("\"key\":null") => return true,
             "auth/role/grant" => {}
-            _ if !self.guarded || ask.user == "root" => return false,
+            _ if !self.auth_enabled || request.user == "root" => return false,
             _ => {}
         }
         // For ranges without keys, the verdict of etcd depends on how its tree of permissions has grown.
-        if ask
+        if request
             .body
             .lines()
             .any(|line| serde_json::from_str(line).is_ok_and(|m| has_empty_range(&m)))
@@ -122,8 +122,9 @@ impl Pair {
         // The rest is what etcd 3.4.23 does not check, and Quorate does. For example, `lease/leases` shows
         // a user only the leases whose keys it may read.
         // A login fails if an earlier request has changed the password.
-        let is_known = USERS.contains(&ask.user) && !self.servers[0].token(ask.user).is_empty();
-        match ask.path {
+        let is_known =
+            USERS.contains(&request.user) && !self.servers[0].token(request.user).is_empty();
+        match request.path {
             "kv/compaction" | "lease/timetolive" | "lease/keepalive" | "lease/leases" => true,
             "kv/txn" if !has("\"key\"") => true,
             "kv/txn" => has("request_txn") || has("prev_kv") || has("lease"),
@@ -133,30 +134,30 @@ impl Pair {
     }
 
     /// The text with revisions in the place of distances.
-    fn placed(&self, body: &str) -> String {
+    fn resolve_revisions(&self, body: &str) -> String {
         let mut parts = body.split("\"@");
-        let mut placed = parts.next().unwrap_or_default().to_owned();
+        let mut resolved = parts.next().unwrap_or_default().to_owned();
         for part in parts {
             let (distance, rest) = part.split_once('"').expect("the string ends");
             let distance: i64 = distance.parse().expect("a number");
-            placed += &format!("\"{}\"{rest}", (self.revision + distance).max(1));
+            resolved += &format!("\"{}\"{rest}", (self.revision + distance).max(1));
         }
-        placed
+        resolved
     }
 
     /// Makes a request to both servers, and compares the answers. Returns that of etcd.
-    fn ask(&mut self, user: &str, path: &str, body: &str) -> Result<Answer, String> {
+    fn call(&mut self, user: &str, path: &str, body: &str) -> Result<RawResponse, String> {
         self.requests += 1;
         self.log.push(format!("{user} {path} {body}"));
         let [theirs, ours] = self.exchange(user, path, [body; 2])?;
-        if path == "lease/grant" && self.end_random_leases(&theirs, &ours)? {
+        if path == "lease/grant" && self.revoke_random_leases(&theirs, &ours)? {
             return Ok(theirs);
         }
         compare(&self.servers, &theirs, &ours)?;
         self.revision = revision_of(&theirs).unwrap_or(self.revision);
         if path == "kv/compaction" && theirs.0 == 200 {
-            let request: Value = serde_json::from_str(body).unwrap_or_default();
-            self.compacted = number(&request["revision"]);
+            let parsed: Value = serde_json::from_str(body).unwrap_or_default();
+            self.compacted = number(&parsed["revision"]);
         }
         Ok(theirs)
     }
@@ -166,18 +167,22 @@ impl Pair {
         user: &str,
         path: &str,
         bodies: [&str; 2],
-    ) -> Result<[Answer; 2], String> {
+    ) -> Result<[RawResponse; 2], String> {
         for (server, body) in self.servers.iter_mut().zip(bodies) {
             server.send(user, path, body).map_err(|error| format!("{error} from {server:?}"))?;
         }
         // Both must be read, or the next request gets the answer to this one.
-        let [theirs, ours] = self.servers.each_mut().map(|server| server.answer(path));
+        let [theirs, ours] = self.servers.each_mut().map(|server| server.recv(path));
         let theirs = theirs.map_err(|error| format!("etcd: {error}"))?;
         Ok([theirs, ours.map_err(|error| format!("here: {error}"))?])
     }
 
     /// If the servers have drawn IDs for a lease, revokes it, because later answers would have them.
-    fn end_random_leases(&mut self, theirs: &Answer, ours: &Answer) -> Result<bool, String> {
+    fn revoke_random_leases(
+        &mut self,
+        theirs: &RawResponse,
+        ours: &RawResponse,
+    ) -> Result<bool, String> {
         let ids = [theirs, ours].map(|(_, body)| {
             let body: Value = serde_json::from_str(body).unwrap_or_default();
             number(&body["ID"])
@@ -193,33 +198,33 @@ impl Pair {
     }
 
     /// Makes one more event for each watch, and compares the events up to it.
-    fn end_watches(&mut self) -> Result<(), String> {
+    fn finish_watches(&mut self) -> Result<(), String> {
         let mut watches = std::mem::take(&mut self.watches);
-        for wanted in watches.iter_mut().flat_map(|watches| &mut watches.wanted) {
-            let key = match wanted.create["key"].as_str() {
-                None | Some("") => bytes(b"\0"),
+        for watch in watches.iter_mut().flat_map(|watches| &mut watches.expected) {
+            let key = match watch.create["key"].as_str() {
+                None | Some("") => b64(b"\0"),
                 Some(key) => json!(key),
             };
-            let filters = wanted.create["filters"].to_string();
-            self.ask("root", "kv/put", &json!({"key": key}).to_string())?;
+            let filters = watch.create["filters"].to_string();
+            self.call("root", "kv/put", &json!({"key": key}).to_string())?;
             let written = self.revision;
-            self.ask("root", "kv/deleterange", &json!({"key": key}).to_string())?;
+            self.call("root", "kv/deleterange", &json!({"key": key}).to_string())?;
             let without = |name, number| filters.contains(name) || filters.contains(number);
             let last = match (without("NOPUT", "0"), without("NODELETE", "1")) {
                 (_, false) => self.revision,
                 (false, true) => written,
                 (true, true) => 0,
             };
-            wanted.compacted = self.compacted;
-            wanted.last = if number(&wanted.create["start_revision"]) > last { 0 } else { last };
+            watch.compacted = self.compacted;
+            watch.last = if number(&watch.create["start_revision"]) > last { 0 } else { last };
         }
-        watches.into_iter().try_for_each(Watches::compare)
+        watches.into_iter().try_for_each(WatchStreams::compare)
     }
 
     /// Turns authentication on, with some roles.
-    fn turn_on(&mut self) -> Result<(), String> {
+    fn enable_auth(&mut self) -> Result<(), String> {
         let new = if self.has_users { &[][..] } else { &USERS };
-        let mut change = |path: &str, body: Value| self.ask("", path, &body.to_string()).map(drop);
+        let mut change = |path: &str, body: Value| self.call("", path, &body.to_string()).map(drop);
         for user in new {
             change("auth/user/add", json!({"name": user, "password": user}))?;
         }
@@ -227,7 +232,7 @@ impl Pair {
         let ranges =
             [("r1", "READWRITE", "a", "b"), ("r2", "READ", "ab", "c"), ("r2", "WRITE", "c", "\0")];
         for (role, kind, key, end) in ranges {
-            let [key, end] = [key, end].map(|text| bytes(text.as_bytes()));
+            let [key, end] = [key, end].map(|text| b64(text.as_bytes()));
             let perm = json!({"permType": kind, "key": key, "range_end": end});
             change("auth/role/add", json!({"name": role}))?;
             change("auth/role/grant", json!({"name": role, "perm": perm}))?;
@@ -241,7 +246,7 @@ impl Pair {
     }
 
     fn log_in(&mut self) -> Result<(), String> {
-        self.guarded = true;
+        self.auth_enabled = true;
         // Quorate ends the watches that their clients may not have any more.
         self.watches.clear();
         let mut servers = self.servers.iter_mut();
@@ -249,25 +254,26 @@ impl Pair {
     }
 
     fn log_out(&mut self) {
-        self.guarded = false;
+        self.auth_enabled = false;
         self.servers.iter_mut().for_each(Server::log_out);
     }
 
     /// After a difference, one server may have more revisions. The other one catches up.
-    fn align(&mut self) -> Result<(), String> {
+    fn align_revisions(&mut self) -> Result<(), String> {
         let read = r#"{"key":"YQ==","serializable":true}"#;
         let revisions = self.exchange("root", "kv/range", [read; 2])?;
-        let [theirs, ours] = revisions.each_ref().map(|answer| revision_of(answer).unwrap_or(0));
+        let [theirs, ours] =
+            revisions.each_ref().map(|response| revision_of(response).unwrap_or(0));
         let lag = theirs.abs_diff(ours);
         if lag > 100 {
             return Err("they are too far apart".to_owned());
         }
-        let behind = &mut self.servers[usize::from(theirs > ours)];
+        let lagging = &mut self.servers[usize::from(theirs > ours)];
         for _ in 0..lag {
             let write = r#"{"key":"YQ=="}"#;
-            let answer =
-                behind.send("root", "kv/put", write).and_then(|()| behind.answer("kv/put"));
-            answer.map_err(|error| error.to_string())?;
+            let response =
+                lagging.send("root", "kv/put", write).and_then(|()| lagging.recv("kv/put"));
+            response.map_err(|error| error.to_string())?;
         }
         Ok(())
     }
@@ -275,33 +281,33 @@ impl Pair {
     /// Deletes what a sequence has left. The users with passwords stay.
     fn reset(&mut self) -> Result<(), String> {
         self.watches.clear();
-        self.align()?;
-        if self.guarded {
+        self.align_revisions()?;
+        if self.auth_enabled {
             self.log_in()?;
-            self.ask("root", "auth/disable", "{}")?;
+            self.call("root", "auth/disable", "{}")?;
             self.log_out();
         }
         if self.log.iter().any(|line| line.contains(" auth/")) {
             for role in ["r1", "r2", "r3"] {
-                self.ask("", "auth/role/delete", &json!({"role": role}).to_string())?;
+                self.call("", "auth/role/delete", &json!({"role": role}).to_string())?;
             }
-            self.ask("", "auth/user/delete", r#"{"name":"u3"}"#)?;
+            self.call("", "auth/user/delete", r#"{"name":"u3"}"#)?;
         }
         if self.log.iter().any(|line| line.contains(" lease/grant")) {
             for lease in [1, 2, -3, 9] {
-                self.ask("", "lease/revoke", &json!({"ID": lease}).to_string())?;
+                self.call("", "lease/revoke", &json!({"ID": lease}).to_string())?;
             }
         }
-        self.ask("", "kv/deleterange", r#"{"key":"AA==","range_end":"AA=="}"#)?;
+        self.call("", "kv/deleterange", r#"{"key":"AA==","range_end":"AA=="}"#)?;
         let revision = json!({"revision": self.revision, "physical": true});
-        self.ask("", "kv/compaction", &revision.to_string())?;
-        self.ask("", "lease/leases", "{}")?;
-        self.ask("", "hash", "{}").map(drop)
+        self.call("", "kv/compaction", &revision.to_string())?;
+        self.call("", "lease/leases", "{}")?;
+        self.call("", "hash", "{}").map(drop)
     }
 }
 
 /// The revision in the header of an answer.
-fn revision_of((_, body): &Answer) -> Option<i64> {
+fn revision_of((_, body): &RawResponse) -> Option<i64> {
     let (_, rest) = body.split_once("\"revision\":\"")?;
     rest.split('"').next()?.parse().ok()
 }

@@ -15,7 +15,7 @@ pub(super) const USERS: [&str; 3] = ["root", "u1", "u2"];
 
 /// One request.
 #[derive(Clone, Debug)]
-pub(super) struct Ask {
+pub(super) struct V3Request {
     /// Who asks while authentication is on. Only [`USERS`] can log in.
     pub(super) user: &'static str,
     /// The path below `/v3/`, or `hash` for the checksum of the keys.
@@ -28,19 +28,19 @@ pub(super) struct Ask {
 #[derive(Clone, Debug)]
 pub(super) struct Sequence {
     /// Whether authentication is turned on first.
-    pub(super) guarded: bool,
-    pub(super) asks: Vec<Ask>,
+    pub(super) with_auth: bool,
+    pub(super) requests: Vec<V3Request>,
 }
 
-type Any = BoxedStrategy<Value>;
-type Field = BoxedStrategy<(&'static str, Value)>;
+type JsonStrategy = BoxedStrategy<Value>;
+type FieldStrategy = BoxedStrategy<(&'static str, Value)>;
 
-fn field(name: &'static str, value: impl Strategy<Value = Value> + 'static) -> Field {
+fn field(name: &'static str, value: impl Strategy<Value = Value> + 'static) -> FieldStrategy {
     value.prop_map(move |value| (name, value)).boxed()
 }
 
 /// An object with all of the first fields and some of the others, which have weights.
-fn object(always: Vec<Field>, options: Vec<(u32, Field)>) -> Any {
+fn object(always: Vec<FieldStrategy>, options: Vec<(u32, FieldStrategy)>) -> JsonStrategy {
     let options = match options.len() {
         0 => Just(Vec::new()).boxed(),
         len => vec(Union::new_weighted(options), 0..=len.min(4)).boxed(),
@@ -52,32 +52,32 @@ fn object(always: Vec<Field>, options: Vec<(u32, Field)>) -> Any {
     object.boxed()
 }
 
-fn one_of(values: &[Value]) -> Any {
+fn one_of(values: &[Value]) -> JsonStrategy {
     select(values.to_vec()).boxed()
 }
 
-pub(super) fn bytes(plain: &[u8]) -> Value {
+pub(super) fn b64(plain: &[u8]) -> Value {
     STANDARD.encode(plain).into()
 }
 
 /// There are at most 12 keys with those of locks: above that, etcd leaves open how it sorts equals.
-fn key() -> Any {
+fn key() -> JsonStrategy {
     let keys: [&[u8]; 8] = [b"a", b"aa", b"ab", b"b", b"b\0", b"c", b"\xff", b"\xff\xff"];
-    let keys = keys.map(bytes);
+    let keys = keys.map(b64);
     prop_oneof![60 => one_of(&keys), 1 => one_of(&[json!(""), json!("?"), json!(null), json!("Y")])]
         .boxed()
 }
 
-fn range_end() -> Any {
+fn range_end() -> JsonStrategy {
     let ends: [&[u8]; 7] = [b"\0", b"\0", b"b", b"b\0", b"c", b"\xff", b"a"];
-    one_of(&ends.map(bytes))
+    one_of(&ends.map(b64))
 }
 
-fn value() -> Any {
-    one_of(&["", "1", "2", "22", "é"].map(|text| bytes(text.as_bytes())))
+fn value() -> JsonStrategy {
+    one_of(&["", "1", "2", "22", "é"].map(|text| b64(text.as_bytes())))
 }
 
-fn revision() -> Any {
+fn revision() -> JsonStrategy {
     prop_oneof![
         12 => (0..12).prop_map(|back| json!(format!("@-{back}"))),
         1 => one_of(&[json!("@1"), json!("@5"), json!(-1), json!("0"), json!(1), json!("x")]),
@@ -86,20 +86,20 @@ fn revision() -> Any {
 }
 
 /// Later releases, and Quorate, refuse a watch from a negative revision at once.
-fn start_revision() -> Any {
+fn start_revision() -> JsonStrategy {
     revision().prop_map(|revision| if revision == -1 { json!(0) } else { revision }).boxed()
 }
 
-fn flag() -> Any {
+fn flag() -> JsonStrategy {
     one_of(&[json!(true), json!(true), json!(true), json!(false)])
 }
 
-fn lease() -> Any {
+fn lease() -> JsonStrategy {
     prop_oneof![9 => one_of(&[json!("1"), json!(2), json!(-3)]), 1 => one_of(&[json!(9), json!(0)])]
         .boxed()
 }
 
-fn range() -> Any {
+fn range() -> JsonStrategy {
     let orders = [json!("ASCEND"), json!("DESCEND"), json!("NONE"), json!(2), json!("UP")];
     let targets = ["KEY", "VERSION", "CREATE", "MOD", "VALUE"].map(|target| json!(target));
     let limits = [json!(1), json!("2"), json!(3), json!(5), json!(0), json!(-1)];
@@ -122,7 +122,7 @@ fn range() -> Any {
     )
 }
 
-fn put() -> Any {
+fn put() -> JsonStrategy {
     object(
         vec![field("key", key())],
         vec![
@@ -136,17 +136,17 @@ fn put() -> Any {
     )
 }
 
-fn delete() -> Any {
+fn delete() -> JsonStrategy {
     let options = vec![(2, field("range_end", range_end())), (2, field("prev_kv", flag()))];
     object(vec![field("key", key())], options)
 }
 
-fn compare() -> Any {
+fn compare() -> JsonStrategy {
     let small = || one_of(&[json!(0), json!(1), json!("2"), json!(3)]);
     let target = |name| field("target", Just(json!(name)));
     // The value of an unknown target or of another one counts as zero.
     let odd = one_of(&[json!(9), json!("VALUE"), json!("MOD"), json!("LEASE"), json!(0)]);
-    let judged = Union::new_weighted(vec![
+    let operand = Union::new_weighted(vec![
         (5, vec![target("VERSION"), field("version", small())].boxed()),
         (3, vec![target("CREATE"), field("create_revision", revision())].boxed()),
         (5, vec![target("MOD"), field("mod_revision", revision())].boxed()),
@@ -159,9 +159,9 @@ fn compare() -> Any {
     let options =
         vec![(3, field("result", one_of(&results))), (1, field("range_end", range_end()))];
     let rest = object(vec![field("key", key())], options);
-    (judged, rest)
-        .prop_map(|(judged, mut rest)| {
-            for (name, value) in judged {
+    (operand, rest)
+        .prop_map(|(operand, mut rest)| {
+            for (name, value) in operand {
                 rest[name] = value;
             }
             rest
@@ -170,7 +170,7 @@ fn compare() -> Any {
 }
 
 /// Transactions with as many levels of others in them.
-fn txn(levels: u32) -> Any {
+fn txn(levels: u32) -> JsonStrategy {
     let operation = |name, request| object(vec![field(name, request)], vec![]);
     let mut operations = vec![
         (30, operation("request_range", range())),
@@ -182,9 +182,9 @@ fn txn(levels: u32) -> Any {
         operations.push((20, operation("request_txn", txn(levels))));
     }
     let operation = Union::new_weighted(operations).boxed();
-    let list = |longest| {
+    let list = |max_len| {
         let many = operation.clone().prop_map(|operation| vec![operation; 129]);
-        prop_oneof![150 => vec(operation.clone(), 0..longest), 1 => many].prop_map(Value::Array)
+        prop_oneof![150 => vec(operation.clone(), 0..max_len), 1 => many].prop_map(Value::Array)
     };
     let compare = vec(compare(), 0..3).prop_map(Value::Array);
     let branches = vec![field("success", list(5)), field("failure", list(3))];
@@ -219,16 +219,22 @@ fn watch() -> BoxedStrategy<String> {
         .boxed()
 }
 
-fn ask(path: &'static str, body: impl Strategy<Value = Value> + 'static) -> BoxedStrategy<Ask> {
-    text(path, body.prop_map(|body| body.to_string()))
+fn json_request(
+    path: &'static str,
+    body: impl Strategy<Value = Value> + 'static,
+) -> BoxedStrategy<V3Request> {
+    text_request(path, body.prop_map(|body| body.to_string()))
 }
 
-fn text(path: &'static str, body: impl Strategy<Value = String> + 'static) -> BoxedStrategy<Ask> {
+fn text_request(
+    path: &'static str,
+    body: impl Strategy<Value = String> + 'static,
+) -> BoxedStrategy<V3Request> {
     let users = select(vec!["root", "root", "u1", "u1", "u1", "u2", "u2", "", "nobody"]);
-    (users, body).prop_map(move |(user, body)| Ask { user, path, body }).boxed()
+    (users, body).prop_map(move |(user, body)| V3Request { user, path, body }).boxed()
 }
 
-fn users() -> BoxedStrategy<Ask> {
+fn auth_request() -> BoxedStrategy<V3Request> {
     let names = |names: &[&str]| one_of(&names.iter().map(|name| json!(name)).collect::<Vec<_>>());
     // A password takes long to hash. The users that have one are kept.
     let new = || names(&["u3", "u3", "u3", "u4", "u1", ""]);
@@ -247,30 +253,62 @@ fn users() -> BoxedStrategy<Ask> {
     );
     let wrong = json!({"name": "u1", "password": "wrong"});
     Union::new_weighted(vec![
-        (4, ask("auth/user/add", fields(vec![field("name", new()), field("options", options)]))),
-        (1, ask("auth/user/delete", fields(vec![field("name", names(&["u3", "u4"]))]))),
-        (3, ask("auth/user/get", fields(vec![field("name", user())]))),
-        (2, ask("auth/user/list", Just(json!({})))),
-        (6, ask("auth/user/grant", fields(vec![field("user", user()), field("role", role())]))),
-        (3, ask("auth/user/revoke", fields(vec![field("name", user()), field("role", role())]))),
-        (4, ask("auth/role/add", fields(vec![field("name", names(&["r1", "r2", "r3", ""]))]))),
-        (2, ask("auth/role/delete", fields(vec![field("role", role())]))),
-        (3, ask("auth/role/get", fields(vec![field("role", role())]))),
-        (2, ask("auth/role/list", Just(json!({})))),
-        (9, ask("auth/role/grant", fields(vec![field("name", role()), field("perm", permission)]))),
-        (3, ask("auth/role/revoke", revoked)),
-        (1, ask("auth/enable", Just(json!({})))),
-        (1, ask("auth/disable", Just(json!({})))),
-        (1, ask("auth/authenticate", Just(wrong))),
+        (
+            4,
+            json_request(
+                "auth/user/add",
+                fields(vec![field("name", new()), field("options", options)]),
+            ),
+        ),
+        (1, json_request("auth/user/delete", fields(vec![field("name", names(&["u3", "u4"]))]))),
+        (3, json_request("auth/user/get", fields(vec![field("name", user())]))),
+        (2, json_request("auth/user/list", Just(json!({})))),
+        (
+            6,
+            json_request(
+                "auth/user/grant",
+                fields(vec![field("user", user()), field("role", role())]),
+            ),
+        ),
+        (
+            3,
+            json_request(
+                "auth/user/revoke",
+                fields(vec![field("name", user()), field("role", role())]),
+            ),
+        ),
+        (
+            4,
+            json_request(
+                "auth/role/add",
+                fields(vec![field("name", names(&["r1", "r2", "r3", ""]))]),
+            ),
+        ),
+        (2, json_request("auth/role/delete", fields(vec![field("role", role())]))),
+        (3, json_request("auth/role/get", fields(vec![field("role", role())]))),
+        (2, json_request("auth/role/list", Just(json!({})))),
+        (
+            9,
+            json_request(
+                "auth/role/grant",
+                fields(vec![field("name", role()), field("perm", permission)]),
+            ),
+        ),
+        (3, json_request("auth/role/revoke", revoked)),
+        (1, json_request("auth/enable", Just(json!({})))),
+        (1, json_request("auth/disable", Just(json!({})))),
+        (1, json_request("auth/authenticate", Just(wrong))),
     ])
     .boxed()
 }
 
 /// Locks and elections. Each lease has names of its own, so that nobody waits.
-fn contests() -> BoxedStrategy<Ask> {
+fn lock_or_election() -> BoxedStrategy<V3Request> {
     let owned = |name: &'static str| {
         let lease = select(vec![1, 2, 9]);
-        lease.prop_map(move |lease| json!({"name": bytes(format!("{name}{lease}").as_bytes()), "lease": lease}))
+        lease.prop_map(
+            move |lease| json!({"name": b64(format!("{name}{lease}").as_bytes()), "lease": lease}),
+        )
     };
     let campaign = (owned("e"), value()).prop_map(|(mut campaign, value)| {
         campaign["value"] = value;
@@ -279,28 +317,27 @@ fn contests() -> BoxedStrategy<Ask> {
     let leader = || {
         (select(vec![1, 2]), revision()).prop_map(|(lease, rev)| {
             let name = format!("e{lease}");
-            let key = bytes(format!("{name}/{lease}").as_bytes());
-            json!({"name": bytes(name.as_bytes()), "key": key, "rev": rev, "lease": lease})
+            let key = b64(format!("{name}/{lease}").as_bytes());
+            json!({"name": b64(name.as_bytes()), "key": key, "rev": rev, "lease": lease})
         })
     };
-    let locked =
-        one_of(&[json!({"key": bytes(b"l1/1")}), json!({"key": bytes(b"l2/2")}), json!({})]);
-    let elected = one_of(&[json!({"name": bytes(b"e1")}), json!({"name": bytes(b"e2")})]);
+    let locked = one_of(&[json!({"key": b64(b"l1/1")}), json!({"key": b64(b"l2/2")}), json!({})]);
+    let elected = one_of(&[json!({"name": b64(b"e1")}), json!({"name": b64(b"e2")})]);
     let proclaim =
         (leader(), value()).prop_map(|(leader, value)| json!({"leader": leader, "value": value}));
     Union::new_weighted(vec![
-        (3, ask("lock/lock", owned("l"))),
-        (1, ask("lock/unlock", locked)),
-        (3, ask("election/campaign", campaign)),
-        (2, ask("election/proclaim", proclaim)),
-        (1, ask("election/resign", leader().prop_map(|leader| json!({"leader": leader})))),
-        (2, ask("election/leader", elected)),
+        (3, json_request("lock/lock", owned("l"))),
+        (1, json_request("lock/unlock", locked)),
+        (3, json_request("election/campaign", campaign)),
+        (2, json_request("election/proclaim", proclaim)),
+        (1, json_request("election/resign", leader().prop_map(|leader| json!({"leader": leader})))),
+        (2, json_request("election/leader", elected)),
     ])
     .boxed()
 }
 
 /// Bodies that only some readers of JSON accept.
-fn odd() -> BoxedStrategy<Ask> {
+fn malformed_request() -> BoxedStrategy<V3Request> {
     let texts = [
         "",
         "{",
@@ -317,39 +354,45 @@ fn odd() -> BoxedStrategy<Ask> {
     ];
     let paths = vec!["kv/range", "kv/put", "kv/deleterange", "kv/txn", "lease/grant"];
     let texts = select(texts.map(str::to_owned).to_vec());
-    (select(paths), texts).prop_map(|(path, body)| Ask { user: "root", path, body }).boxed()
+    (select(paths), texts).prop_map(|(path, body)| V3Request { user: "root", path, body }).boxed()
 }
 
-fn requests() -> BoxedStrategy<Ask> {
+fn any_request() -> BoxedStrategy<V3Request> {
     let ttl = [json!(90000), json!("500000"), json!("9000000001")];
     let grant = vec![field("TTL", one_of(&ttl)), field("ID", lease())];
-    let of_lease = |options| object(vec![field("ID", lease())], options);
+    let with_lease = |options| object(vec![field("ID", lease())], options);
     // Until the keys are gone from its file, etcd may count them in the checksum.
     let physical = field("physical", Just(json!(true)));
     let hash = object(vec![], vec![(1, field("revision", revision()))]);
     Union::new_weighted(vec![
-        (60, ask("kv/range", range())),
-        (60, ask("kv/put", put())),
-        (20, ask("kv/deleterange", delete())),
-        (60, ask("kv/txn", txn(2))),
-        (6, ask("kv/compaction", object(vec![field("revision", revision()), physical], vec![]))),
-        (12, ask("lease/grant", object(grant, vec![]))),
-        (5, ask("lease/revoke", of_lease(vec![]))),
-        (3, ask("lease/keepalive", of_lease(vec![]))),
-        (6, ask("lease/timetolive", of_lease(vec![(1, field("keys", flag()))]))),
-        (3, ask("lease/leases", Just(json!({})))),
-        (5, text("watch", watch())),
-        (8, ask("hash", hash)),
-        (8, users()),
-        (8, contests()),
-        (3, odd()),
+        (60, json_request("kv/range", range())),
+        (60, json_request("kv/put", put())),
+        (20, json_request("kv/deleterange", delete())),
+        (60, json_request("kv/txn", txn(2))),
+        (
+            6,
+            json_request(
+                "kv/compaction",
+                object(vec![field("revision", revision()), physical], vec![]),
+            ),
+        ),
+        (12, json_request("lease/grant", object(grant, vec![]))),
+        (5, json_request("lease/revoke", with_lease(vec![]))),
+        (3, json_request("lease/keepalive", with_lease(vec![]))),
+        (6, json_request("lease/timetolive", with_lease(vec![(1, field("keys", flag()))]))),
+        (3, json_request("lease/leases", Just(json!({})))),
+        (5, text_request("watch", watch())),
+        (8, json_request("hash", hash)),
+        (8, auth_request()),
+        (8, lock_or_election()),
+        (3, malformed_request()),
     ])
     .boxed()
 }
 
-/// Random sequences of at most `longest` requests.
-pub(super) fn sequences(longest: usize) -> BoxedStrategy<Sequence> {
-    (prop::bool::weighted(0.06), vec(requests(), 1..=longest))
-        .prop_map(|(guarded, asks)| Sequence { guarded, asks })
+/// Random sequences of at most `max_len` requests.
+pub(super) fn sequences(max_len: usize) -> BoxedStrategy<Sequence> {
+    (prop::bool::weighted(0.06), vec(any_request(), 1..=max_len))
+        .prop_map(|(with_auth, requests)| Sequence { with_auth, requests })
         .boxed()
 }

@@ -7,58 +7,73 @@ use serde_json::{Value, json};
 
 use super::requests::USERS;
 use crate::support::cluster::Cluster;
-use crate::support::connection::Connection;
-use crate::support::recorded_v3::same;
+use crate::support::connection::KeepAliveConnection;
+use crate::support::recorded_v3::compare_json;
 use crate::support::wait::wait_for;
 
 /// A server, and what a client knows of it.
 #[derive(Debug)]
 pub(super) struct Server {
     cluster: Cluster,
-    clients: Connection,
-    peers: Connection,
+    client_conn: KeepAliveConnection,
+    peer_conn: KeepAliveConnection,
     tokens: BTreeMap<String, String>,
     /// The fields of the header that differ from server to server, as text.
-    own: [String; 2],
+    local_fields: [String; 2],
 }
 
 /// The status and the body of an answer.
-pub(super) type Answer = (u16, String);
+pub(super) type RawResponse = (u16, String);
 
 impl Server {
     /// Waits until the server takes writes.
     pub(super) fn new(cluster: Cluster) -> Self {
         let header = wait_for("it takes requests of the v3 API", || {
             let url = cluster.url(0, "/v3/kv/deleterange");
-            let answer = cluster.client.post_json(&url, r#"{"key":"YQ=="}"#).ok()?;
-            (answer.status == 200).then(|| answer.at("/header"))
+            let response = cluster.client.post_json(&url, r#"{"key":"YQ=="}"#).ok()?;
+            (response.status == 200).then(|| response.at("/header"))
         });
-        let own = |name: &str| format!("\"{name}\":{}", header[name]);
-        let ids = format!("{},{}", own("cluster_id"), own("member_id"));
-        let clients = Connection::open(&cluster.url(0, ""));
-        let peers = Connection::open(&cluster.peer_url(0));
-        Self { clients, peers, tokens: BTreeMap::new(), own: [ids, own("raft_term")], cluster }
+        let field = |name: &str| format!("\"{name}\":{}", header[name]);
+        let ids = format!("{},{}", field("cluster_id"), field("member_id"));
+        let client_conn = KeepAliveConnection::open(&cluster.url(0, ""));
+        let peer_conn = KeepAliveConnection::open(&cluster.peer_url(0));
+        Self {
+            client_conn,
+            peer_conn,
+            tokens: BTreeMap::new(),
+            local_fields: [ids, field("raft_term")],
+            cluster,
+        }
     }
 
     /// Sends a request. Its path is one of [`Ask`](super::requests::Ask).
     pub(super) fn send(&mut self, user: &str, path: &str, body: &str) -> io::Result<()> {
         if path == "hash" {
             // etcd soon closes connections to its peer port that are not used.
-            self.peers = Connection::open(&self.cluster.peer_url(0));
-            return self.peers.send("GET", "/members/hashkv", "", body);
+            self.peer_conn = KeepAliveConnection::open(&self.cluster.peer_url(0));
+            return self.peer_conn.send("GET", "/members/hashkv", "", body);
         }
         let token = self.token(user).to_owned();
-        self.clients.send("POST", &format!("/v3/{path}"), &token, body)
+        self.client_conn.send("POST", &format!("/v3/{path}"), &token, body)
     }
 
     /// The answer to the last request.
-    pub(super) fn answer(&mut self, path: &str) -> io::Result<Answer> {
-        if path == "hash" { self.peers.answer() } else { self.clients.answer() }
+    pub(super) fn recv(&mut self, path: &str) -> io::Result<RawResponse> {
+        if path == "hash" {
+            self.peer_conn.read_response()
+        } else {
+            self.client_conn.read_response()
+        }
     }
 
     /// Sends a request on a connection of its own.
-    pub(super) fn open(&self, user: &str, path: &str, body: &str) -> io::Result<Connection> {
-        let mut connection = Connection::open(&self.cluster.url(0, ""));
+    pub(super) fn open(
+        &self,
+        user: &str,
+        path: &str,
+        body: &str,
+    ) -> io::Result<KeepAliveConnection> {
+        let mut connection = KeepAliveConnection::open(&self.cluster.url(0, ""));
         connection.send("POST", &format!("/v3/{path}"), self.token(user), body)?;
         Ok(connection)
     }
@@ -74,7 +89,7 @@ impl Server {
         for user in USERS {
             let body = json!({"name": user, "password": user}).to_string();
             self.send("", "auth/authenticate", &body)?;
-            let (_, body) = self.answer("auth/authenticate")?;
+            let (_, body) = self.recv("auth/authenticate")?;
             let body: Value = serde_json::from_str(&body)?;
             let token = body["token"].as_str().unwrap_or_default();
             self.tokens.insert(user.to_owned(), token.to_owned());
@@ -87,13 +102,17 @@ impl Server {
     }
 
     /// A text without the fields that differ from server to server.
-    fn common(&self, text: &str) -> String {
-        self.own.iter().fold(text.to_owned(), |text, own| text.replace(own, ""))
+    fn strip_local_fields(&self, text: &str) -> String {
+        self.local_fields.iter().fold(text.to_owned(), |text, field| text.replace(field, ""))
     }
 }
 
 /// Compares the answers of etcd and of Quorate.
-pub(super) fn compare(servers: &[Server; 2], theirs: &Answer, ours: &Answer) -> Result<(), String> {
+pub(super) fn compare(
+    servers: &[Server; 2],
+    theirs: &RawResponse,
+    ours: &RawResponse,
+) -> Result<(), String> {
     let [etcd, quorate] = servers;
     // etcd tells everybody which users have no password. Here, that looks like a wrong password.
     if theirs.1.contains("password was given for no password user")
@@ -101,7 +120,9 @@ pub(super) fn compare(servers: &[Server; 2], theirs: &Answer, ours: &Answer) -> 
     {
         return Ok(());
     }
-    if theirs.0 == ours.0 && etcd.common(&theirs.1) == quorate.common(&ours.1) {
+    if theirs.0 == ours.0
+        && etcd.strip_local_fields(&theirs.1) == quorate.strip_local_fields(&ours.1)
+    {
         return Ok(());
     }
     let equal = || {
@@ -109,9 +130,9 @@ pub(super) fn compare(servers: &[Server; 2], theirs: &Answer, ours: &Answer) -> 
             return Err("the status differs".to_owned());
         }
         let read = |text: &str| serde_json::from_str(text).map_err(|_| "no JSON".to_owned());
-        let mut wanted = read(&theirs.1)?;
-        generalize(&mut wanted);
-        same(&wanted, &read(&ours.1)?, "body")
+        let mut expected = read(&theirs.1)?;
+        mask_variable_fields(&mut expected);
+        compare_json(&expected, &read(&ours.1)?, "body")
     };
     equal().map_err(|why| {
         format!("{why}\n  etcd: {} {}\n  here: {} {}", theirs.0, theirs.1, ours.0, ours.1)
@@ -119,28 +140,30 @@ pub(super) fn compare(servers: &[Server; 2], theirs: &Answer, ours: &Answer) -> 
 }
 
 /// Puts placeholders where answers may differ.
-pub(super) fn generalize(value: &mut Value) {
+pub(super) fn mask_variable_fields(value: &mut Value) {
     let Value::Object(fields) = value else {
-        return value.as_array_mut().into_iter().flatten().for_each(generalize);
+        return value.as_array_mut().into_iter().flatten().for_each(mask_variable_fields);
     };
-    let has_rest = fields.contains_key("grantedTTL");
+    let has_remaining_ttl = fields.contains_key("grantedTTL");
     for (name, value) in fields.iter_mut() {
         match name.as_str() {
             // IDs are random, and terms depend on elections.
             "cluster_id" | "member_id" | "raft_term" => *value = json!("<uint>"),
             "token" => *value = json!("<string>"),
             // Time passes between the answers.
-            "TTL" if has_rest => *value = json!(format!("<near:{}>", value.as_str().unwrap_or(""))),
+            "TTL" if has_remaining_ttl => {
+                *value = json!(format!("<near:{}>", value.as_str().unwrap_or("")))
+            }
             // What is wrong with JSON is said in the words of the library that reads it.
-            "error" | "message" if value.as_str().is_some_and(is_of_library) => {
+            "error" | "message" if value.as_str().is_some_and(is_parser_error) => {
                 *value = json!("<string>");
             }
-            _ => generalize(value),
+            _ => mask_variable_fields(value),
         }
     }
 }
 
-fn is_of_library(text: &str) -> bool {
+fn is_parser_error(text: &str) -> bool {
     let known = ["etcdserver: ", "auth: ", "mutex: ", "election: ", "mvcc: ", "\"leader\" field"];
     !known.iter().any(|known| text.starts_with(known))
 }

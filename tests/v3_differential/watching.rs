@@ -5,20 +5,20 @@ use std::io;
 
 use serde_json::Value;
 
-use super::server::{Server, generalize};
-use crate::support::connection::Connection;
-use crate::support::recorded_v3::same;
+use super::server::{Server, mask_variable_fields};
+use crate::support::connection::KeepAliveConnection;
+use crate::support::recorded_v3::compare_json;
 
 /// The watches of one request.
 #[derive(Debug)]
-pub(super) struct Watches {
-    pub(super) wanted: Vec<Wanted>,
-    received: [Received; 2],
+pub(super) struct WatchStreams {
+    pub(super) expected: Vec<ExpectedWatch>,
+    received: [StreamState; 2],
 }
 
 /// A watch that both servers have begun.
 #[derive(Debug)]
-pub(super) struct Wanted {
+pub(super) struct ExpectedWatch {
     id: i64,
     pub(super) create: Value,
     /// The client cancels it at once. What it gets before depends on the time.
@@ -32,15 +32,15 @@ pub(super) struct Wanted {
 
 /// What one server has sent.
 #[derive(Debug)]
-struct Received {
-    stream: Connection,
+struct StreamState {
+    stream: KeepAliveConnection,
     /// The beginning of a message whose rest comes in another chunk.
-    begun: String,
+    partial: String,
     /// Answers to the requests to create watches.
     created: Vec<Value>,
     events: BTreeMap<i64, Vec<Value>>,
     /// The messages that ended watches.
-    ended: BTreeMap<i64, Value>,
+    canceled: BTreeMap<i64, Value>,
 }
 
 /// A 64-bit number, which is left out if it is zero.
@@ -49,18 +49,18 @@ pub(super) fn number(value: &Value) -> i64 {
     text.or_else(|| value.as_i64()).unwrap_or(0)
 }
 
-impl Received {
+impl StreamState {
     fn read(&mut self) -> io::Result<()> {
-        self.begun += &self.stream.chunk()?.ok_or(io::ErrorKind::UnexpectedEof)?;
-        while let Some((line, rest)) = self.begun.split_once('\n') {
+        self.partial += &self.stream.read_chunk()?.ok_or(io::ErrorKind::UnexpectedEof)?;
+        while let Some((line, rest)) = self.partial.split_once('\n') {
             let message: Value = serde_json::from_str(line)?;
-            self.begun = rest.to_owned();
+            self.partial = rest.to_owned();
             let result = &message["result"];
             let id = number(&result["watch_id"]);
             if result["created"] == true {
                 self.created.push(message);
             } else if result["canceled"] == true {
-                self.ended.insert(id, message);
+                self.canceled.insert(id, message);
             } else {
                 let events = result["events"].as_array().cloned().unwrap_or_default();
                 self.events.entry(id).or_default().extend(events);
@@ -69,21 +69,21 @@ impl Received {
         Ok(())
     }
 
-    fn has_all(&self, wanted: &Wanted) -> bool {
-        let events = self.events.get(&wanted.id).and_then(|events| events.last());
+    fn has_all(&self, expected: &ExpectedWatch) -> bool {
+        let events = self.events.get(&expected.id).and_then(|events| events.last());
         let last = events.map_or(0, |event| number(&event["kv"]["mod_revision"]));
-        self.ended.contains_key(&wanted.id) || (!wanted.canceled && last >= wanted.last)
+        self.canceled.contains_key(&expected.id) || (!expected.canceled && last >= expected.last)
     }
 
     /// The events that count. If a key has changed twice in one revision, its pair before the change
     /// does not: etcd gives that before the revision.
-    fn events(&self, wanted: &Wanted) -> Vec<Value> {
-        let events = self.events.get(&wanted.id).into_iter().flatten();
-        let counts = |event: &&Value| {
+    fn events(&self, expected: &ExpectedWatch) -> Vec<Value> {
+        let events = self.events.get(&expected.id).into_iter().flatten();
+        let is_compared = |event: &&Value| {
             let revision = number(&event["kv"]["mod_revision"]);
-            wanted.compacted < revision && revision <= wanted.last
+            expected.compacted < revision && revision <= expected.last
         };
-        let mut events: Vec<Value> = events.filter(counts).cloned().collect();
+        let mut events: Vec<Value> = events.filter(is_compared).cloned().collect();
         let change = |event: &Value| {
             [&event["kv"]["key"], &event["kv"]["mod_revision"]].map(Value::to_string)
         };
@@ -97,7 +97,7 @@ impl Received {
     }
 }
 
-impl Watches {
+impl WatchStreams {
     /// Begins watches, and compares whether both servers do. The body has several messages. `None`
     /// if the first one is refused.
     pub(super) fn open(
@@ -116,10 +116,16 @@ impl Watches {
         let mut received = Vec::new();
         let mut statuses = Vec::new();
         for mut stream in streams {
-            let head = stream.head().map_err(|error| error.to_string())?;
+            let head = stream.read_head().map_err(|error| error.to_string())?;
             statuses.push(head.status);
-            let (created, events, ended) = (Vec::new(), BTreeMap::new(), BTreeMap::new());
-            received.push(Received { stream, begun: String::new(), created, events, ended });
+            let (created, events, canceled) = (Vec::new(), BTreeMap::new(), BTreeMap::new());
+            received.push(StreamState {
+                stream,
+                partial: String::new(),
+                created,
+                events,
+                canceled,
+            });
         }
         if statuses[0] != statuses[1] {
             return Err(format!("the watch begins with {statuses:?}"));
@@ -138,11 +144,11 @@ impl Watches {
                 received.read().map_err(|error| format!("{error}: {received:?}"))?;
             }
         }
-        let [theirs, ours]: [Received; 2] = received.try_into().expect("two servers");
+        let [theirs, ours]: [StreamState; 2] = received.try_into().expect("two servers");
         for (theirs, ours) in theirs.created.iter().zip(&ours.created) {
-            let mut wanted = theirs.clone();
-            generalize(&mut wanted);
-            same(&wanted, ours, "created")
+            let mut expected = theirs.clone();
+            mask_variable_fields(&mut expected);
+            compare_json(&expected, ours, "created")
                 .map_err(|why| format!("{why}\n  etcd: {theirs}\n  here: {ours}"))?;
         }
         let cancels: Vec<i64> = messages
@@ -150,35 +156,37 @@ impl Watches {
             .filter_map(|message| message.get("cancel_request"))
             .map(|cancel| number(&cancel["watch_id"]))
             .collect();
-        let begun = theirs.created.iter().zip(creates);
-        let begun = begun.filter(|(answer, _)| answer["result"]["canceled"] != true);
-        let wanted = begun.map(|(answer, create)| {
-            let id = number(&answer["result"]["watch_id"]);
-            Wanted { id, create, canceled: cancels.contains(&id), last: 0, compacted: 0 }
+        let started = theirs.created.iter().zip(creates);
+        let started = started.filter(|(response, _)| response["result"]["canceled"] != true);
+        let expected = started.map(|(response, create)| {
+            let id = number(&response["result"]["watch_id"]);
+            ExpectedWatch { id, create, canceled: cancels.contains(&id), last: 0, compacted: 0 }
         });
-        Ok(Some(Self { wanted: wanted.collect(), received: [theirs, ours] }))
+        Ok(Some(Self { expected: expected.collect(), received: [theirs, ours] }))
     }
 
     /// Compares all events up to the last ones.
     pub(super) fn compare(mut self) -> Result<(), String> {
-        for wanted in self.wanted.iter().filter(|wanted| wanted.last > 0) {
+        for expected in self.expected.iter().filter(|expected| expected.last > 0) {
             for received in &mut self.received {
-                while !received.has_all(wanted) {
-                    received.read().map_err(|error| format!("{error}: {wanted:?} {received:?}"))?;
+                while !received.has_all(expected) {
+                    received
+                        .read()
+                        .map_err(|error| format!("{error}: {expected:?} {received:?}"))?;
                 }
             }
-            if wanted.canceled {
+            if expected.canceled {
                 continue;
             }
             let [theirs, ours] = &self.received;
-            let mut end = theirs.ended.get(&wanted.id).cloned().unwrap_or_default();
-            generalize(&mut end);
-            let our_end = ours.ended.get(&wanted.id).cloned().unwrap_or_default();
-            same(&end, &our_end, "end").map_err(|why| format!("{wanted:?}\n{why}"))?;
-            let [theirs, ours] = [theirs, ours].map(|received| received.events(wanted));
+            let mut end = theirs.canceled.get(&expected.id).cloned().unwrap_or_default();
+            mask_variable_fields(&mut end);
+            let our_end = ours.canceled.get(&expected.id).cloned().unwrap_or_default();
+            compare_json(&end, &our_end, "end").map_err(|why| format!("{expected:?}\n{why}"))?;
+            let [theirs, ours] = [theirs, ours].map(|received| received.events(expected));
             if theirs != ours {
                 let [theirs, ours] = [theirs, ours].map(Value::Array);
-                return Err(format!("{wanted:?}\n  etcd: {theirs}\n  here: {ours}"));
+                return Err(format!("{expected:?}\n  etcd: {theirs}\n  here: {ours}"));
             }
         }
         Ok(())

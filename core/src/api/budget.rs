@@ -17,13 +17,14 @@ use core::sync::atomic::Ordering::Relaxed;
 use core::sync::atomic::{AtomicU64, AtomicUsize};
 
 use crate::base::http::Reply;
-use crate::base::reply;
+use crate::base::http::reply;
+pub use crate::compat::api::budget::*;
 
 /// A connection that holds fewer bytes may use the budget to its end.
-const SMALL_HOLDING: usize = 64 << 10;
+const SMALL_USAGE_BYTES: usize = 64 << 10;
 
 /// Each doubling of a holding must leave the budget divided by this free.
-const STEPS: usize = 32;
+const HEADROOM_DIVISOR: usize = 32;
 
 /// Clients without a login share the budget divided by this.
 const ANONYMOUS_DIVISOR: usize = 8;
@@ -51,20 +52,20 @@ struct Pool {
 /// The right of one connection to reserve memory. Clones share its holding.
 #[derive(Clone, Debug)]
 pub struct Account {
-    connection: Arc<Connection>,
-    holding: Holding,
+    connection: Arc<ConnectionUsage>,
+    kind: UsageKind,
     is_anonymous: bool,
 }
 
 #[derive(Debug)]
-struct Connection {
+struct ConnectionUsage {
     budget: Budget,
-    /// Bytes by [`Holding`].
+    /// Bytes by [`UsageKind`].
     held: [AtomicUsize; 3],
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Holding {
+enum UsageKind {
     /// The buffers of the connection itself.
     Overhead,
     Requests,
@@ -82,7 +83,7 @@ pub struct Reservation {
 /// The budget has no room for a reservation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{}", self.cause())]
-pub struct Exhausted {
+pub struct BudgetExhausted {
     needed: usize,
     /// The most that the connection could ever hold.
     share: usize,
@@ -100,8 +101,10 @@ impl Pool {
 
     /// Whether `more` bytes fit for a connection that then holds `held`.
     fn fits(&self, more: usize, held: usize) -> bool {
-        let doublings = (held / SMALL_HOLDING).checked_ilog2().map_or(0, |log| log as usize + 1);
-        let ceiling = self.limit - self.limit / STEPS * doublings.min(STEPS / 2);
+        let doublings =
+            (held / SMALL_USAGE_BYTES).checked_ilog2().map_or(0, |log| log as usize + 1);
+        let ceiling =
+            self.limit - self.limit / HEADROOM_DIVISOR * doublings.min(HEADROOM_DIVISOR / 2);
         held <= self.share() && self.used.load(Relaxed).saturating_add(more) <= ceiling
     }
 }
@@ -117,9 +120,10 @@ impl Budget {
     ///
     /// # Errors
     /// The budget is nearly used up. The rest is for the connections that are open.
-    pub fn connect(&self, overhead: usize) -> Result<Reservation, Exhausted> {
-        let connection = Arc::new(Connection { budget: self.clone(), held: Default::default() });
-        Account { connection, holding: Holding::Overhead, is_anonymous: false }.reserve(overhead)
+    pub fn connect(&self, overhead: usize) -> Result<Reservation, BudgetExhausted> {
+        let connection =
+            Arc::new(ConnectionUsage { budget: self.clone(), held: Default::default() });
+        Account { connection, kind: UsageKind::Overhead, is_anonymous: false }.reserve(overhead)
     }
 
     /// The size of the budget, in bytes.
@@ -142,13 +146,13 @@ impl Account {
     /// The account for the requests, streams and watches of the same connection.
     #[must_use]
     pub fn requests(&self) -> Self {
-        Self { holding: Holding::Requests, ..self.clone() }
+        Self { kind: UsageKind::Requests, ..self.clone() }
     }
 
     /// The account for the responses of the same connection.
     #[must_use]
     pub fn responses(&self) -> Self {
-        Self { holding: Holding::Responses, ..self.clone() }
+        Self { kind: UsageKind::Responses, ..self.clone() }
     }
 
     /// The same account for a client that should have logged in, and has not.
@@ -167,7 +171,7 @@ impl Account {
     ///
     /// # Errors
     /// They do not fit.
-    pub fn reserve(&self, bytes: usize) -> Result<Reservation, Exhausted> {
+    pub fn reserve(&self, bytes: usize) -> Result<Reservation, BudgetExhausted> {
         let mut reservation = self.charge(0);
         reservation.grow(bytes).map(|()| reservation)
     }
@@ -182,9 +186,9 @@ impl Account {
     /// Whether `bytes` would fit now.
     pub fn fits(&self, bytes: usize) -> bool {
         let mut held = self.held().load(Relaxed).saturating_add(bytes);
-        if self.holding == Holding::Overhead {
+        if self.kind == UsageKind::Overhead {
             // New connections leave room for the requests of those that are open.
-            held = held.max(SMALL_HOLDING);
+            held = held.max(SMALL_USAGE_BYTES);
         }
         let pools = self.pools();
         pools.all.fits(bytes, held) && (!self.is_anonymous || pools.anonymous.fits(bytes, held))
@@ -202,7 +206,7 @@ impl Account {
     }
 
     fn held(&self) -> &AtomicUsize {
-        &self.connection.held[self.holding as usize]
+        &self.connection.held[self.kind as usize]
     }
 
     fn counters(&self) -> impl Iterator<Item = &AtomicUsize> {
@@ -227,11 +231,11 @@ impl Reservation {
     ///
     /// # Errors
     /// They do not fit. The reservation is as before.
-    pub fn grow(&mut self, bytes: usize) -> Result<(), Exhausted> {
+    pub fn grow(&mut self, bytes: usize) -> Result<(), BudgetExhausted> {
         if bytes > 0 && !self.account.fits(bytes) {
             self.account.pools().refusals.fetch_add(1, Relaxed);
             let (needed, share) = (self.bytes.saturating_add(bytes), self.account.share());
-            return Err(Exhausted { needed, share, is_anonymous: self.account.is_anonymous });
+            return Err(BudgetExhausted { needed, share, is_anonymous: self.account.is_anonymous });
         }
         self.charge(bytes);
         Ok(())
@@ -262,7 +266,7 @@ impl Reservation {
     ///
     /// # Errors
     /// They do not fit. The reservation is as before.
-    pub fn resize(&mut self, bytes: usize) -> Result<(), Exhausted> {
+    pub fn resize(&mut self, bytes: usize) -> Result<(), BudgetExhausted> {
         self.release(self.bytes.saturating_sub(bytes));
         self.grow(bytes - self.bytes)
     }
@@ -271,7 +275,7 @@ impl Reservation {
     ///
     /// # Errors
     /// They do not fit there. The reservation is then empty.
-    pub fn make_anonymous(&mut self) -> Result<(), Exhausted> {
+    pub fn make_anonymous(&mut self) -> Result<(), BudgetExhausted> {
         let bytes = self.bytes;
         self.release(bytes);
         self.account.is_anonymous = true;
@@ -285,7 +289,7 @@ impl Drop for Reservation {
     }
 }
 
-impl Exhausted {
+impl BudgetExhausted {
     /// Whether the reservation can never succeed, however idle the member is.
     pub const fn is_permanent(&self) -> bool {
         self.needed > self.share
@@ -337,7 +341,7 @@ mod tests {
     }
 
     #[test]
-    fn one_connection_gets_half_and_returns_it() {
+    fn connection_holds_at_most_half_and_releases_it() {
         let budget = Budget::new(256 * MIB);
         let account = connect(&budget);
         let held = fill(&account);
@@ -359,7 +363,7 @@ mod tests {
     }
 
     #[test]
-    fn new_connections_leave_room_for_open_ones() {
+    fn new_connections_leave_headroom_for_open_ones() {
         let budget = Budget::new(32 * MIB);
         let open: Vec<_> = core::iter::from_fn(|| budget.connect(1024).ok()).collect();
         assert_eq!(open.len(), 31 * 1024);
@@ -367,7 +371,7 @@ mod tests {
     }
 
     #[test]
-    fn clients_without_a_login_share_an_eighth() {
+    fn anonymous_clients_share_an_eighth() {
         let budget = Budget::new(256 * MIB);
         let _held: Vec<_> = (0..100).map(|_| fill(&connect(&budget).anonymous())).collect();
         assert!((16 * MIB..=32 * MIB).contains(&budget.used()), "{}", budget.used());

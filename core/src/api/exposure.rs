@@ -5,16 +5,16 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::Route;
-use super::v2::error::{Code, Error};
-use crate::auth::Access;
+use super::v2::error::{V2Code, V2Error};
 use crate::base::http::Reply;
-use crate::base::reply;
+use crate::base::http::reply;
 use crate::config::{Exposure, V2Keys};
 use crate::interface::View;
-use crate::interface::condition::Opening;
+use crate::interface::condition::OpenAccess;
+use crate::state::v2::auth::Access;
 
 /// The directory of the store that has the keys of the v2 API.
-const V2_KEYS: &str = "/1";
+const V2_KEYS_DIR: &str = "/1";
 
 impl Exposure {
     /// The route itself, or a refusal if a flag turns it off. The status is etcd's.
@@ -34,18 +34,18 @@ impl Exposure {
     /// The permission that a request for v2 keys needs. An operator who protects the v3 API of a cluster
     /// without v2 keys does not expect a second, open API. So only root may begin to use it.
     pub fn needed<'a>(&self, view: &View, access: Access<'a>) -> Access<'a> {
-        let is_closed = self.is_v2_unprotected(view) && !view.store.has_children(V2_KEYS);
+        let is_closed = self.is_v2_unprotected(view) && !view.store.has_children(V2_KEYS_DIR);
         if is_closed { Access::Root } else { access }
     }
 
     /// What lets in more clients than the operator may think.
-    pub fn openings(&self, view: &View) -> Vec<Opening> {
-        let certificates = self.optional_certificates.iter().map(|prefix| Opening {
+    pub fn openings(&self, view: &View) -> Vec<OpenAccess> {
+        let certificates = self.optional_certificates.iter().map(|prefix| OpenAccess {
             what: format!("has -{prefix}trusted-ca-file, but demands no certificate"),
             remedy: format!("set -{prefix}client-cert-auth, or remove -{prefix}trusted-ca-file"),
         });
-        let is_open = self.is_v2_unprotected(view) && view.store.has_children(V2_KEYS);
-        let v2 = is_open.then(|| Opening {
+        let is_open = self.is_v2_unprotected(view) && view.store.has_children(V2_KEYS_DIR);
+        let v2 = is_open.then(|| OpenAccess {
             what: String::from("serves the v2 keys without a login, although v3 has auth on"),
             remedy: String::from(
                 "turn on auth for the v2 API, or set -enable-v2=false; -enable-v2 accepts this",
@@ -63,5 +63,5 @@ impl Exposure {
 pub fn v2_keys_closed(view: &View) -> Reply {
     let cause = "Insufficient credentials: the v3 API has auth on, and this cluster has no v2 \
                  keys; start the members with -enable-v2 to serve them without a login";
-    Error::new(Code::Unauthorized, cause).reply(view.cluster_id)
+    V2Error::new(V2Code::Unauthorized, cause).reply(view.cluster_id)
 }

@@ -6,48 +6,50 @@
 use alloc::format;
 use alloc::string::String;
 
-use crate::api::v3::Error;
+use crate::api::v3::RpcError;
 use crate::base::http::Reply;
-use crate::base::json::Writer;
-use crate::base::reply;
+use crate::base::http::reply;
+use crate::base::json::JsonWriter;
+pub use crate::compat::api::health::*;
 use crate::interface::View;
-use crate::messages::maintenance::AlarmType;
+use crate::proto::maintenance::AlarmType;
 
 /// A request to `/health`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Health {
+pub struct HealthQuery {
     /// Whether the member may be without a leader.
     serializable: bool,
     /// Whether alarms about full disks do not count.
-    ignores_space: bool,
+    ignores_nospace: bool,
     /// Whether alarms about damaged data do not count.
-    ignores_damage: bool,
+    ignores_corrupt: bool,
 }
 
-impl Health {
+impl HealthQuery {
     pub(crate) fn new(query: &str) -> Self {
-        let excludes = |alarm| values(query, "exclude").any(|excluded| excluded == name(alarm));
+        let excludes =
+            |alarm| query_values(query, "exclude").any(|excluded| excluded == name(alarm));
         Self {
-            serializable: values(query, "serializable").next() == Some("true"),
-            ignores_space: excludes(AlarmType::Nospace),
-            ignores_damage: excludes(AlarmType::Corrupt),
+            serializable: query_values(query, "serializable").next() == Some("true"),
+            ignores_nospace: excludes(AlarmType::Nospace),
+            ignores_corrupt: excludes(AlarmType::Corrupt),
         }
     }
 
     /// The reply. A member is healthy if it knows a leader, and no alarm is raised.
     pub fn reply(self, view: &View) -> Reply {
         let ignored = |alarm| match alarm {
-            AlarmType::Nospace => self.ignores_space,
-            AlarmType::Corrupt => self.ignores_damage,
+            AlarmType::Nospace => self.ignores_nospace,
+            AlarmType::Corrupt => self.ignores_corrupt,
             AlarmType::None => false,
         };
         let raised = view.alarms.iter().map(|raised| raised.alarm());
         let alarm = raised.into_iter().find(|alarm| !ignored(*alarm));
-        let alone = !self.serializable && view.leader.is_none();
+        let lacks_leader = !self.serializable && view.leader.is_none();
         let alarm = alarm.map(|alarm| format!("ALARM {}", name(alarm)));
-        match alarm.or_else(|| alone.then(|| "RAFT NO LEADER".into())) {
+        match alarm.or_else(|| lacks_leader.then(|| "RAFT NO LEADER".into())) {
             None => healthy(),
-            Some(reason) => ill(&reason),
+            Some(reason) => unhealthy(&reason),
         }
     }
 }
@@ -58,20 +60,20 @@ pub(crate) fn healthy() -> Reply {
 }
 
 /// The reply of a server that cannot do its work. The reason may be empty.
-pub(crate) fn ill(reason: &str) -> Reply {
-    let mut body = Writer::default();
+pub(crate) fn unhealthy(reason: &str) -> Reply {
+    let mut body = JsonWriter::default();
     body.object(|fields| {
         fields.plain_string("health", false);
         if !reason.is_empty() {
             fields.plain_string("reason", reason);
         }
     });
-    reply::failure(503, body.finish_line())
+    reply::text_error(503, body.finish_line())
 }
 
 /// What a probe checks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Check {
+enum ProbeCheck {
     DataCorruption,
     SerializableRead,
     LinearizableRead,
@@ -79,17 +81,18 @@ enum Check {
 }
 
 /// The checks of `/livez`.
-const ALIVE: [Option<Check>; 4] = [Some(Check::SerializableRead), None, None, None];
+const LIVEZ_CHECKS: [Option<ProbeCheck>; 4] =
+    [Some(ProbeCheck::SerializableRead), None, None, None];
 
 /// The checks of `/readyz`.
-const READY: [Option<Check>; 4] = [
-    Some(Check::DataCorruption),
-    Some(Check::SerializableRead),
-    Some(Check::LinearizableRead),
-    Some(Check::NonLearner),
+const READYZ_CHECKS: [Option<ProbeCheck>; 4] = [
+    Some(ProbeCheck::DataCorruption),
+    Some(ProbeCheck::SerializableRead),
+    Some(ProbeCheck::LinearizableRead),
+    Some(ProbeCheck::NonLearner),
 ];
 
-impl Check {
+impl ProbeCheck {
     const fn name(self) -> &'static str {
         match self {
             Self::DataCorruption => "data_corruption",
@@ -102,18 +105,18 @@ impl Check {
     /// Why a member is not ready; `None` if it is.
     fn failure(self, view: &View) -> Option<&'static str> {
         let learner = || {
-            let own = view.member.and_then(|id| view.cluster.members.get(&id));
-            own.is_some_and(|own| own.learner)
+            let local = view.member.and_then(|id| view.cluster.members.get(&id));
+            local.is_some_and(|local| local.learner)
         };
-        let (fails, why) = match self {
+        let (fails, reason) = match self {
             Self::DataCorruption => {
                 (view.alarms.has(AlarmType::Corrupt), "alarm activated: CORRUPT")
             }
             Self::SerializableRead => (!view.ready, "the member is still starting"),
-            Self::LinearizableRead => (view.leader.is_none(), Error::NoLeader.text()),
+            Self::LinearizableRead => (view.leader.is_none(), RpcError::NoLeader.text()),
             Self::NonLearner => (learner(), "not supported for learner"),
         };
-        fails.then_some(why)
+        fails.then_some(reason)
     }
 }
 
@@ -122,7 +125,7 @@ impl Check {
 pub struct Probe {
     /// Whether the question is if clients can be served, and not only if the process works.
     readiness: bool,
-    checks: [Option<Check>; 4],
+    checks: [Option<ProbeCheck>; 4],
     /// Whether the reply lists the checks.
     verbose: bool,
 }
@@ -134,17 +137,17 @@ impl Probe {
         let (probe, check) =
             path.split_once('/').map_or((path, None), |(probe, check)| (probe, Some(check)));
         let (readiness, all) = match probe {
-            "livez" => (false, ALIVE),
-            "readyz" => (true, READY),
+            "livez" => (false, LIVEZ_CHECKS),
+            "readyz" => (true, READYZ_CHECKS),
             _ => return None,
         };
-        let wanted = |wanted: &Check| match check {
+        let wanted = |wanted: &ProbeCheck| match check {
             Some(check) => wanted.name() == check,
-            None => !values(query, "exclude").any(|excluded| excluded == wanted.name()),
+            None => !query_values(query, "exclude").any(|excluded| excluded == wanted.name()),
         };
         let checks = all.map(|check| check.filter(wanted));
         let exists = check.is_none() || checks.iter().any(Option::is_some);
-        let verbose = values(query, "verbose").next().is_some();
+        let verbose = query_values(query, "verbose").next().is_some();
         exists.then_some(Self { readiness, checks, verbose })
     }
 
@@ -156,24 +159,24 @@ impl Probe {
             let failure = check.failure(view).filter(|_| self.readiness);
             failed |= failure.is_some();
             checks.push_str(&match failure {
-                Some(why) => format!("[-]{} failed: {why}\n", check.name()),
+                Some(reason) => format!("[-]{} failed: {reason}\n", check.name()),
                 None => format!("[+]{} ok\n", check.name()),
             });
         }
         if failed {
-            return reply::failure(503, checks + "\n");
+            return reply::text_error(503, checks + "\n");
         }
         if !self.verbose {
             checks.clear();
         }
-        let mut reply = reply::failure(200, checks + "ok\n");
+        let mut reply = reply::text_error(200, checks + "ok\n");
         reply.status = 200;
         reply
     }
 }
 
 /// The values of a parameter in a query. Those that count here need no escapes.
-fn values<'a>(query: &'a str, name: &'a str) -> impl Iterator<Item = &'a str> {
+fn query_values<'a>(query: &'a str, name: &'a str) -> impl Iterator<Item = &'a str> {
     let pairs = query.split('&').map(|pair| pair.split_once('=').unwrap_or((pair, "")));
     pairs.filter(move |(other, _)| *other == name).map(|(_, value)| value)
 }
@@ -192,69 +195,72 @@ mod tests {
     use alloc::string::ToString as _;
 
     use super::*;
-    use crate::alarms::Alarms;
     use crate::api::v2::fixture::{text, view, with_cluster};
-    use crate::messages::maintenance::{AlarmAction, AlarmRequest};
+    use crate::proto::maintenance::{AlarmAction, AlarmRequest};
+    use crate::state::v3::alarms::Alarms;
 
-    fn alarmed(alarm: AlarmType) -> View {
+    fn view_with_alarm(alarm: AlarmType) -> View {
         let mut alarms = Alarms::default();
         let (action, alarm) = (AlarmAction::Activate.into(), alarm.into());
-        alarms.take(&AlarmRequest { action, member_id: 7, alarm });
+        alarms.apply(&AlarmRequest { action, member_id: 7, alarm });
         View { alarms: alarms.into(), ..view() }
     }
 
     #[test]
-    fn health_is_a_leader_and_no_alarm() {
-        let lost = View { leader: None, ..view() };
-        let (full, damaged) = (alarmed(AlarmType::Nospace), alarmed(AlarmType::Corrupt));
+    fn health_requires_a_leader_and_no_alarm() {
+        let leaderless = View { leader: None, ..view() };
+        let (full, damaged) =
+            (view_with_alarm(AlarmType::Nospace), view_with_alarm(AlarmType::Corrupt));
         for (view, query, reason) in [
             (&view(), "", None),
-            (&lost, "", Some("RAFT NO LEADER")),
-            (&lost, "serializable=false", Some("RAFT NO LEADER")),
-            (&lost, "serializable=true", None),
+            (&leaderless, "", Some("RAFT NO LEADER")),
+            (&leaderless, "serializable=false", Some("RAFT NO LEADER")),
+            (&leaderless, "serializable=true", None),
             (&full, "", Some("ALARM NOSPACE")),
             (&full, "exclude=CORRUPT", Some("ALARM NOSPACE")),
             (&full, "exclude=CORRUPT&exclude=NOSPACE", None),
             (&damaged, "serializable=true", Some("ALARM CORRUPT")),
         ] {
-            let reply = Health::new(query).reply(view);
+            let reply = HealthQuery::new(query).reply(view);
             let wanted = match reason {
                 None => (200, r#"{"health":"true"}"#.to_string()),
-                Some(why) => (503, format!("{{\"health\":\"false\",\"reason\":\"{why}\"}}\n")),
+                Some(reason) => {
+                    (503, format!("{{\"health\":\"false\",\"reason\":\"{reason}\"}}\n"))
+                }
             };
             assert_eq!((reply.status, text(&reply).to_string()), wanted, "{query}");
         }
     }
 
     #[test]
-    fn probes_tell_whether_the_process_works_and_whether_it_can_serve() {
+    fn probes_report_liveness_and_readiness() {
         let probe = |view: &View, path: &str, query| {
             let reply = Probe::find(path.as_bytes(), query).expect("a probe").reply(view);
             (reply.status, text(&reply).to_string())
         };
-        let said = |status, text: &str| (status, text.to_string());
+        let expect = |status, text: &str| (status, text.to_string());
         let all = "[+]data_corruption ok\n[+]serializable_read ok\n[+]linearizable_read ok\n\
                    [+]non_learner ok\nok\n";
-        let well = view();
-        assert_eq!(probe(&well, "/readyz", ""), said(200, "ok\n"));
-        assert_eq!(probe(&well, "/readyz", "a=1&verbose"), said(200, all));
-        let one = said(200, "[+]non_learner ok\nok\n");
-        assert_eq!(probe(&well, "/readyz/non_learner", "verbose=1"), one);
+        let healthy_view = view();
+        assert_eq!(probe(&healthy_view, "/readyz", ""), expect(200, "ok\n"));
+        assert_eq!(probe(&healthy_view, "/readyz", "a=1&verbose"), expect(200, all));
+        let one = expect(200, "[+]non_learner ok\nok\n");
+        assert_eq!(probe(&healthy_view, "/readyz/non_learner", "verbose=1"), one);
 
-        let lost = View { leader: None, ready: false, ..view() };
-        let alive = said(200, "[+]serializable_read ok\nok\n");
-        assert_eq!(probe(&lost, "/livez", "verbose"), alive);
+        let leaderless = View { leader: None, ready: false, ..view() };
+        let alive = expect(200, "[+]serializable_read ok\nok\n");
+        assert_eq!(probe(&leaderless, "/livez", "verbose"), alive);
         let failed = "[-]linearizable_read failed: etcdserver: no leader\n\n";
-        assert_eq!(probe(&lost, "/readyz/linearizable_read", ""), said(503, failed));
+        assert_eq!(probe(&leaderless, "/readyz/linearizable_read", ""), expect(503, failed));
         let rest = "exclude=linearizable_read&exclude=serializable_read&exclude=none";
-        assert_eq!(probe(&lost, "/readyz", rest), said(200, "ok\n"));
-        assert_eq!(probe(&lost, "/readyz", "").0, 503);
+        assert_eq!(probe(&leaderless, "/readyz", rest), expect(200, "ok\n"));
+        assert_eq!(probe(&leaderless, "/readyz", "").0, 503);
 
-        let damaged = alarmed(AlarmType::Corrupt);
-        assert_eq!(probe(&damaged, "/livez", ""), said(200, "ok\n"));
+        let damaged = view_with_alarm(AlarmType::Corrupt);
+        assert_eq!(probe(&damaged, "/livez", ""), expect(200, "ok\n"));
         let failed = "[-]data_corruption failed: alarm activated: CORRUPT\n\n";
-        assert_eq!(probe(&damaged, "/readyz/data_corruption", ""), said(503, failed));
-        let learner = with_cluster(&well, |cluster| {
+        assert_eq!(probe(&damaged, "/readyz/data_corruption", ""), expect(503, failed));
+        let learner = with_cluster(&healthy_view, |cluster| {
             cluster.members.values_mut().for_each(|member| member.learner = true);
         });
         assert_eq!(probe(&learner, "/readyz/non_learner", "").0, 503);

@@ -1,30 +1,28 @@
 //! `/config/local/log` sets the log level of this member.
 
-#[doc(hidden)]
-pub use crate::compat::api::log_level::*;
-
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use crate::base::go_json::read::{self, Field, Object};
 use crate::base::http::Reply;
-use crate::base::reply;
+use crate::base::http::reply;
+use crate::base::json::go::read::{self, FieldMut, GoObject};
+pub use crate::compat::api::log_level::*;
 use crate::config::logging;
 
 /// The longest body that is read, in bytes.
 pub const BODY_LIMIT: usize = 64 << 10;
 
 #[derive(Default)]
-struct Body {
+struct LogLevelBody {
     level: String,
 }
 
-impl Object for Body {
-    fn field(&mut self, name: &str) -> Option<Field<'_>> {
-        (name == "level").then_some(Field::Text(&mut self.level))
+impl GoObject for LogLevelBody {
+    fn field(&mut self, name: &str) -> Option<FieldMut<'_>> {
+        (name == "level").then_some(FieldMut::String(&mut self.level))
     }
 }
 
@@ -34,13 +32,13 @@ impl Object for Body {
 /// The reply to a body without a valid level.
 pub fn parse(body: &[u8]) -> Result<logging::Level, Reply> {
     let invalid = || reply::message(400, "Invalid json body");
-    let Body { level } = read::whole(body).map_err(|_| invalid())?;
+    let LogLevelBody { level } = read::unmarshal(body).map_err(|_| invalid())?;
     logging::Level::parse(&level)
         .ok_or_else(|| reply::message(400, &format!("Invalid log level {level}")))
 }
 
 /// The reply once the level is set.
-pub fn done() -> Reply {
+pub fn no_content() -> Reply {
     Reply { status: 204, headers: Vec::new(), body: Bytes::new() }
 }
 
@@ -48,9 +46,10 @@ pub fn done() -> Reply {
 mod tests {
     use super::*;
     use crate::api::v2::fixture::text;
+    use crate::config::logging::Level;
 
     #[test]
-    fn levels() {
+    fn level_is_parsed_in_all_etcd_forms() {
         for (body, level) in [
             (r#"{"Level":"DEBUG"}"#, Level::Debug),
             (r#"{"level":"i","other":1}"#, Level::Info),
@@ -64,7 +63,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_level() {
+    fn invalid_level_returns_400() {
         for (body, message) in [
             ("", "Invalid json body"),
             ("xx", "Invalid json body"),
@@ -74,8 +73,8 @@ mod tests {
             ("{}", "Invalid log level "),
         ] {
             let refused = parse(body.as_bytes()).unwrap_err();
-            let wanted = format!("{{\"message\":\"{message}\"}}");
-            assert_eq!((refused.status, text(&refused)), (400, wanted.as_str()), "{body}");
+            let expected = format!("{{\"message\":\"{message}\"}}");
+            assert_eq!((refused.status, text(&refused)), (400, expected.as_str()), "{body}");
         }
     }
 }

@@ -1,6 +1,6 @@
 //! The status page: what `quorate ctl status` reports, drawn for browsers.
 //!
-//! `/` has the page, and [`REPORT`] the data that it draws. The page loads nothing else. It can be
+//! `/` has the page, and [`REPORT_PATH`] the data that it draws. The page loads nothing else. It can be
 //! read without a quorum, because the member that serves it asks the others by itself. Several
 //! pages share one survey.
 
@@ -12,31 +12,32 @@ use alloc::string::{String, ToString as _};
 use serde::Serialize;
 
 use super::v2::auth;
-use crate::base::http::{Head, Method, Reply};
+use crate::api::diagnosis::ClusterReport;
+use crate::base::http::reply;
+use crate::base::http::{Method, Reply, RequestHead};
 use crate::base::id::MemberId;
-use crate::base::json::Writer;
-use crate::base::reply;
+use crate::base::json::JsonWriter;
 use crate::base::time::Duration;
-use crate::base::time::Wall;
+use crate::base::time::WallTime;
 use crate::base::time::rfc3339::Rfc3339;
-use crate::diagnosis::Report;
+pub use crate::compat::api::page::*;
 use crate::interface::View;
-use crate::interface::condition::Recent;
+use crate::interface::condition::RecentSeries;
 
 pub(super) use html::{Page, escape};
 
 /// The path of the data.
-pub const REPORT: &str = "/quorate/status";
+pub const REPORT_PATH: &str = "/quorate/status";
 /// How long a report is shown before the members are asked again.
-pub const FRESH: Duration = Duration::from_secs(3);
+pub const REPORT_TTL: Duration = Duration::from_secs(3);
 /// How long a member may take to answer. Then it counts as silent.
-pub const PATIENCE: Duration = Duration::from_secs(3);
+pub const SURVEY_TIMEOUT: Duration = Duration::from_secs(3);
 /// How many URLs a survey asks.
-pub const URLS: usize = 64;
+pub const MAX_SURVEY_URLS: usize = 64;
 
 /// A part of the status page.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Part {
+pub enum PageResource {
     /// The page itself.
     Page,
     /// The report that it draws.
@@ -44,7 +45,7 @@ pub enum Part {
 }
 
 /// Whether a request is from a browser that opens a page. Other programs do not ask for HTML.
-pub fn is_for_browser(head: &Head) -> bool {
+pub fn is_for_browser(head: &RequestHead) -> bool {
     let html = |accept: &str| {
         let kinds = accept.split(',').map(|kind| kind.split(';').next().unwrap_or_default());
         kinds.into_iter().any(|kind| kind.trim().eq_ignore_ascii_case("text/html"))
@@ -59,15 +60,17 @@ pub fn needs_root(view: &View) -> bool {
 }
 
 /// The reply if there is no status page.
-pub fn off() -> Reply {
+pub fn disabled() -> Reply {
     reply::not_found()
 }
 
 /// The reply to a client without the rights. It makes browsers ask for a name and a password.
-pub fn refused() -> Reply {
-    let mut refused = auth::refused();
-    refused.headers.push(("WWW-Authenticate", "Basic realm=\"quorate\", charset=\"UTF-8\"".into()));
-    refused
+pub fn unauthorized() -> Reply {
+    let mut unauthorized = auth::unauthorized();
+    unauthorized
+        .headers
+        .push(("WWW-Authenticate", "Basic realm=\"quorate\", charset=\"UTF-8\"".into()));
+    unauthorized
 }
 
 /// The page.
@@ -90,28 +93,28 @@ pub fn page() -> Reply {
 /// The data of the page.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-struct Shown<'a> {
+struct PageData<'a> {
     /// When the members were asked.
     at: String,
     /// The ID of the member that has asked them.
     asked: String,
-    report: &'a Report,
+    report: &'a ClusterReport,
     /// The last minutes of each member, by its ID.
-    recent: BTreeMap<&'a str, &'a Recent>,
+    recent: BTreeMap<&'a str, &'a RecentSeries>,
 }
 
 /// The report of the member `asked` at the time `now`, as the page reads it.
-pub fn report(report: &Report, asked: Option<MemberId>, now: Wall) -> Reply {
+pub fn report(report: &ClusterReport, asked: Option<MemberId>, now: WallTime) -> Reply {
     let recent = report.members.iter();
     let recent = recent.filter_map(|member| Some((member.id.as_str(), member.recent.as_ref()?)));
-    let shown = Shown {
+    let data = PageData {
         at: Rfc3339(now.unix_nanos()).to_string(),
         asked: asked.map(|id| id.to_string()).unwrap_or_default(),
         report,
         recent: recent.collect(),
     };
-    let mut body = Writer::default();
-    body.serialized(&shown);
+    let mut body = JsonWriter::default();
+    body.serialize(&data);
     let mut reply = reply::json(200, body.finish_line());
     reply.headers.push(("Cache-Control", "no-store".into()));
     reply.headers.push(("X-Content-Type-Options", "nosniff".into()));

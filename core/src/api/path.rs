@@ -31,7 +31,7 @@ pub(crate) struct BadEscape {
 
 impl BadEscape {
     /// The malformed escape as sent in `text`: the percent sign and up to two bytes after it.
-    pub(crate) fn of(self, text: &[u8]) -> &[u8] {
+    pub(crate) fn text_in(self, text: &[u8]) -> &[u8] {
         &text[self.at..text.len().min(self.at + 3)]
     }
 }
@@ -48,7 +48,7 @@ pub(crate) fn decode(text: &[u8]) -> Result<Cow<'_, [u8]>, BadEscape> {
     let mut at = 0;
     while let Some(&byte) = text.get(at) {
         if byte == b'%' {
-            let digits = (digit(text.get(at + 1)), digit(text.get(at + 2)));
+            let digits = (hex_digit(text.get(at + 1)), hex_digit(text.get(at + 2)));
             let (Some(high), Some(low)) = digits else { return Err(BadEscape { at }) };
             decoded.push(high << 4 | low);
             at += 3;
@@ -60,7 +60,7 @@ pub(crate) fn decode(text: &[u8]) -> Result<Cow<'_, [u8]>, BadEscape> {
     Ok(Cow::Owned(decoded))
 }
 
-fn digit(byte: Option<&u8>) -> Option<u8> {
+fn hex_digit(byte: Option<&u8>) -> Option<u8> {
     match byte? {
         byte @ b'0'..=b'9' => Some(byte - b'0'),
         byte @ b'a'..=b'f' => Some(byte - b'a' + 10),
@@ -121,7 +121,7 @@ mod tests {
     use super::{BadEscape, clean, decode, encode};
 
     #[test]
-    fn cleans() {
+    fn clean_removes_empty_and_dot_components() {
         for (path, cleaned) in [
             (&b"/"[..], None),
             (b"/a/b", None),
@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn decodes() {
+    fn decode_handles_escapes_and_rejects_bad_ones() {
         assert!(matches!(decode(b"/a+b").unwrap(), Cow::Borrowed(b"/a+b")));
         assert_eq!(*decode(b"%2f%2Fx%ff").unwrap(), *b"//x\xff");
         for (text, at) in [(&b"ab%"[..], 2), (b"%4", 0), (b"%41%zz", 3), (b"%-1", 0)] {
@@ -152,20 +152,20 @@ mod tests {
     }
 
     #[test]
-    fn encodes_what_go_encodes() {
+    fn encode_matches_go() {
         assert_eq!(encode(b"/a b?c#%!'()*\xc3"), "/a%20b%3Fc%23%25%21%27%28%29%2A%C3");
         assert_eq!(encode(b"/-_.~$&+,/:;=@"), "/-_.~$&+,/:;=@");
     }
 
     proptest! {
         #[test]
-        fn cleaning_is_final(path in "[/.a]{0,12}") {
+        fn cleaning_is_idempotent(path in "[/.a]{0,12}") {
             let cleaned = clean(path.as_bytes()).unwrap_or_else(|| path.clone().into_bytes());
             prop_assert_eq!(clean(&cleaned), None);
         }
 
         #[test]
-        fn encoding_comes_back(path in prop::collection::vec(any::<u8>(), 0..20)) {
+        fn encoding_round_trips(path in prop::collection::vec(any::<u8>(), 0..20)) {
             let encoded = encode(&path);
             prop_assert_eq!(&*decode(encoded.as_bytes()).unwrap(), &path);
         }

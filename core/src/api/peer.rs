@@ -1,9 +1,6 @@
 //! What the peer port answers from the view: what members ask each other before they exchange Raft
 //! messages.
 
-#[doc(hidden)]
-pub use crate::compat::api::peer::*;
-
 pub mod leases;
 mod transfer;
 
@@ -11,44 +8,45 @@ use alloc::format;
 use alloc::string::ToString as _;
 
 use super::{status, v3};
-use crate::base::http::{Head, Method, Reply};
-use crate::base::json::Writer;
+use crate::base::http::reply;
+use crate::base::http::{Method, Reply, RequestHead};
+use crate::base::json::JsonWriter;
 use crate::base::member::Member;
-use crate::base::reply;
-use crate::base::time::Wall;
+use crate::base::time::WallTime;
 use crate::base::time::rfc3339::Rfc3339;
-use crate::interface::response::failure_text;
-use crate::interface::{Computed, Confirmed, Response, View};
-use crate::wire::members as headers;
-use crate::wire::transfer::{FILE_PREFIX, STATUS_PATH};
+pub use crate::compat::api::peer::*;
+use crate::interface::response::failure_message;
+use crate::interface::{Confirmation, Response, TaskResult, View};
+use crate::peer::members as headers;
+use crate::peer::transfer::{FILE_PREFIX, STATUS_PATH};
 
-/// Whether [`confirmed`] must answer a request, once the node has answered
-/// [`Request::Confirm`](crate::interface::Request::Confirm). Without a cluster there is no quorum
+/// Whether [`confirmation_reply`] must answer a request, once the node has answered
+/// [`RpcRequest::Confirm`](crate::interface::RpcRequest::Confirm). Without a cluster there is no quorum
 /// that could confirm anything.
-pub fn wants_confirmation(head: &Head, view: &View) -> bool {
-    let asks = head.path == "/members" && head.query == headers::CONFIRM_QUERY;
-    asks && head.method == Method::Get && view.formed && view.member.is_some()
+pub fn wants_confirmation(head: &RequestHead, view: &View) -> bool {
+    let is_requested = head.path == "/members" && head.query == headers::CONFIRM_QUERY;
+    is_requested && head.method == Method::Get && view.formed && view.member.is_some()
 }
 
 /// The reply to `GET /members?quorum=true`. `view` is read after the node has answered.
-pub fn confirmed(view: &View, answered: &Response) -> Reply {
-    let word = match answered {
-        Response::Confirmed(Confirmed::Quorum) => headers::CONFIRMED_BY_QUORUM,
-        Response::Confirmed(Confirmed::Mixed) => headers::UNCONFIRMED_AS_MIXED,
-        Response::Failed(failure) => failure_text(failure),
+pub fn confirmation_reply(view: &View, response: &Response) -> Reply {
+    let status = match response {
+        Response::Confirmed(Confirmation::Quorum) => headers::CONFIRMED_BY_QUORUM,
+        Response::Confirmed(Confirmation::Mixed) => headers::UNCONFIRMED_AS_MIXED,
+        Response::Failed(failure) => failure_message(failure),
         _ => "no confirmation was requested",
     };
     let mut reply = members(view);
-    reply.headers.push(("X-Quorate-Confirmed", word.to_string()));
+    reply.headers.push(("X-Quorate-Confirmed", status.to_string()));
     reply
 }
 
 /// Answers a request to the peer port at the time `now`. Returns `None` unless the resource is
-/// `/members`, `/version`, `/raft/probing`, or part of a checkpoint [transfer](crate::wire::transfer).
+/// `/members`, `/version`, `/raft/probing`, or part of a checkpoint [transfer](crate::peer::transfer).
 ///
 /// For a path below [`FILE_PREFIX`], a driver that demands certificates must first check the caller's
-/// against the member that [`check_download`](crate::wire::headers::Local::check_download) returns.
-pub fn answer(head: &Head, view: &View, now: Wall) -> Option<Reply> {
+/// against the member that [`check_download`](crate::peer::headers::Local::check_download) returns.
+pub fn handle(head: &RequestHead, view: &View, now: WallTime) -> Option<Reply> {
     if let Some(name) = head.path.strip_prefix(FILE_PREFIX) {
         let (Ok(reply) | Err(reply)) = transfer::chunk(head, name, view);
         return Some(reply);
@@ -73,24 +71,24 @@ pub const HASH_PATH: &str = "/members/hashkv";
 ///
 /// # Errors
 /// The reply to a malformed request.
-pub fn hash_request(head: &Head, body: &[u8]) -> Result<i64, Reply> {
+pub fn parse_hash_request(head: &RequestHead, body: &[u8]) -> Result<i64, Reply> {
     if head.method != Method::Get {
         return Err(reply::method_not_allowed(&[Method::Get]));
     }
-    match v3::Request::from_json(v3::Method::HashKv, body) {
-        Ok(v3::Request::HashKv(request)) => Ok(request.revision),
-        _ => Err(reply::failure(400, "error unmarshalling request\n")),
+    match v3::RpcRequest::from_json(v3::RpcMethod::HashKv, body) {
+        Ok(v3::RpcRequest::HashKv(request)) => Ok(request.revision),
+        _ => Err(reply::text_error(400, "error unmarshalling request\n")),
     }
 }
 
 /// The reply with the checksum of the keys in `view`.
-pub fn hashed(view: &View, hashed: &Computed) -> Reply {
+pub fn hash_reply(view: &View, hashed: &TaskResult) -> Reply {
     let hash = match hashed {
-        Computed::HashedKeys(Ok(hash)) => hash,
-        Computed::HashedKeys(Err(error)) => return reply::text(400, format!("{error}\n")),
-        _ => return reply::failure(500, "the server has computed something else\n"),
+        TaskResult::HashedKeys(Ok(hash)) => hash,
+        TaskResult::HashedKeys(Err(error)) => return reply::text(400, format!("{error}\n")),
+        _ => return reply::text_error(500, "the server has computed something else\n"),
     };
-    let mut body = Writer::default();
+    let mut body = JsonWriter::default();
     body.object(|fields| {
         fields.value("header", |writer| {
             writer.object(|fields| fields.int("revision", view.keys.revision()));
@@ -113,21 +111,24 @@ pub fn hashed(view: &View, hashed: &Computed) -> Reply {
 /// - `X-Quorate-Unlisted`: the members that contact it and are not on its list
 pub fn members(view: &View) -> Reply {
     if view.member.is_none() {
-        return reply::failure(503, "this member is still starting and cannot list members yet\n");
+        return reply::text_error(
+            503,
+            "this member is still starting and cannot list members yet\n",
+        );
     }
-    let mut body = Writer::default();
-    body.array(view.cluster.members.values(), member);
+    let mut body = JsonWriter::default();
+    body.array(view.cluster.members.values(), write_member);
     let mut reply = reply::with_cluster(reply::json(200, body.finish_line()), view.cluster_id);
     reply.headers.extend(view.member.map(|member| ("X-Quorate-Member", member.to_string())));
     let state = if view.formed { "formed" } else { "forming" };
     reply.headers.push(("X-Quorate-State", state.to_string()));
     if !view.unlisted.is_empty() {
-        reply.headers.push(("X-Quorate-Unlisted", headers::unlisted(&view.unlisted)));
+        reply.headers.push(("X-Quorate-Unlisted", headers::encode_unlisted(&view.unlisted)));
     }
     if view.formed {
         reply.headers.push((
             "X-Quorate-Known",
-            headers::known(view.peers.iter().map(|(id, known)| (*id, known.incarnation))),
+            headers::encode_known(view.peers.iter().map(|(id, known)| (*id, known.incarnation))),
         ));
     }
     reply.headers.extend(view.said.headers());
@@ -140,21 +141,21 @@ pub fn version(view: &View) -> Reply {
 }
 
 /// `/raft/probing`: shows that this member is alive, and what its clock says.
-pub fn probing(now: Wall) -> Reply {
-    let mut body = Writer::default();
+pub fn probing(now: WallTime) -> Reply {
+    let mut body = JsonWriter::default();
     body.object(|fields| {
-        fields.yes("OK");
+        fields.set_true("OK");
         fields.plain_string("Now", Rfc3339(now.unix_nanos()));
     });
     reply::text(200, body.finish_line())
 }
 
-fn member(writer: &mut Writer, member: &Member) {
+fn write_member(writer: &mut JsonWriter, member: &Member) {
     writer.object(|fields| {
         fields.uint("id", member.id.0);
         fields.strings("peerURLs", member.peer_urls.iter().map(|url| url.as_str()));
         if member.learner {
-            fields.yes("isLearner");
+            fields.set_true("isLearner");
         }
         if !member.name.is_empty() {
             fields.string("name", member.name.as_bytes());

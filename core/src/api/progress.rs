@@ -1,34 +1,32 @@
 //! `/quorate/members`: the members of the cluster, how far each has come, and what a learner waits
 //! for. `/v2/members` keeps etcd's shape, which has no place for this.
 
-#[doc(hidden)]
-pub use crate::compat::api::progress::*;
-
 use alloc::format;
 
 use crate::base::http::Reply;
-use crate::base::json::{Fields, Writer};
-use crate::base::reply;
+use crate::base::http::reply;
+use crate::base::json::{JsonWriter, ObjectWriter};
 use crate::base::time::rfc3339::Rfc3339;
 use crate::base::transfer::TransferStatus;
-use crate::cluster::learner::is_manual;
+pub use crate::compat::api::progress::*;
 use crate::interface::progress;
-use crate::interface::response::failure_text;
-use crate::interface::stats::Stats;
+use crate::interface::response::failure_message;
+use crate::interface::stats::MemberStats;
 use crate::interface::{Response, View};
-use crate::raft::Feed;
+use crate::raft::ReplicationMode;
+use crate::state::cluster::learner::is_manual;
 
 /// The path of this resource.
 pub const PATH: &str = "/quorate/members";
 
 /// The reply. Only the leader has the data; other members name the leader.
-pub fn reply(answered: &Response, view: &View, stats: &Stats) -> Reply {
-    let progress = match answered {
+pub fn reply(response: &Response, view: &View, stats: &MemberStats) -> Reply {
+    let progress = match response {
         Response::Progress(Some(progress)) => progress,
-        Response::Failed(failure) => return reply::message(503, failure_text(failure)),
+        Response::Failed(failure) => return reply::message(503, failure_message(failure)),
         _ => return not_leader(view),
     };
-    let mut body = Writer::default();
+    let mut body = JsonWriter::default();
     body.object(|fields| {
         if let Some(leader) = view.member {
             fields.plain_string("leader", leader);
@@ -38,18 +36,18 @@ pub fn reply(answered: &Response, view: &View, stats: &Stats) -> Reply {
         fields.uint("last", progress.last);
         fields.value("members", |w| {
             w.array(&progress.members, |w, member| {
-                w.object(|fields| of_member(fields, member, view, stats));
+                w.object(|fields| write_member(fields, member, view, stats));
             });
         });
     });
     reply::with_cluster(reply::json(200, body.finish_line()), view.cluster_id)
 }
 
-fn of_member(
-    fields: &mut Fields<'_>,
+fn write_member(
+    fields: &mut ObjectWriter<'_>,
     member: &progress::MemberProgress,
     view: &View,
-    stats: &Stats,
+    stats: &MemberStats,
 ) {
     let record = view.cluster.members.get(&member.id);
     let learner = record.is_some_and(|record| record.learner);
@@ -62,34 +60,34 @@ fn of_member(
         fields.plain_string(
             "fed",
             match followed.feed {
-                Feed::Log => "log",
-                Feed::Probe => "probe",
-                Feed::Snapshot => "snapshot",
+                ReplicationMode::Log => "log",
+                ReplicationMode::Probe => "probe",
+                ReplicationMode::Snapshot => "snapshot",
             },
         );
     }
-    let own = view.member == Some(member.id);
+    let is_local = view.member == Some(member.id);
     let mut followers = stats.followers();
     let follower = followers.find(|(id, _)| *id == member.id).map(|(_, follower)| follower);
     let since = match follower {
-        _ if own => stats.leader.map(|(_, since)| since),
+        _ if is_local => stats.leader.map(|(_, since)| since),
         follower => follower.and_then(|follower| follower.well_since),
     };
-    fields.bool("healthy", own || since.is_some());
+    fields.bool("healthy", is_local || since.is_some());
     if let Some(since) = since {
         fields.plain_string("healthySince", Rfc3339(since.wall.unix_nanos()));
     }
-    if let Some(hurdle) = member.hurdle {
-        fields.plain_string("waitsFor", hurdle.words());
+    if let Some(blocker) = member.hurdle {
+        fields.plain_string("waitsFor", blocker.description());
     } else if is_manual(&view.store, member.id) {
         fields.plain_string("waitsFor", "a client must promote it: it was added as a learner");
     }
     if let Some(transfer) = view.transfers().outgoing(member.id) {
-        fields.value("transfer", |w| w.object(|fields| of_transfer(fields, transfer)));
+        fields.value("transfer", |w| w.object(|fields| write_transfer(fields, transfer)));
     }
 }
 
-fn of_transfer(fields: &mut Fields<'_>, transfer: &TransferStatus) {
+fn write_transfer(fields: &mut ObjectWriter<'_>, transfer: &TransferStatus) {
     fields.uint("index", transfer.index);
     fields.uint("received", transfer.received);
     fields.uint("total", transfer.total);
@@ -101,7 +99,7 @@ fn of_transfer(fields: &mut Fields<'_>, transfer: &TransferStatus) {
 fn not_leader(view: &View) -> Reply {
     let leader = view.leader.filter(|id| view.member != Some(*id));
     let record = leader.and_then(|id| view.cluster.members.get(&id));
-    let words = match record {
+    let message = match record {
         Some(record) => format!(
             "not current leader: the leader is {} at {}",
             record.name,
@@ -109,7 +107,7 @@ fn not_leader(view: &View) -> Reply {
         ),
         None => "not current leader".into(),
     };
-    reply::with_cluster(reply::message(403, &words), view.cluster_id)
+    reply::with_cluster(reply::message(403, &message), view.cluster_id)
 }
 
 #[cfg(test)]
@@ -123,28 +121,36 @@ mod tests {
     use crate::base::member::Member;
     use crate::base::time::Now;
     use crate::base::transfer::Transfers;
-    use crate::interface::Failure;
-    use crate::interface::progress::{Hurdle, MemberProgress, Progress};
-    use crate::raft::{Followed, Lag};
+    use crate::interface::RequestFailure;
+    use crate::interface::progress::{MemberProgress, Progress, PromotionBlocker};
+    use crate::raft::{FollowerStatus, LagReason};
 
     const OTHER: MemberId = MemberId(0xb0b);
 
-    fn progress(hurdle: Option<Hurdle>) -> Response {
+    fn progress(blocker: Option<PromotionBlocker>) -> Response {
         let followed = |matched, feed| {
-            Some(Followed { matched, behind: 9 - matched, feed, heard: true, counts: true })
+            Some(FollowerStatus { matched, behind: 9 - matched, feed, heard: true, counts: true })
         };
         Response::Progress(Some(Box::new(Progress {
             committed: 8,
             last: 9,
             members: vec![
-                MemberProgress { id: OTHER, followed: followed(3, Feed::Probe), hurdle },
-                MemberProgress { id: MEMBER, followed: followed(9, Feed::Log), hurdle: None },
+                MemberProgress {
+                    id: OTHER,
+                    followed: followed(3, ReplicationMode::Probe),
+                    hurdle: blocker,
+                },
+                MemberProgress {
+                    id: MEMBER,
+                    followed: followed(9, ReplicationMode::Log),
+                    hurdle: None,
+                },
             ],
         })))
     }
 
     #[test]
-    fn a_learner_says_what_it_waits_for() {
+    fn learner_reports_what_it_waits_for() {
         let learner = Member {
             id: OTHER,
             name: "n2".into(),
@@ -155,39 +161,40 @@ mod tests {
         let view = with_cluster(&view(), |cluster| {
             cluster.members.insert(OTHER, learner);
         });
-        let stats = Stats::new(Now::default());
-        let reply = reply(&progress(Some(Hurdle::Lags(Lag::Behind))), &view, &stats);
-        let wanted = r#"{"leader":"8211f1d0f64f3269","term":2,"committed":8,"last":9,"members":[{"id":"b0b","name":"n2","role":"learner","match":3,"behind":6,"fed":"probe","healthy":false,"waitsFor":"it must catch up with the log"},{"id":"8211f1d0f64f3269","name":"n1","role":"voter","match":9,"behind":0,"fed":"log","healthy":true}]}"#;
-        assert_eq!((reply.status, text(&reply).trim_end()), (200, wanted));
+        let stats = MemberStats::new(Now::default());
+        let reply =
+            reply(&progress(Some(PromotionBlocker::Lags(LagReason::Behind))), &view, &stats);
+        let expected = r#"{"leader":"8211f1d0f64f3269","term":2,"committed":8,"last":9,"members":[{"id":"b0b","name":"n2","role":"learner","match":3,"behind":6,"fed":"probe","healthy":false,"waitsFor":"it must catch up with the log"},{"id":"8211f1d0f64f3269","name":"n1","role":"voter","match":9,"behind":0,"fed":"log","healthy":true}]}"#;
+        assert_eq!((reply.status, text(&reply).trim_end()), (200, expected));
     }
 
     #[test]
-    fn leader_shows_the_transfer_to_a_member() {
+    fn leader_reports_outgoing_transfer() {
         let failure = Some("cannot write \"a\"".into());
         let transfer = TransferStatus { index: 7, received: 20, total: 50, failure };
         let mut view = view();
         let outgoing = vec![(OTHER, transfer.clone())];
         view.keys.transfers = Some(Transfers { outgoing, ..Transfers::default() }.into());
-        let reply = reply(&progress(None), &view, &Stats::new(Now::default()));
+        let reply = reply(&progress(None), &view, &MemberStats::new(Now::default()));
         let body: serde_json::Value = serde_json::from_slice(&reply.body).unwrap();
-        let of = |place: usize| body["members"][place]["transfer"].clone();
-        assert_eq!(serde_json::from_value::<TransferStatus>(of(0)).unwrap(), transfer);
-        assert!(of(1).is_null());
+        let transfer_at = |index: usize| body["members"][index]["transfer"].clone();
+        assert_eq!(serde_json::from_value::<TransferStatus>(transfer_at(0)).unwrap(), transfer);
+        assert!(transfer_at(1).is_null());
     }
 
     #[test]
-    fn who_does_not_lead_names_the_leader() {
-        let stats = Stats::new(Now::default());
+    fn follower_refuses_and_names_the_leader() {
+        let stats = MemberStats::new(Now::default());
         let mut view = view();
         view.member = Some(OTHER);
-        let said = reply(&Response::Progress(None), &view, &stats);
-        let wanted =
+        let refused = reply(&Response::Progress(None), &view, &stats);
+        let expected =
             r#"{"message":"not current leader: the leader is n1 at http://127.0.0.1:2379"}"#;
-        assert_eq!((said.status, text(&said)), (403, wanted));
+        assert_eq!((refused.status, text(&refused)), (403, expected));
         view.leader = None;
-        let said = reply(&Response::Progress(None), &view, &stats);
-        assert_eq!((said.status, text(&said)), (403, r#"{"message":"not current leader"}"#));
-        let said = reply(&Response::Failed(Failure::Stopping), &view, &stats);
-        assert_eq!(said.status, 503);
+        let refused = reply(&Response::Progress(None), &view, &stats);
+        assert_eq!((refused.status, text(&refused)), (403, r#"{"message":"not current leader"}"#));
+        let refused = reply(&Response::Failed(RequestFailure::Stopping), &view, &stats);
+        assert_eq!(refused.status, 503);
     }
 }

@@ -42,17 +42,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn differs_in_length_and_order() {
-        let of = |parts: &[&[u8]]| {
+    fn digest_depends_on_length_and_order() {
+        let digest_of = |parts: &[&[u8]]| {
             let mut digest = Digest::default();
             for part in parts {
                 digest.add_bytes(part);
             }
             digest.value()
         };
-        assert_ne!(of(&[b"ab", b"c"]), of(&[b"a", b"bc"]));
-        assert_ne!(of(&[b"a"]), of(&[b"a\0"]));
-        assert_ne!(of(&[b"a", b"b"]), of(&[b"b", b"a"]));
-        assert_eq!(of(&[b"0123456789"]), of(&[b"0123456789"]));
+        assert_ne!(digest_of(&[b"ab", b"c"]), digest_of(&[b"a", b"bc"]));
+        assert_ne!(digest_of(&[b"a"]), digest_of(&[b"a\0"]));
+        assert_ne!(digest_of(&[b"a", b"b"]), digest_of(&[b"b", b"a"]));
+        assert_eq!(digest_of(&[b"0123456789"]), digest_of(&[b"0123456789"]));
     }
 }

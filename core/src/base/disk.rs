@@ -1,16 +1,16 @@
 //! The disk as data.
 //!
 //! The core emits low-level operations, in the order in which they must be carried out, and gets
-//! their results as [`Done`]. So a simulated disk can attack the file protocols themselves: write,
+//! their results as [`OpResult`]. So a simulated disk can attack the file protocols themselves: write,
 //! sync, rename, sync the directory.
 //!
 //! Paths are relative to the data directory and use `/`.
 
+mod atomic_write;
 #[cfg(test)]
-pub(crate) mod double;
-mod replace;
-mod script;
-mod small;
+pub(crate) mod mock;
+mod ops;
+mod small_file;
 
 use alloc::string::String;
 use alloc::sync::Arc;
@@ -19,9 +19,10 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-pub use replace::Replace;
-pub use script::Script;
-pub use small::SmallFile;
+pub use crate::compat::base::disk::*;
+pub use atomic_write::AtomicWrite;
+pub use ops::DiskOps;
+pub use small_file::SmallFile;
 
 /// Identifies an operation whose result the core waits for. Tickets are handed out in ascending
 /// order.
@@ -40,7 +41,7 @@ pub struct FileId(pub u64);
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Op {
     /// Create the data directory (mode 0700) if it is absent, and lock it until the process ends.
-    /// Answered [`Found::Nothing`].
+    /// Answered [`OpOutput::Nothing`].
     Lock {
         /// The ticket of the answer.
         ticket: Ticket,
@@ -50,14 +51,14 @@ pub enum Op {
         /// The directory.
         path: Arc<str>,
     },
-    /// List a directory. Answered [`Found::Entries`], empty if the directory is absent.
+    /// List a directory. Answered [`OpOutput::Entries`], empty if the directory is absent.
     List {
         /// The directory; empty for the data directory itself.
         path: Arc<str>,
         /// The ticket of the answer.
         ticket: Ticket,
     },
-    /// Read a whole file. Answered [`Found::Bytes`], which may be a memory mapping if the file
+    /// Read a whole file. Answered [`OpOutput::Bytes`], which may be a memory mapping if the file
     /// [is immutable](crate::storage::checkpoint::is_immutable).
     Read {
         /// The file.
@@ -80,7 +81,7 @@ pub enum Op {
         path: Arc<str>,
     },
     /// Reserve space and extend the file to `len` bytes; the added bytes read as zero. Answered
-    /// [`Found::Nothing`]. A failure for lack of space does not poison the file.
+    /// [`OpOutput::Nothing`]. A failure for lack of space does not poison the file.
     Preallocate {
         /// The file.
         file: FileId,
@@ -105,7 +106,7 @@ pub enum Op {
         /// The new length in bytes.
         len: u64,
     },
-    /// Make all that was written to the file durable (fdatasync). Answered [`Found::Nothing`].
+    /// Make all that was written to the file durable (fdatasync). Answered [`OpOutput::Nothing`].
     Sync {
         /// The file.
         file: FileId,
@@ -130,7 +131,7 @@ pub enum Op {
         path: Arc<str>,
     },
     /// Make the entries of a directory durable: files created, renamed and removed in it. Answered
-    /// [`Found::Nothing`].
+    /// [`OpOutput::Nothing`].
     SyncDir {
         /// The directory; empty for the data directory itself.
         path: Arc<str>,
@@ -141,16 +142,16 @@ pub enum Op {
 
 /// The result of an operation that had a ticket.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Done {
+pub struct OpResult {
     /// The ticket of the operation.
     pub ticket: Ticket,
     /// What it found, or why it failed.
-    pub result: Result<Found, DiskError>,
+    pub result: Result<OpOutput, DiskError>,
 }
 
 /// What an operation found.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Found {
+pub enum OpOutput {
     /// The operation succeeded, and has nothing to return.
     Nothing,
     /// The entries of a directory, sorted by name.

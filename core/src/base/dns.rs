@@ -10,12 +10,13 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::net::IpAddr;
 
+pub use crate::compat::base::dns::*;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 /// A query.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Query {
+pub enum DnsQuery {
     /// The addresses of a host: A and AAAA. An IP address resolves to itself.
     Addresses(Arc<str>),
     /// The servers of a service: SRV (RFC 2782). A dot at the end marks the name as complete;
@@ -25,16 +26,16 @@ pub enum Query {
 
 /// An answer.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Records {
+pub enum DnsRecords {
     /// Addresses; at least one.
     Addresses(Vec<IpAddr>),
     /// Servers, in no particular order; at least one.
-    Services(Vec<Service>),
+    Services(Vec<SrvRecord>),
 }
 
 /// One SRV record.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct Service {
+pub struct SrvRecord {
     /// The host as the record spells it, without a dot at its end. Empty if the record says that
     /// there is no such service.
     pub target: String,
@@ -48,7 +49,7 @@ pub struct Service {
 
 /// Why there is no answer.
 #[derive(Clone, Debug, PartialEq, Eq, Error, Serialize, Deserialize)]
-pub enum Failure {
+pub enum DnsError {
     /// There is no such name, or it has no record of that type.
     #[error("no such name")]
     Absent,
@@ -58,16 +59,16 @@ pub enum Failure {
 }
 
 /// The result of a query.
-pub type Answer = Result<Records, Failure>;
+pub type DnsResult = Result<DnsRecords, DnsError>;
 
 /// The addresses of `host` in an answer, as text.
 ///
 /// # Errors
 /// The answer has no addresses. The text says why.
-pub fn addresses(host: &str, answer: Answer) -> Result<Vec<String>, String> {
-    match answer {
-        Ok(Records::Addresses(found)) => Ok(found.iter().map(IpAddr::to_string).collect()),
-        Ok(Records::Services(_)) => Err(alloc::format!("cannot resolve {host}: no address")),
-        Err(failure) => Err(alloc::format!("cannot resolve {host}: {failure}")),
+pub fn addresses(host: &str, result: DnsResult) -> Result<Vec<String>, String> {
+    match result {
+        Ok(DnsRecords::Addresses(found)) => Ok(found.iter().map(IpAddr::to_string).collect()),
+        Ok(DnsRecords::Services(_)) => Err(alloc::format!("cannot resolve {host}: no address")),
+        Err(error) => Err(alloc::format!("cannot resolve {host}: {error}")),
     }
 }

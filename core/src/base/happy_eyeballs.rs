@@ -5,7 +5,7 @@
 //! So the next attempt begins a short time after the last one, or at once if that one fails. The
 //! first connection wins.
 //!
-//! [`Race`] is one such race. [`Winners`] remembers the winning addresses, so that the next
+//! [`ConnectRace`] is one such race. [`AddressCache`] remembers the winning addresses, so that the next
 //! connection does not wait for the same dead address again.
 
 use alloc::collections::VecDeque;
@@ -14,60 +14,61 @@ use alloc::vec::Vec;
 use core::net::SocketAddr;
 
 use super::time::{Duration, Instant};
+pub use crate::compat::base::happy_eyeballs::*;
 
 /// The delay between two attempts that RFC 8305 recommends.
-const DELAY: Duration = Duration::from_millis(250);
+const ATTEMPT_DELAY: Duration = Duration::from_millis(250);
 /// The shortest delay that RFC 8305 allows.
-const SHORTEST_DELAY: Duration = Duration::from_millis(10);
+const MIN_ATTEMPT_DELAY: Duration = Duration::from_millis(10);
 
 /// Attempts to connect to one host.
 ///
-/// The driver starts an attempt for each address that [`Race::next`] returns, reports failures with
-/// [`Race::failed`], and calls [`Race::next`] again at the [`deadline`](Race::deadline).
+/// The driver starts an attempt for each address that [`ConnectRace::next`] returns, reports failures with
+/// [`ConnectRace::failed`], and calls [`ConnectRace::next`] again at the [`deadline`](ConnectRace::deadline).
 #[derive(Clone, Debug)]
-pub struct Race {
-    waiting: VecDeque<SocketAddr>,
+pub struct ConnectRace {
+    untried: VecDeque<SocketAddr>,
     running: usize,
     delay: Duration,
-    due: Instant,
+    next_at: Instant,
 }
 
-impl Race {
-    /// A race that begins `now` and must be won within `limit`. The addresses are in the resolver's
+impl ConnectRace {
+    /// A race that begins `now` and must be won within `timeout`. The addresses are in the resolver's
     /// order of preference.
-    pub fn new(addresses: &[SocketAddr], now: Instant, limit: Duration) -> Self {
-        let waiting = interleaved(addresses);
+    pub fn new(addresses: &[SocketAddr], now: Instant, timeout: Duration) -> Self {
+        let untried = interleaved(addresses);
         // All attempts begin within the first half of the limit.
-        let share = limit / u32::try_from(2 * waiting.len().max(1)).unwrap_or(u32::MAX);
-        let delay = share.clamp(SHORTEST_DELAY, DELAY);
-        Self { waiting, running: 0, delay, due: now }
+        let share = timeout / u32::try_from(2 * untried.len().max(1)).unwrap_or(u32::MAX);
+        let delay = share.clamp(MIN_ATTEMPT_DELAY, ATTEMPT_DELAY);
+        Self { untried, running: 0, delay, next_at: now }
     }
 
     /// The address to try now, if an attempt is due.
     pub fn next(&mut self, now: Instant) -> Option<SocketAddr> {
-        if now < self.due {
+        if now < self.next_at {
             return None;
         }
-        let address = self.waiting.pop_front()?;
+        let address = self.untried.pop_front()?;
         self.running += 1;
-        self.due = now + self.delay;
+        self.next_at = now + self.delay;
         Some(address)
     }
 
     /// An attempt has failed: the next is due at once.
     pub const fn failed(&mut self, now: Instant) {
         self.running = self.running.saturating_sub(1);
-        self.due = now;
+        self.next_at = now;
     }
 
     /// When the next attempt is due; `None` if there is none.
     pub fn deadline(&self) -> Option<Instant> {
-        (!self.waiting.is_empty()).then_some(self.due)
+        (!self.untried.is_empty()).then_some(self.next_at)
     }
 
     /// Whether every address was tried and has failed.
     pub fn is_lost(&self) -> bool {
-        self.running == 0 && self.waiting.is_empty()
+        self.running == 0 && self.untried.is_empty()
     }
 }
 
@@ -75,9 +76,9 @@ impl Race {
 fn interleaved(addresses: &[SocketAddr]) -> VecDeque<SocketAddr> {
     let is_v4 = |address: &SocketAddr| address.ip().to_canonical().is_ipv4();
     let Some(first) = addresses.first() else { return VecDeque::new() };
-    let of_first = |address: &&SocketAddr| is_v4(address) == is_v4(first);
-    let mut preferred = addresses.iter().filter(of_first);
-    let mut others = addresses.iter().filter(|address| !of_first(address));
+    let in_first_family = |address: &&SocketAddr| is_v4(address) == is_v4(first);
+    let mut preferred = addresses.iter().filter(in_first_family);
+    let mut others = addresses.iter().filter(|address| !in_first_family(address));
     let mut order = VecDeque::with_capacity(addresses.len());
     loop {
         let pair = [preferred.next(), others.next()];
@@ -93,30 +94,30 @@ fn interleaved(addresses: &[SocketAddr]) -> VecDeque<SocketAddr> {
 }
 
 /// How many hosts are remembered. The oldest is forgotten first.
-const REMEMBERED: usize = 64;
+const MAX_HOSTS: usize = 64;
 /// How long a winner is preferred. Afterwards the resolver's order counts again: the address that it
 /// prefers may be back.
-const PREFERRED: Duration = Duration::from_secs(600);
+const PREFERENCE_TTL: Duration = Duration::from_secs(600);
 
 /// The addresses that won the last races, by host and port.
 #[derive(Clone, Debug, Default)]
-pub struct Winners(Vec<Winner>);
+pub struct AddressCache(Vec<CachedAddress>);
 
 #[derive(Clone, Debug)]
-struct Winner {
+struct CachedAddress {
     host: String,
     address: SocketAddr,
     since: Instant,
 }
 
-impl Winners {
+impl AddressCache {
     /// Moves the last winner to the front of the addresses of `host`.
     pub fn prefer(&self, host: &str, addresses: &mut [SocketAddr], now: Instant) {
         let won = |address: &SocketAddr| {
-            self.0.iter().any(|winner| {
-                winner.is(host, address.port())
-                    && winner.address == *address
-                    && now.since(winner.since) < PREFERRED
+            self.0.iter().any(|cached| {
+                cached.matches(host, address.port())
+                    && cached.address == *address
+                    && now.since(cached.since) < PREFERENCE_TTL
             })
         };
         if let Some(at) = addresses.iter().position(won) {
@@ -126,22 +127,22 @@ impl Winners {
 
     /// Records that `address` has won the race for `host`.
     pub fn won(&mut self, host: &str, address: SocketAddr, now: Instant) {
-        let known = self.0.iter().position(|winner| winner.is(host, address.port()));
+        let known = self.0.iter().position(|cached| cached.matches(host, address.port()));
         if let Some(at) = known {
-            let winner = &self.0[at];
-            if winner.address == address && now.since(winner.since) < PREFERRED {
+            let cached = &self.0[at];
+            if cached.address == address && now.since(cached.since) < PREFERENCE_TTL {
                 return;
             }
             self.0.remove(at);
-        } else if self.0.len() == REMEMBERED {
+        } else if self.0.len() == MAX_HOSTS {
             self.0.remove(0);
         }
-        self.0.push(Winner { host: host.into(), address, since: now });
+        self.0.push(CachedAddress { host: host.into(), address, since: now });
     }
 }
 
-impl Winner {
-    fn is(&self, host: &str, port: u16) -> bool {
+impl CachedAddress {
+    fn matches(&self, host: &str, port: u16) -> bool {
         self.host == host && self.address.port() == port
     }
 }

@@ -4,9 +4,11 @@
 //! request, and a typed result into a [`Reply`]. A request to another server is a [`Call`], and its
 //! answer comes back as an input.
 
-pub mod extent;
+pub mod framing;
+pub mod gate;
+pub mod head;
 pub mod malformed;
-pub mod received;
+pub(crate) mod reply;
 pub mod websocket;
 
 use alloc::format;
@@ -17,7 +19,8 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::time::Duration;
-use super::tls::Role;
+use super::tls::TlsRole;
+pub use crate::compat::base::http::*;
 
 /// The methods that etcd's resources support; every other token is [`Method::Other`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -73,7 +76,7 @@ impl Method {
 
 /// The head of a request as the server received it.
 #[derive(Clone, Debug)]
-pub struct Head {
+pub struct RequestHead {
     /// The method.
     pub method: Method,
     /// The path as sent, percent-encoded, without the query.
@@ -84,7 +87,7 @@ pub struct Head {
     pub headers: Vec<(String, String)>,
 }
 
-impl Head {
+impl RequestHead {
     /// The first value of the header `name`, which is given in lower case.
     pub fn header(&self, name: &str) -> Option<&str> {
         self.headers.iter().find(|(n, _)| n == name).map(|(_, v)| v.as_str())
@@ -117,14 +120,14 @@ pub struct Call {
     /// The timeout for connecting and answering together.
     pub timeout: Duration,
     /// The role in which to connect, if the URL has TLS.
-    pub role: Role,
+    pub role: TlsRole,
     /// The HTTP proxy to send it through, if any.
-    pub via: Option<Via>,
+    pub via: Option<HttpProxy>,
 }
 
 /// An HTTP proxy. Connections to it have no TLS.
 #[derive(Clone, PartialEq, Eq)]
-pub struct Via {
+pub struct HttpProxy {
     /// A name or an address, without brackets.
     pub host: String,
     /// Its port.
@@ -133,7 +136,7 @@ pub struct Via {
     pub credentials: Option<String>,
 }
 
-impl core::fmt::Debug for Via {
+impl core::fmt::Debug for HttpProxy {
     fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
         let mut via = f.debug_struct("Via");
         via.field("host", &self.host).field("port", &self.port).finish_non_exhaustive()
@@ -142,7 +145,7 @@ impl core::fmt::Debug for Via {
 
 impl Call {
     /// A GET without headers, body and proxy.
-    pub const fn get(url: String, role: Role, timeout: Duration) -> Self {
+    pub const fn get(url: String, role: TlsRole, timeout: Duration) -> Self {
         Self {
             method: Method::Get,
             url,
@@ -157,7 +160,7 @@ impl Call {
 
 /// The answer to a [`Call`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Answer {
+pub struct CallResponse {
     /// The status code.
     pub status: u16,
     /// Header names (lower case) and values, in order.
@@ -167,7 +170,7 @@ pub struct Answer {
     pub body: Bytes,
 }
 
-impl Answer {
+impl CallResponse {
     /// The status and the first line of the body, for messages. Many servers name the cause there.
     pub fn outline(&self) -> String {
         let text = String::from_utf8_lossy(&self.body);

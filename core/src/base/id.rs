@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use sha1::{Digest as _, Sha1};
 
 use super::url::Url;
+pub use crate::compat::base::id::*;
 
 /// Identifies a member within its cluster. Zero is never a member.
 #[derive(
@@ -126,7 +127,7 @@ pub struct LogId {
 
 /// The owner of a log, written at the head of every segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Owner {
+pub struct LogOwner {
     /// The member.
     pub member: MemberId,
     /// Its cluster.
@@ -147,7 +148,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn hexadecimal_is_read_as_etcd_reads_it() {
+    fn hex_ids_are_parsed_like_etcd() {
         assert_eq!(MemberId::parse_hex("8a0a11c6194fc77"), Some(MemberId(0x08a0_a11c_6194_fc77)));
         assert_eq!(MemberId::parse_hex("00000000000000000AbC"), Some(MemberId(0xabc)));
         assert_eq!(ClusterId::parse_hex("ffffffffffffffff"), Some(ClusterId(u64::MAX)));
@@ -161,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn order_does_not_matter_but_every_url_and_the_suffix_do() {
+    fn member_id_depends_on_urls_and_token_but_not_on_order() {
         let url = |text| Url::parse(text).unwrap();
         let (a, b) = (url("http://a:1"), url("http://b:1"));
         let id = MemberId::derive(&[a.clone(), b.clone()], "1");
@@ -178,7 +179,7 @@ mod tests {
 
     proptest::proptest! {
         #[test]
-        fn what_is_printed_is_read_again(id in proptest::num::u64::ANY) {
+        fn member_id_round_trips_through_text(id in proptest::num::u64::ANY) {
             let text = MemberId(id).to_string();
             proptest::prop_assert_eq!(MemberId::parse_hex(&text), Some(MemberId(id)));
             proptest::prop_assert!(id == 0 || !text.starts_with('0'));

@@ -3,23 +3,23 @@
 //! Clients compare and hash answers, so the exact text matters: no blanks, fields in a fixed order,
 //! and Go's escapes, which also make the text safe inside HTML.
 
+pub mod go;
+
 use alloc::vec::Vec;
 use core::fmt;
 
 use bytes::Bytes;
 use serde::Serialize;
 
-use super::go_json;
-
 /// A buffer of JSON text.
 #[derive(Debug, Default)]
-pub(crate) struct Writer {
+pub(crate) struct JsonWriter {
     text: Vec<u8>,
 }
 
-impl Writer {
+impl JsonWriter {
     /// A writer that writes into `text`, which is empty, and gets room for `capacity` bytes.
-    pub(crate) fn reusing(mut text: Vec<u8>, capacity: usize) -> Self {
+    pub(crate) fn with_buffer(mut text: Vec<u8>, capacity: usize) -> Self {
         text.reserve(capacity);
         Self { text }
     }
@@ -41,16 +41,16 @@ impl Writer {
     }
 
     /// An object with the fields that `fields` writes.
-    pub(crate) fn object(&mut self, fields: impl FnOnce(&mut Fields<'_>)) {
+    pub(crate) fn object(&mut self, fields: impl FnOnce(&mut ObjectWriter<'_>)) {
         self.text.push(b'{');
-        fields(&mut Fields { writer: self, first: true });
+        fields(&mut ObjectWriter { writer: self, first: true });
         self.text.push(b'}');
     }
 
     /// An object with each field on a line of its own, as Go's `expvar` prints it.
-    pub(crate) fn lines(&mut self, fields: impl FnOnce(&mut Lines<'_>)) {
+    pub(crate) fn expvar_object(&mut self, fields: impl FnOnce(&mut ExpvarWriter<'_>)) {
         self.text.extend_from_slice(b"{\n");
-        fields(&mut Lines { writer: self, first: true });
+        fields(&mut ExpvarWriter { writer: self, first: true });
         self.text.extend_from_slice(b"\n}");
     }
 
@@ -72,13 +72,13 @@ impl Writer {
 
     /// A string. Each byte that is not UTF-8 becomes U+FFFD.
     pub(crate) fn string(&mut self, bytes: &[u8]) {
-        if go_json::is_plain(bytes) {
+        if go::is_plain(bytes) {
             self.text.reserve(bytes.len() + 2);
             self.text.push(b'"');
             self.text.extend_from_slice(bytes);
             self.text.push(b'"');
         } else {
-            go_json::write_string(self, bytes).expect("writes to memory succeed");
+            go::write_string(self, bytes).expect("writes to memory succeed");
         }
     }
 
@@ -106,7 +106,7 @@ impl Writer {
     }
 
     /// A value that describes itself.
-    pub(crate) fn serialized(&mut self, value: &impl Serialize) {
+    pub(crate) fn serialize(&mut self, value: &impl Serialize) {
         let text = serde_json::to_vec(value).expect("it has only text, numbers and lists");
         self.text.extend_from_slice(&text);
     }
@@ -116,7 +116,7 @@ impl Writer {
     }
 }
 
-impl fmt::Write for Writer {
+impl fmt::Write for JsonWriter {
     fn write_str(&mut self, text: &str) -> fmt::Result {
         self.text.extend_from_slice(text.as_bytes());
         Ok(())
@@ -125,14 +125,14 @@ impl fmt::Write for Writer {
 
 /// The fields of an object, in the order in which they are written. Names are not escaped.
 #[derive(Debug)]
-pub(crate) struct Fields<'a> {
-    writer: &'a mut Writer,
+pub(crate) struct ObjectWriter<'a> {
+    writer: &'a mut JsonWriter,
     first: bool,
 }
 
-impl Fields<'_> {
+impl ObjectWriter<'_> {
     /// A field whose value `value` writes.
-    pub(crate) fn value(&mut self, name: &str, value: impl FnOnce(&mut Writer)) {
+    pub(crate) fn value(&mut self, name: &str, value: impl FnOnce(&mut JsonWriter)) {
         if !self.first {
             self.writer.text.push(b',');
         }
@@ -185,21 +185,21 @@ impl Fields<'_> {
     }
 
     /// `true`
-    pub(crate) fn yes(&mut self, name: &str) {
+    pub(crate) fn set_true(&mut self, name: &str) {
         self.value(name, |writer| writer.text.extend_from_slice(b"true"));
     }
 }
 
 /// The fields of an object, each on a line of its own.
 #[derive(Debug)]
-pub(crate) struct Lines<'a> {
-    writer: &'a mut Writer,
+pub(crate) struct ExpvarWriter<'a> {
+    writer: &'a mut JsonWriter,
     first: bool,
 }
 
-impl Lines<'_> {
+impl ExpvarWriter<'_> {
     /// A field whose value `value` writes.
-    pub(crate) fn value(&mut self, name: &str, value: impl FnOnce(&mut Writer)) {
+    pub(crate) fn value(&mut self, name: &str, value: impl FnOnce(&mut JsonWriter)) {
         if !self.first {
             self.writer.text.extend_from_slice(b",\n");
         }
@@ -216,12 +216,12 @@ mod tests {
 
     use proptest::prelude::*;
 
-    use super::Writer;
+    use super::JsonWriter;
 
     #[test]
-    fn numbers() {
+    fn integers_are_written_in_decimal() {
         for number in [0, 9, 10, 12_087_160_956_821_666_428, u64::MAX] {
-            let mut writer = Writer::default();
+            let mut writer = JsonWriter::default();
             writer.uint(number);
             assert_eq!(writer.finish(), number.to_string());
         }
@@ -229,8 +229,8 @@ mod tests {
 
     proptest! {
         #[test]
-        fn arrays_and_objects_are_json(items in prop::collection::vec(any::<(u64, i64)>(), 0..4)) {
-            let mut writer = Writer::default();
+        fn arrays_and_objects_are_valid_json(items in prop::collection::vec(any::<(u64, i64)>(), 0..4)) {
+            let mut writer = JsonWriter::default();
             writer.array(&items, |w, (uint, int)| w.object(|fields| {
                 fields.uint("u", *uint);
                 fields.int("i", *int);

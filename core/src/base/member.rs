@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::id::MemberId;
 use super::url::Url;
+pub use crate::compat::base::member::*;
 
 /// One member, as the v2 store records it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -39,6 +40,6 @@ impl Member {
 }
 
 /// The name, if there is one yet, and the ID, for messages.
-pub fn named(name: &str, id: MemberId) -> String {
+pub fn display_name(name: &str, id: MemberId) -> String {
     if name.is_empty() { id.to_string() } else { format!("{name} ({id})") }
 }

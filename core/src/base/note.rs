@@ -2,9 +2,10 @@
 //!
 //! Logs, metrics, oracles and recordings all read the same notes. The core formats no log line.
 
-mod standing;
+mod readiness;
 
-pub use standing::Readiness;
+pub use crate::compat::base::note::*;
+pub use readiness::Readiness;
 
 use alloc::boxed::Box;
 use alloc::string::String;
@@ -14,7 +15,7 @@ use core::net::IpAddr;
 use super::id::{ClusterId, LogId, MemberId};
 use super::member::Member;
 use super::time::Duration;
-use super::transfer::{Direction, TransferStatus};
+use super::transfer::{TransferDirection, TransferStatus};
 use super::url::Url;
 
 /// An event for the log and the metrics.
@@ -37,7 +38,7 @@ pub enum Note {
         data_dir: String,
     },
     /// The flags give a member with data other peer URLs than the cluster has for it.
-    PeerUrlsDiffer(Box<Moved>),
+    PeerUrlsDiffer(Box<PeerUrlMismatch>),
     /// This member is the only one of its cluster, but the flags list members that the cluster
     /// never had.
     AloneDespiteList {
@@ -341,7 +342,7 @@ pub enum Note {
     /// A checkpoint transfer has begun, made progress, or failed.
     CheckpointTransfer {
         /// Whether this member sends or receives.
-        direction: Direction,
+        direction: TransferDirection,
         /// The other member.
         peer: MemberId,
         /// How far it is.
@@ -356,7 +357,7 @@ pub enum Note {
 
 /// A member with data, to which the flags give other peer URLs than the cluster has for it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Moved {
+pub struct PeerUrlMismatch {
     /// The member, as the cluster knows it.
     pub member: Member,
     /// Its peer URLs in the flags.

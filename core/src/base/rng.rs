@@ -3,13 +3,14 @@
 //! One seed comes in with [`Node::new`](crate::node::Node::new). Each subsystem draws from its own
 //! stream, so that one more draw in one of them does not change the numbers of the others.
 
+pub use crate::compat::base::rng::*;
 use rand_chacha::ChaCha8Rng;
 use rand_core::{Rng as _, SeedableRng as _};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 /// The subsystems that draw numbers. The discriminant is the stream number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Stream {
+pub enum RngStream {
     /// Randomised election timeouts.
     Election = 1,
     /// Jitter of retries while booting.
@@ -25,7 +26,7 @@ pub struct Rng(ChaCha8Rng);
 
 impl Rng {
     /// The stream that belongs to `stream` under `seed`.
-    pub fn new(seed: [u8; 32], stream: Stream) -> Self {
+    pub fn new(seed: [u8; 32], stream: RngStream) -> Self {
         let mut rng = ChaCha8Rng::from_seed(seed);
         rng.set_stream(stream as u64);
         Self(rng)

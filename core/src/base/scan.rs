@@ -3,14 +3,14 @@
 //! A dump of the store is megabytes of JSON, and nearly all of it needs no escapes. Writing and
 //! reading it spend most of their time on finding the next byte that does.
 
-const ONES: u64 = u64::MAX / 0xff;
-const TOPS: u64 = ONES << 7;
+const LOW_BITS: u64 = u64::MAX / 0xff;
+const HIGH_BITS: u64 = LOW_BITS << 7;
 
-/// The number of bytes in `text` before the first match. `marked` gets words of eight bytes, with
+/// The number of bytes in `text` before the first match. `mask` gets words of eight bytes, with
 /// the first byte lowest, and sets the top bit of each byte that matches. Its marks after the first
 /// match are ignored.
-pub(crate) fn before(text: &[u8], marked: impl Fn(u64) -> u64) -> usize {
-    let first = |word| (marked(word).trailing_zeros() / 8) as usize;
+pub(crate) fn first_match(text: &[u8], mask: impl Fn(u64) -> u64) -> usize {
+    let first = |word| (mask(word).trailing_zeros() / 8) as usize;
     let (words, rest) = text.as_chunks::<8>();
     for (word, at) in words.iter().zip((0..).step_by(8)) {
         let first = first(u64::from_le_bytes(*word));
@@ -32,28 +32,28 @@ pub(crate) fn before(text: &[u8], marked: impl Fn(u64) -> u64) -> usize {
 
 /// Where a byte is for the first time.
 pub(crate) fn find(text: &[u8], byte: u8) -> Option<usize> {
-    let at = before(text, |word| equal(word, byte));
+    let at = first_match(text, |word| mask_eq(word, byte));
     (at < text.len()).then_some(at)
 }
 
 /// Whether any byte is special.
 ///
 /// Without a way out in the middle of a piece, the compiler looks at all its bytes at once. So this is
-/// faster than [`before`] if there is mostly none, and the text is long.
-pub(crate) fn has(text: &[u8], is_special: impl Fn(u8) -> bool) -> bool {
-    let any = |piece: &[u8]| piece.iter().fold(false, |found, byte| found | is_special(*byte));
-    let (pieces, rest) = text.as_chunks::<32>();
-    pieces.iter().any(|piece| any(piece)) || any(rest)
+/// faster than [`first_match`] if there is mostly none, and the text is long.
+pub(crate) fn any_byte(text: &[u8], is_special: impl Fn(u8) -> bool) -> bool {
+    let any = |chunk: &[u8]| chunk.iter().fold(false, |found, byte| found | is_special(*byte));
+    let (chunks, rest) = text.as_chunks::<32>();
+    chunks.iter().any(|chunk| any(chunk)) || any(rest)
 }
 
 /// Marks the bytes that are `byte`.
-pub(crate) const fn equal(word: u64, byte: u8) -> u64 {
-    below(word ^ (ONES * byte as u64), 1)
+pub(crate) const fn mask_eq(word: u64, byte: u8) -> u64 {
+    mask_lt(word ^ (LOW_BITS * byte as u64), 1)
 }
 
 /// Marks the bytes that are less than `limit`, which is at most 128.
-pub(crate) const fn below(word: u64, limit: u8) -> u64 {
-    word.wrapping_sub(ONES * limit as u64) & !word & TOPS
+pub(crate) const fn mask_lt(word: u64, limit: u8) -> u64 {
+    word.wrapping_sub(LOW_BITS * limit as u64) & !word & HIGH_BITS
 }
 
 #[cfg(test)]
@@ -64,14 +64,14 @@ mod tests {
 
     proptest! {
         #[test]
-        fn finds_the_first(text in prop::collection::vec(any::<u8>(), 0..80), byte: u8, limit in 0..=128_u8) {
+        fn scan_agrees_with_bytewise_search(text in prop::collection::vec(any::<u8>(), 0..80), byte: u8, limit in 0..=128_u8) {
             let at = |found: &dyn Fn(u8) -> bool| text.iter().position(|b| found(*b)).unwrap_or(text.len());
-            prop_assert_eq!(before(&text, |word| equal(word, byte)), at(&|b| b == byte));
-            prop_assert_eq!(before(&text, |word| below(word, limit)), at(&|b| b < limit));
+            prop_assert_eq!(first_match(&text, |word| mask_eq(word, byte)), at(&|b| b == byte));
+            prop_assert_eq!(first_match(&text, |word| mask_lt(word, limit)), at(&|b| b < limit));
             prop_assert_eq!(find(&text, byte), text.iter().position(|b| *b == byte));
-            let both = |word| equal(word, byte) | below(word, limit);
-            prop_assert_eq!(before(&text, both), at(&|b| b == byte || b < limit));
-            prop_assert_eq!(has(&text, |b| b == byte), text.contains(&byte));
+            let both = |word| mask_eq(word, byte) | mask_lt(word, limit);
+            prop_assert_eq!(first_match(&text, both), at(&|b| b == byte || b < limit));
+            prop_assert_eq!(any_byte(&text, |b| b == byte), text.contains(&byte));
         }
     }
 }

@@ -40,19 +40,19 @@ pub fn redact(addresses: &str) -> Cow<'_, str> {
     if !addresses.contains('@') {
         return addresses.into();
     }
-    let mut shown = String::new();
+    let mut redacted = String::new();
     for (index, part) in addresses.split(SCHEME_END).enumerate() {
         let has_scheme = index > 0;
         if has_scheme {
-            shown.push_str(SCHEME_END);
+            redacted.push_str(SCHEME_END);
         }
         // Before the first scheme, an `@` without a password may belong to the name of a member.
         match part.rfind('@').filter(|at| has_scheme || part[..*at].contains(':')) {
-            Some(at) => shown.extend([REDACTED, &part[at..]]),
-            None => shown.push_str(part),
+            Some(at) => redacted.extend([REDACTED, &part[at..]]),
+            None => redacted.push_str(part),
         }
     }
-    shown.into()
+    redacted.into()
 }
 
 /// Parses addresses so that the error quotes no password: it is the error of the redacted text. If only the
@@ -63,8 +63,8 @@ pub(crate) fn parse_redacting<T, E>(
     invalid_user: impl FnOnce(&str) -> E,
 ) -> Result<T, E> {
     parse(text).map_err(|error| match redact(text) {
-        shown if shown == text => error,
-        shown => parse(&shown).err().unwrap_or_else(|| invalid_user(&shown)),
+        redacted if redacted == text => error,
+        redacted => parse(&redacted).err().unwrap_or_else(|| invalid_user(&redacted)),
     })
 }
 
@@ -73,12 +73,12 @@ mod tests {
     use alloc::format;
 
     use super::*;
-    use crate::base::place::Place;
+    use crate::base::server_url::ServerUrl;
     use crate::base::url::Url;
 
     #[test]
-    fn user_information_is_redacted_whatever_its_characters() {
-        for (text, shown) in [
+    fn userinfo_is_redacted_with_any_characters() {
+        for (text, redacted) in [
             ("a=http://u:p@h:1,b=https://q@[::1]:2", "a=http://***@h:1,b=https://***@[::1]:2"),
             ("http://u:a,b/c d@e@h:1", "http://***@h:1"),
             ("u:p@h:1", "***@h:1"),
@@ -86,12 +86,12 @@ mod tests {
             ("http://h:1", "http://h:1"),
             ("", ""),
         ] {
-            assert_eq!(redact(text), shown);
+            assert_eq!(redact(text), redacted);
         }
     }
 
     #[test]
-    fn addresses_and_their_errors_print_no_password() {
+    fn urls_and_parse_errors_never_print_passwords() {
         for password in
             ["hunter2", "hunter2,x", "hunter2/x", "hunter2 x", "hunter2#x", "hunter2%ff"]
         {
@@ -102,8 +102,8 @@ mod tests {
                     Url::parse(&text),
                     Url::parse(&text).map(|url| format!("{url}")),
                     Url::parse_list(&text),
-                    Place::parse(&text).map(|(place, _)| place),
-                    Place::parse_all(&text),
+                    ServerUrl::parse(&text).map(|(place, _)| place),
+                    ServerUrl::parse_all(&text),
                 );
                 // The second is `user:hunter` in base64.
                 let leaks = printed.contains("hunter2") || printed.contains("dXNlcjpodW50ZX");

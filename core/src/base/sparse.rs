@@ -6,7 +6,7 @@ use bytes::{Bytes, BytesMut};
 use serde::{Deserialize as _, Deserializer, Serialize as _, Serializer};
 
 /// The longest content that is read. It is above all that a member takes.
-const MOST: usize = 1 << 32;
+const MAX_LEN: usize = 1 << 32;
 
 /// Writes the length and what comes before the zeros.
 pub(crate) fn serialize<S: Serializer>(bytes: &Bytes, to: S) -> Result<S::Ok, S::Error> {
@@ -20,7 +20,7 @@ pub(crate) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Bytes, D
     if len == content.len() {
         return Ok(content);
     }
-    if !(content.len()..=MOST).contains(&len) {
+    if !(content.len()..=MAX_LEN).contains(&len) {
         return Err(serde::de::Error::custom("the length does not fit the content"));
     }
     let mut bytes = BytesMut::zeroed(len);
@@ -37,17 +37,17 @@ mod tests {
     use super::*;
 
     #[derive(Debug, PartialEq, Serialize, Deserialize)]
-    struct Holder(#[serde(with = "super")] Bytes);
+    struct SparseBytes(#[serde(with = "super")] Bytes);
 
     #[test]
-    fn only_zeros_at_the_end_take_no_space() {
-        for (bytes, most) in [(vec![0; 5000], 4), (vec![7; 500], 504), (vec![], 2)] {
-            let held = Holder(bytes.into());
-            let written = postcard::to_allocvec(&held).unwrap();
-            assert!(written.len() <= most, "{} bytes", written.len());
-            assert_eq!(postcard::from_bytes::<Holder>(&written).unwrap(), held);
+    fn trailing_zeros_are_not_stored() {
+        for (bytes, max_len) in [(vec![0; 5000], 4), (vec![7; 500], 504), (vec![], 2)] {
+            let value = SparseBytes(bytes.into());
+            let written = postcard::to_allocvec(&value).unwrap();
+            assert!(written.len() <= max_len, "{} bytes", written.len());
+            assert_eq!(postcard::from_bytes::<SparseBytes>(&written).unwrap(), value);
         }
         let too_long = postcard::to_allocvec(&(usize::MAX, Bytes::new())).unwrap();
-        assert!(postcard::from_bytes::<Holder>(&too_long).is_err());
+        assert!(postcard::from_bytes::<SparseBytes>(&too_long).is_err());
     }
 }

@@ -11,6 +11,7 @@ use core::ops::Add;
 
 use serde::{Deserialize, Serialize};
 
+pub use crate::compat::base::time::*;
 pub use expiry::ExpiryClock;
 
 pub use core::time::Duration;
@@ -48,9 +49,9 @@ impl Add<Duration> for Instant {
 /// The driver's wall clock, in nanoseconds since the Unix epoch. It may jump, so only request IDs
 /// and the start of an [`ExpiryClock`] come from it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct Wall(i64);
+pub struct WallTime(i64);
 
-impl Wall {
+impl WallTime {
     /// The wall time `nanos` nanoseconds after the Unix epoch.
     pub const fn from_unix_nanos(nanos: i64) -> Self {
         Self(nanos)
@@ -68,5 +69,5 @@ pub struct Now {
     /// The clock of the timers.
     pub mono: Instant,
     /// The clock of expiry times.
-    pub wall: Wall,
+    pub wall: WallTime,
 }

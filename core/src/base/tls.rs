@@ -7,17 +7,18 @@
 mod allowed;
 mod certificate;
 mod cipher;
-mod failure;
+mod error;
 
-pub use allowed::Allowed;
+pub use crate::compat::base::tls::*;
+pub use allowed::AllowedCerts;
 pub use certificate::Certificate;
-pub use cipher::{Suite, SuiteSupport, Suites, Version};
-pub use failure::Failure;
+pub use cipher::{CipherSuite, CipherSuites, SuiteSupport, TlsVersion};
+pub use error::HandshakeError;
 
 /// The role in which a connection is made or accepted. It decides which certificate is shown, and
 /// which authorities are trusted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Role {
+pub enum TlsRole {
     /// A member that talks to other members: the flags that begin with `-peer-`.
     Peer,
     /// A member that talks to clients: `-cert-file` and the flags beside it.

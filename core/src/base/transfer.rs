@@ -10,10 +10,11 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::id::MemberId;
+pub use crate::compat::base::transfer::*;
 
 /// The part of a member in a transfer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Direction {
+pub enum TransferDirection {
     /// It leads, and a follower fetches its checkpoint.
     Sending,
     /// It fetches the leader's checkpoint.

@@ -20,6 +20,7 @@ use serde::{Deserialize, Serialize};
 
 use super::secret::{REDACTED, parse_redacting};
 
+pub use crate::compat::base::url::*;
 pub use parse::UrlError;
 
 /// `http` or `https`
@@ -107,7 +108,7 @@ impl Url {
     /// as in RFC 5952, the port without leading zeros. Only for comparisons: IDs hash
     /// [`Url::as_str`]. It may have a password.
     pub fn canonical(&self) -> String {
-        let (userinfo, tail) = self.surroundings();
+        let (userinfo, tail) = self.userinfo_and_tail();
         let host = self.canonical_host();
         let host = if host.contains(':') { Cow::from(format!("[{host}]")) } else { host.into() };
         format!("{}://{userinfo}{host}:{}{tail}", self.scheme.as_str(), self.port)
@@ -142,8 +143,8 @@ impl Url {
     }
 
     /// The text without user information, which may have a password.
-    pub(crate) fn without_user(&self) -> String {
-        self.text.replacen(self.surroundings().0, "", 1)
+    pub(crate) fn without_userinfo(&self) -> String {
+        self.text.replacen(self.userinfo_and_tail().0, "", 1)
     }
 
     /// The URL of another port on the same host.
@@ -155,7 +156,7 @@ impl Url {
 
     /// The parts before the host (user information with its `@`) and after the port (query and
     /// fragment with their marks). Mostly both are empty.
-    pub(crate) fn surroundings(&self) -> (&str, &str) {
+    pub(crate) fn userinfo_and_tail(&self) -> (&str, &str) {
         let rest = self.text.split_once("://").map_or("", |(_, rest)| rest);
         let end = rest.find(['?', '#']).unwrap_or(rest.len());
         let (authority, tail) = rest.split_at(end);
@@ -167,7 +168,7 @@ impl Url {
 /// Splits an absolute URL whose host has percent-escapes, as IPv6 zones (RFC 6874) and names beyond
 /// ASCII do: the text before the host, the decoded host without brackets, and the text after it.
 /// Some URL parsers refuse such hosts.
-pub fn escaped_host(url: &str) -> Option<(&str, String, &str)> {
+pub fn split_escaped_host(url: &str) -> Option<(&str, String, &str)> {
     let start = url.find("://")? + 3;
     let end = url[start..].find(['/', '?', '#']).map_or(url.len(), |at| start + at);
     let start = url[start..end].rfind('@').map_or(start, |at| start + at + 1);
@@ -190,7 +191,7 @@ fn split_zone(host: &str) -> (&str, Option<&str>) {
 
 impl fmt::Display for Url {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.surroundings().0 {
+        match self.userinfo_and_tail().0 {
             "" => f.write_str(&self.text),
             user => f.write_str(&self.text.replacen(user, &format!("{REDACTED}@"), 1)),
         }

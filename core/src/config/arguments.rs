@@ -5,7 +5,7 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::{Flag, closest, copied};
+use super::{Flag, closest, sanitize};
 use crate::base::error::Refusal;
 use crate::base::secret::redact;
 
@@ -33,21 +33,23 @@ pub fn read(
     let mut given = Vec::new();
     let mut args = args.iter();
     while let Some(arg) = args.next() {
-        if copied::is_nothing(arg) {
+        if sanitize::is_blank(arg) {
             continue;
         }
-        let plain = typed(arg, &flags);
+        let plain = sanitize_flag(arg, &flags);
         let arg = plain.as_ref().unwrap_or(arg);
         let text = match (arg.strip_prefix("--"), arg.strip_prefix('-')) {
             // After `--` there are no flags.
             (Some(""), _) => {
-                return args.next().map_or(Ok(Arguments::Flags(given)), |arg| positional(arg));
+                return args
+                    .next()
+                    .map_or(Ok(Arguments::Flags(given)), |arg| positional_error(arg));
             }
             (Some(text), _) | (None, Some(text)) if !text.is_empty() => text,
-            _ => return positional(arg),
+            _ => return positional_error(arg),
         };
         if text.starts_with(['-', '=']) {
-            return Err(syntax(format!("bad flag syntax: {}", redact(arg))));
+            return Err(syntax_error(format!("bad flag syntax: {}", redact(arg))));
         }
         let (name, value) = match text.split_once('=') {
             Some((name, value)) => (name, Some(value)),
@@ -57,18 +59,18 @@ pub fn read(
             return Ok(Arguments::Help);
         }
         let Some(flag) = flags.iter().find(|flag| flag.name == name) else {
-            let refusal = syntax(format!("flag provided but not defined: -{name}"));
-            let meant = closest(name, flags.iter().map(|flag| flag.name));
-            return Err(match meant {
-                Some(meant) => refusal.hint(format!("did you mean -{meant}?")),
+            let refusal = syntax_error(format!("flag provided but not defined: -{name}"));
+            let suggestion = closest(name, flags.iter().map(|flag| flag.name));
+            return Err(match suggestion {
+                Some(suggestion) => refusal.hint(format!("did you mean -{suggestion}?")),
                 None => refusal,
             });
         };
         let value = match value.or_else(|| flag.bare_value()) {
             Some(value) => value,
-            None => {
-                args.next().ok_or_else(|| syntax(format!("flag needs an argument: -{name}")))?
-            }
+            None => args
+                .next()
+                .ok_or_else(|| syntax_error(format!("flag needs an argument: -{name}")))?,
         };
         given.push((flag.name, value.to_owned()));
     }
@@ -77,27 +79,28 @@ pub fn read(
 
 /// The flag that was meant, if it was copied from a page that turned its hyphens into dashes, or
 /// from a file whose lines end in carriage returns.
-fn typed(arg: &str, flags: &[&Flag]) -> Option<String> {
+fn sanitize_flag(arg: &str, flags: &[&Flag]) -> Option<String> {
     let (name, value) = arg.split_at(arg.find('=').unwrap_or(arg.len()));
-    let plain = copied::name(name);
+    let plain = sanitize::clean_name(name);
     let flag = plain.trim_start_matches('-');
     let known =
         plain != name && plain.starts_with('-') && flags.iter().any(|other| other.name == flag);
     known.then(|| format!("-{flag}{value}"))
 }
 
-fn positional(arg: &str) -> Result<Arguments, Refusal> {
+fn positional_error(arg: &str) -> Result<Arguments, Refusal> {
     let arg = redact(arg);
-    Err(hint(Refusal::new(format!("error verifying flags, '{arg}' is not a valid flag"))).hint(
-        "flags begin with a dash; a boolean flag takes its value after \"=\", as in \
+    Err(with_help_hint(Refusal::new(format!("error verifying flags, '{arg}' is not a valid flag")))
+        .hint(
+            "flags begin with a dash; a boolean flag takes its value after \"=\", as in \
          -force-new-cluster=true",
-    ))
+        ))
 }
 
-fn syntax(message: String) -> Refusal {
-    hint(Refusal::new(message).of_syntax())
+fn syntax_error(message: String) -> Refusal {
+    with_help_hint(Refusal::new(message).of_syntax())
 }
 
-fn hint(refusal: Refusal) -> Refusal {
+fn with_help_hint(refusal: Refusal) -> Refusal {
     refusal.hint("'quorate --help' lists the flags")
 }

@@ -32,7 +32,7 @@ pub struct Bounds {
     /// can delay the expiry by as much. Renewals that come more often need no log entry.
     pub lease_checkpoint: Duration,
     /// The limits of Raft.
-    pub raft: raft::Limits,
+    pub raft: raft::RaftLimits,
 }
 
 impl Default for Bounds {
@@ -46,7 +46,7 @@ impl Default for Bounds {
             request_bytes: 64 << 20,
             held_messages: 256,
             lease_checkpoint: Duration::from_secs(5),
-            raft: raft::Limits::default(),
+            raft: raft::RaftLimits::default(),
         }
     }
 }
@@ -55,15 +55,19 @@ impl Bounds {
     /// The bounds of a process that may use `memory` bytes. The recent log, the values since the last
     /// checkpoint and the segment in the making are all on the heap, so a small machine keeps less of them.
     pub(super) fn for_memory(memory: Option<u64>) -> Self {
-        let usual = Self::default();
+        let default = Self::default();
         let share = memory.map_or(u64::MAX, |memory| (memory / 16).max(1 << 20));
-        let log_bytes = usual.log_bytes.min(share);
-        Self { log_bytes, catch_up_bytes: usual.catch_up_bytes.min(log_bytes as usize), ..usual }
+        let log_bytes = default.log_bytes.min(share);
+        Self {
+            log_bytes,
+            catch_up_bytes: default.catch_up_bytes.min(log_bytes as usize),
+            ..default
+        }
     }
 
     /// Bytes of a snapshot that are encoded and synced at a time. A write to the log may have to wait
     /// for one such piece.
-    pub(crate) const fn snapshot_piece(&self) -> u64 {
+    pub(crate) const fn snapshot_chunk(&self) -> u64 {
         self.small_snapshot.saturating_mul(4)
     }
 
@@ -80,7 +84,7 @@ impl Bounds {
 
 /// The bounds that a member has reached since its start.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Reached {
+pub struct BoundsReached {
     /// [`Bounds::apply_bytes`] has left entries for another turn.
     pub apply_bytes: bool,
     /// A snapshot was made because of [`Bounds::log_bytes`].
@@ -92,5 +96,5 @@ pub struct Reached {
     /// A message was lost because of [`Bounds::held_messages`].
     pub held_messages: bool,
     /// The limits of Raft.
-    pub raft: raft::Reached,
+    pub raft: raft::LimitsReached,
 }

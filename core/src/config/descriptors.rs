@@ -6,41 +6,41 @@
 use alloc::format;
 use alloc::string::String;
 
-use super::Limits;
+use super::ClientLimits;
 
 /// Reserved for the log, snapshots, directories and the runtime, for connections to other members,
 /// and for telling clients that there is no room for them.
-const OWN: u64 = 160;
+const RESERVED_FDS: u64 = 160;
 /// The least and the most connections from other members that are accepted.
-const PEERS: (u64, u64) = (16, 1024);
+const PEER_FDS: (u64, u64) = (16, 1024);
 /// Descriptors that a proxy needs for each client: one for the client's connection, one for a
 /// connection to a member.
-const OF_A_PROXY: u64 = 2;
+const FDS_PER_PROXY_CLIENT: u64 = 2;
 
-impl Limits {
+impl ClientLimits {
     /// How many descriptors are needed to accept as many clients as `-max-client-connections`
     /// allows, as a member or as a proxy.
     pub fn descriptors(&self) -> u64 {
-        let clients = (self.connections as u64).saturating_mul(OF_A_PROXY);
-        clients.saturating_add(OWN + PEERS.1)
+        let clients = (self.connections as u64).saturating_mul(FDS_PER_PROXY_CLIENT);
+        clients.saturating_add(RESERVED_FDS + PEER_FDS.1)
     }
 
     /// Lowers the limits to what `descriptors` suffice for. It never raises one.
     pub fn share(&mut self, descriptors: u64) {
-        let peers = (descriptors / 8).clamp(PEERS.0, PEERS.1);
-        let own = OWN.min(descriptors / 4);
-        let clients = descriptors.saturating_sub(peers + own).max(1);
-        let least = |limit: &mut usize, share: u64| {
+        let peers = (descriptors / 8).clamp(PEER_FDS.0, PEER_FDS.1);
+        let reserved = RESERVED_FDS.min(descriptors / 4);
+        let clients = descriptors.saturating_sub(peers + reserved).max(1);
+        let lower = |limit: &mut usize, share: u64| {
             *limit = usize::try_from(share).unwrap_or(usize::MAX).min(*limit).max(1);
         };
-        least(&mut self.peers, peers);
-        least(&mut self.connections, clients);
-        least(&mut self.forwarded, clients / OF_A_PROXY);
+        lower(&mut self.peers, peers);
+        lower(&mut self.connections, clients);
+        lower(&mut self.forwarded, clients / FDS_PER_PROXY_CLIENT);
     }
 
     /// How many clients are accepted, in words for the log. `descriptors` is the limit of the
     /// process, and `wanted` has the limits from the flags.
-    pub fn in_words(&self, descriptors: u64, wanted: &Self) -> String {
+    pub fn describe(&self, descriptors: u64, wanted: &Self) -> String {
         let clients = self.connections;
         if clients >= wanted.connections {
             return format!("up to {clients} simultaneous client connections");
@@ -58,46 +58,46 @@ impl Limits {
 mod tests {
     use super::*;
 
-    fn shared(descriptors: u64) -> Limits {
-        let mut limits = Limits::default();
+    fn limits_for(descriptors: u64) -> ClientLimits {
+        let mut limits = ClientLimits::default();
         limits.share(descriptors);
         limits
     }
 
     #[test]
-    fn clients_get_what_the_member_and_its_peers_do_not_need() {
+    fn clients_get_the_descriptors_left_by_member_and_peers() {
         for (descriptors, clients, forwarded, peers) in [
             (200, 125, 62, 25),
             (1024, 736, 368, 128),
             (4096, 3424, 1712, 512),
             (1 << 20, 16_384, 16_384, 1024),
         ] {
-            let Limits { connections, forwarded: by_proxy, peers: of_peers, .. } =
-                shared(descriptors);
+            let ClientLimits { connections, forwarded: by_proxy, peers: of_peers, .. } =
+                limits_for(descriptors);
             assert_eq!((connections, by_proxy, of_peers), (clients, forwarded, peers));
         }
     }
 
     #[test]
-    fn what_the_flags_allow_fits_into_what_is_asked_for() {
-        let limits = Limits::default();
-        assert_eq!(shared(limits.descriptors()), limits);
+    fn requested_descriptors_cover_the_default_limits() {
+        let limits = ClientLimits::default();
+        assert_eq!(limits_for(limits.descriptors()), limits);
     }
 
     #[test]
-    fn somebody_is_let_in_however_few_there_are() {
+    fn limits_stay_positive_with_few_descriptors() {
         for descriptors in 0..64 {
-            let Limits { connections, forwarded, peers, .. } = shared(descriptors);
+            let ClientLimits { connections, forwarded, peers, .. } = limits_for(descriptors);
             assert!(connections > 0 && forwarded > 0 && peers > 0, "{descriptors}");
         }
     }
 
     #[test]
-    fn the_log_says_how_to_get_more() {
-        let wanted = Limits::default();
-        let words = shared(1024).in_words(1024, &wanted);
-        assert!(words.contains("736") && words.contains("LimitNOFILE="), "{words}");
-        let words = shared(1 << 20).in_words(1 << 20, &wanted);
-        assert_eq!(words, "up to 16384 simultaneous client connections");
+    fn message_explains_how_to_raise_the_limit() {
+        let wanted = ClientLimits::default();
+        let message = limits_for(1024).describe(1024, &wanted);
+        assert!(message.contains("736") && message.contains("LimitNOFILE="), "{message}");
+        let message = limits_for(1 << 20).describe(1 << 20, &wanted);
+        assert_eq!(message, "up to 16384 simultaneous client connections");
     }
 }

@@ -8,7 +8,7 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::{Settings, Source, flags, grammar};
+use super::{Settings, ValueSource, flags, grammar};
 
 /// Where a value comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,7 +31,7 @@ pub enum Origin {
 /// The flags of 2.0, each with the flag of 0.4 that stands for it. The second flag of 0.4, if there
 /// is one, gives only the port: as in 2.0, a member also listens on an address that is only
 /// advertised, unless a flag says where to listen.
-pub(super) const LEGACY: [(&str, &str, Option<&str>); 4] = [
+pub(super) const LEGACY_FLAGS: [(&str, &str, Option<&str>); 4] = [
     ("initial-advertise-peer-urls", "peer-addr", None),
     ("advertise-client-urls", "addr", None),
     ("listen-peer-urls", "peer-bind-addr", Some("peer-addr")),
@@ -44,13 +44,13 @@ impl Settings {
         match self.given(flag) {
             Some(given) => {
                 let origin = match given.source {
-                    Source::Flag => Origin::Flag,
-                    Source::Environment => Origin::Environment,
-                    Source::File { line } => Origin::File { line },
+                    ValueSource::Flag => Origin::Flag,
+                    ValueSource::Environment => Origin::Environment,
+                    ValueSource::File { line } => Origin::File { line },
                 };
                 (given.text.clone(), origin)
             }
-            None => self.unsaid(flag),
+            None => self.implicit_value(flag),
         }
     }
 
@@ -65,7 +65,7 @@ impl Settings {
     }
 
     /// The value of a flag that was not given.
-    fn unsaid(&self, flag: &str) -> (String, Origin) {
+    fn implicit_value(&self, flag: &str) -> (String, Origin) {
         if let Some(from_legacy) = self.legacy(flag) {
             return from_legacy;
         }
@@ -78,8 +78,10 @@ impl Settings {
                 (self.value("log-output"), Origin::Derived("log-output"))
             }
             "max-body-bytes" => self.body_bytes(),
-            "initial-cluster" if self.asks_elsewhere() => (String::new(), Origin::Default),
-            "initial-cluster" => (self.alone(), Origin::Derived("initial-advertise-peer-urls")),
+            "initial-cluster" if self.uses_discovery() => (String::new(), Origin::Default),
+            "initial-cluster" => {
+                (self.single_member_list(), Origin::Derived("initial-advertise-peer-urls"))
+            }
             _ => {
                 let default = flags::find(flag).map_or("", |flag| flag.default);
                 (default.to_owned(), Origin::Default)
@@ -101,7 +103,7 @@ impl Settings {
     }
 
     fn legacy(&self, flag: &str) -> Option<(String, Origin)> {
-        let (_, whole, port) = LEGACY.into_iter().find(|(new, ..)| *new == flag)?;
+        let (_, whole, port) = LEGACY_FLAGS.into_iter().find(|(new, ..)| *new == flag)?;
         let scheme = self.legacy_scheme(flag);
         if let Some(address) = self.text(whole) {
             return Some((format!("{scheme}://{address}"), Origin::Derived(whole)));
@@ -119,12 +121,12 @@ impl Settings {
     }
 
     /// Whether the list of members comes from somewhere else.
-    fn asks_elsewhere(&self) -> bool {
+    fn uses_discovery(&self) -> bool {
         ["discovery", "discovery-srv"].iter().any(|flag| self.given(flag).is_some())
     }
 
     /// The list of a cluster that consists of this member alone.
-    fn alone(&self) -> String {
+    fn single_member_list(&self) -> String {
         let (name, urls) = (self.value("name"), self.value("initial-advertise-peer-urls"));
         let mut urls: Vec<&str> = urls.split(',').map(str::trim).collect();
         urls.sort_unstable();

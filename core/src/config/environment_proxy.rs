@@ -27,13 +27,13 @@ impl EnvironmentProxy {
     pub(crate) fn unused<'a>(&self, members: impl IntoIterator<Item = &'a Member>) -> Option<Note> {
         let mut urls = members.into_iter().flat_map(|member| &member.peer_urls);
         urls.find_map(|url| {
-            let variable = self.covers(url)?;
+            let variable = self.variable_for(url)?;
             Some(Note::ProxyNotUsed { variable, url: url.clone() })
         })
     }
 
     /// The variable with the proxy that etcd would use for a URL, if there is one.
-    fn covers(&self, url: &Url) -> Option<&'static str> {
+    fn variable_for(&self, url: &Url) -> Option<&'static str> {
         let (value, variable) = match url.scheme() {
             Scheme::Http => (&self.http, "HTTP_PROXY"),
             Scheme::Https => (&self.https, "HTTPS_PROXY"),
@@ -50,19 +50,19 @@ fn matches(entry: &str, url: &Url) -> bool {
         return network.zip(url.ip()).is_some_and(|((net, bits), ip)| contains(net, bits, ip));
     }
     let port = url.port().to_string();
-    let whole = entry.parse::<IpAddr>().is_ok();
-    let place = match entry.rsplit_once(':').filter(|_| !whole) {
-        Some((place, given)) if given == port => place,
+    let is_ip = entry.parse::<IpAddr>().is_ok();
+    let pattern = match entry.rsplit_once(':').filter(|_| !is_ip) {
+        Some((pattern, given)) if given == port => pattern,
         Some(_) => return false,
         None => entry,
     };
-    let place = place.trim_start_matches('[').trim_end_matches(']').to_ascii_lowercase();
-    if let (Ok(address), Some(ip)) = (place.parse::<IpAddr>(), url.ip()) {
+    let pattern = pattern.trim_start_matches('[').trim_end_matches(']').to_ascii_lowercase();
+    if let (Ok(address), Some(ip)) = (pattern.parse::<IpAddr>(), url.ip()) {
         return address.to_canonical() == ip.to_canonical();
     }
     let host = url.canonical_host();
-    match place.trim_start_matches('*') {
-        "" => place == "*",
+    match pattern.trim_start_matches('*') {
+        "" => pattern == "*",
         domain if domain.starts_with('.') => host.ends_with(domain),
         domain => {
             host.strip_suffix(domain).is_some_and(|rest| rest.is_empty() || rest.ends_with('.'))
@@ -72,12 +72,12 @@ fn matches(entry: &str, url: &Url) -> bool {
 
 /// Whether the first `bits` of both addresses are the same.
 fn contains(network: IpAddr, bits: u32, ip: IpAddr) -> bool {
-    let differ = match (network, ip.to_canonical()) {
+    let common_bits = match (network, ip.to_canonical()) {
         (IpAddr::V4(a), IpAddr::V4(b)) => (a.to_bits() ^ b.to_bits()).leading_zeros(),
         (IpAddr::V6(a), IpAddr::V6(b)) => (a.to_bits() ^ b.to_bits()).leading_zeros(),
         _ => return false,
     };
-    differ >= bits
+    common_bits >= bits
 }
 
 #[cfg(test)]
@@ -85,14 +85,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_proxy_counts_where_go_would_use_it() {
-        let covers = |except: &str, url: &str| {
+    fn proxy_applies_where_go_would_use_it() {
+        let is_proxied = |except: &str, url: &str| {
             let (http, https) = ("http://p:3128".to_string(), String::new());
             let proxy = EnvironmentProxy { http, https, except: except.to_string() };
-            proxy.covers(&Url::parse(url).unwrap()).is_some()
+            proxy.variable_for(&Url::parse(url).unwrap()).is_some()
         };
         let ip = "http://10.0.0.2:2380";
-        for (except, url, covered) in [
+        for (except, url, expected) in [
             ("", ip, true),
             ("", "http://127.0.0.2:2380", false),
             ("", "http://localhost:2380", false),
@@ -112,7 +112,7 @@ mod tests {
             (".example.org", "http://example.org:2380", true),
             ("*.example.org", "http://a.Example.org:2380", false),
         ] {
-            assert_eq!(covers(except, url), covered, "{except} {url}");
+            assert_eq!(is_proxied(except, url), expected, "{except} {url}");
         }
     }
 }

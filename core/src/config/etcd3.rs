@@ -1,10 +1,10 @@
 //! Tells whether a member was set up for etcd 3 or for etcd 2, where the two read a flag differently.
 
-use super::{Settings, Source, flags};
+use super::{Settings, ValueSource, flags};
 use crate::storage::provenance::Provenance;
 
 /// The flags that etcd 3 added, besides those of [`flags::V3`].
-const ADDED: [&str; 28] = [
+const ADDED_IN_ETCD_3: [&str; 28] = [
     "auto-tls",
     "cipher-suites",
     "client-cert-allowed-hostname",
@@ -36,23 +36,23 @@ const ADDED: [&str; 28] = [
 ];
 
 /// The flags of [`flags::V3`] that etcd 2.3 had.
-const OF_ETCD_2: [&str; 3] =
+const V3_FLAGS_IN_ETCD_2: [&str; 3] =
     ["experimental-auto-compaction-retention", "experimental-gRPC-addr", "experimental-v3demo"];
 
 pub(super) fn is_new_in_etcd_3(name: &str) -> bool {
-    let is_of_v3 = flags::V3.iter().any(|flag| flag.name == name);
-    ADDED.contains(&name) || is_of_v3 && !OF_ETCD_2.contains(&name)
+    let is_v3_flag = flags::V3.iter().any(|flag| flag.name == name);
+    ADDED_IN_ETCD_3.contains(&name) || is_v3_flag && !V3_FLAGS_IN_ETCD_2.contains(&name)
 }
 
 impl Settings {
     /// Whether etcd 3's reading applies: the data is from etcd 3, or etcd 2 could not have started with
     /// these settings. A data directory of an earlier release keeps the reading that it ran with.
-    pub(super) fn follow_etcd_3(&self) -> bool {
+    pub(super) fn follows_etcd_3(&self) -> bool {
         match self.provenance() {
             Some(Provenance::EarlierRelease) => false,
             Some(Provenance::Etcd3) => true,
             Some(Provenance::Current) | None => self.iter().any(|(name, given)| {
-                matches!(given.source, Source::File { .. }) || is_new_in_etcd_3(name)
+                matches!(given.source, ValueSource::File { .. }) || is_new_in_etcd_3(name)
             }),
         }
     }

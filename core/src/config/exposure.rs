@@ -3,8 +3,8 @@
 use alloc::format;
 use alloc::vec::Vec;
 
-use super::refusals::verifying;
-use super::security::Own;
+use super::refusals::flag_error;
+use super::security::CertSource;
 use super::{Config, Settings};
 use crate::base::error::Refusal;
 
@@ -71,7 +71,8 @@ impl Config {
     pub fn exposure(&self) -> Exposure {
         let ports = [(&self.security.client, ""), (&self.security.peer, "peer-")];
         let optional = ports.into_iter().filter_map(|(tls, prefix)| {
-            (tls.own != Own::Nothing && tls.authorities.is_some() && !tls.demand).then_some(prefix)
+            (tls.own != CertSource::Nothing && tls.authorities.is_some() && !tls.demand)
+                .then_some(prefix)
         });
         Exposure { optional_certificates: optional.collect(), ..Exposure::read(&self.first_start) }
     }
@@ -83,11 +84,11 @@ fn is_v2_deprecated(settings: &Settings) -> bool {
 
 /// Refuses settings that turn the v2 keys both on and off, in etcd's words.
 pub(super) fn check(settings: &Settings) -> Result<(), Refusal> {
-    let is_asked = settings.given("enable-v2").is_some() && settings.is_on("enable-v2");
-    if !(is_asked && is_v2_deprecated(settings)) {
+    let is_requested = settings.given("enable-v2").is_some() && settings.is_on("enable-v2");
+    if !(is_requested && is_v2_deprecated(settings)) {
         return Ok(());
     }
     let stage = settings.value("v2-deprecation");
-    Err(verifying(&format!("--enable-v2 and --v2-deprecation={stage} are mutually exclusive"))
+    Err(flag_error(&format!("--enable-v2 and --v2-deprecation={stage} are mutually exclusive"))
         .hint("remove -v2-deprecation to serve the v2 keys, or -enable-v2 to turn them off"))
 }

@@ -12,8 +12,8 @@ use alloc::vec::Vec;
 use saphyr_parser::{Event, Marker, Parser, ScalarStyle, ScanError};
 
 use super::grammar::Grammar;
-use super::settings::written;
-use super::{Flag, Given, Scope, Settings, Source, closest, flags};
+use super::settings::display_name;
+use super::{Flag, GivenValue, Scope, Settings, ValueSource, closest, flags};
 use crate::base::error::Refusal;
 use crate::base::secret::redact;
 
@@ -23,38 +23,38 @@ const SECTIONS: [(&str, &str); 2] =
 
 /// A key with its value.
 #[derive(Debug)]
-struct Entry<'a> {
+struct YamlEntry<'a> {
     key: Cow<'a, str>,
     line: usize,
-    value: Value<'a>,
+    value: YamlValue<'a>,
 }
 
 #[derive(Debug)]
-enum Value<'a> {
+enum YamlValue<'a> {
     /// Text, and whether it has no quotation marks.
     Text(Cow<'a, str>, bool),
     List(Vec<Cow<'a, str>>),
-    Section(Vec<Entry<'a>>),
+    Section(Vec<YamlEntry<'a>>),
 }
 
 /// Why a file cannot be read, and where.
 #[derive(Debug)]
-struct Fault {
+struct ParseError {
     cause: String,
     line: usize,
 }
 
-impl Fault {
-    fn told(self, path: &str, text: &str) -> Refusal {
+impl ParseError {
+    fn into_refusal(self, path: &str, text: &str) -> Refusal {
         let Self { cause, line } = self;
         let mut lines = (1..).zip(text.lines()).skip(line.saturating_sub(1));
         // A parser reports a tab at the end of the value before it.
         if let Some((line, _)) = lines.clone().take(2).find(|(_, text)| text.starts_with('\t')) {
-            return refused(path, &format!("line {line}: it begins with a tab"))
+            return read_error(path, &format!("line {line}: it begins with a tab"))
                 .hint("indent the line with spaces: YAML does not allow tabs there");
         }
         let at = redact(lines.next().map_or("", |(_, text)| text.trim()));
-        refused(path, &format!("line {line}: {cause}")).hint(format!("the line is {at:?}"))
+        read_error(path, &format!("line {line}: {cause}")).hint(format!("the line is {at:?}"))
     }
 }
 
@@ -70,18 +70,19 @@ impl Settings {
     /// # Errors
     /// The file is not YAML, or a value is invalid for its key. The refusal names the line.
     pub fn from_file(&self, path: &str, bytes: &[u8]) -> Result<(Self, Vec<String>), Refusal> {
-        let text = decoded(bytes).ok_or_else(|| {
-            refused(path, "it is neither UTF-8 nor UTF-16").hint("save it as UTF-8")
+        let text = decode(bytes).ok_or_else(|| {
+            read_error(path, "it is neither UTF-8 nor UTF-16").hint("save it as UTF-8")
         })?;
-        let read = entries(&text).and_then(|entries| Contents::of(&entries));
-        let contents = read.map_err(|fault| fault.told(path, &text))?;
+        let read = entries(&text).and_then(|entries| ConfigFile::from_entries(&entries));
+        let contents = read.map_err(|error| error.into_refusal(path, &text))?;
         let mut notices = Vec::new();
         let is_setting = |name| flags::find(name).is_some_and(|flag| flag.scope != Scope::Program);
-        let beside = self.iter().filter(|(name, _)| *name != "config-file" && is_setting(name));
-        let beside: Vec<String> = beside.map(|(name, given)| written(name, given.source)).collect();
-        if !beside.is_empty() {
-            let beside = beside.join(", ");
-            notices.push(format!("{beside} ignored: only the configuration file {path} is used"));
+        let ignored = self.iter().filter(|(name, _)| *name != "config-file" && is_setting(name));
+        let ignored: Vec<String> =
+            ignored.map(|(name, given)| display_name(name, given.source)).collect();
+        if !ignored.is_empty() {
+            let ignored = ignored.join(", ");
+            notices.push(format!("{ignored} ignored: only the configuration file {path} is used"));
         }
         if !contents.unknown.is_empty() {
             let unknown = contents.unknown.join(", ");
@@ -96,58 +97,60 @@ impl Settings {
 
 /// The content of a file.
 #[derive(Debug, Default)]
-struct Contents {
+struct ConfigFile {
     settings: Settings,
     unknown: Vec<String>,
 }
 
-impl Contents {
-    fn of(entries: &[Entry<'_>]) -> Result<Self, Fault> {
+impl ConfigFile {
+    fn from_entries(entries: &[YamlEntry<'_>]) -> Result<Self, ParseError> {
         let mut contents = Self::default();
         for entry in entries {
             let section = SECTIONS.iter().find(|(name, _)| entry.key.eq_ignore_ascii_case(name));
             match (section, &entry.value) {
-                (Some((_, prefix)), Value::Section(inner)) => {
+                (Some((_, prefix)), YamlValue::Section(inner)) => {
                     for entry in inner {
-                        contents.take(entry, flag_in_section(prefix, &entry.key))?;
+                        contents.add(entry, flag_in_section(prefix, &entry.key))?;
                     }
                 }
-                (Some(_), Value::Text(text, true)) if is_null(text) => {}
+                (Some(_), YamlValue::Text(text, true)) if is_null(text) => {}
                 (Some((name, _)), _) => {
                     let cause = format!("{name} must have keys of its own below it");
-                    return Err(Fault { cause, line: entry.line });
+                    return Err(ParseError { cause, line: entry.line });
                 }
-                (None, _) => contents.take(entry, flag(&entry.key))?,
+                (None, _) => contents.add(entry, flag(&entry.key))?,
             }
         }
         Ok(contents)
     }
 
-    fn take(&mut self, entry: &Entry<'_>, flag: Option<&Flag>) -> Result<(), Fault> {
+    fn add(&mut self, entry: &YamlEntry<'_>, flag: Option<&Flag>) -> Result<(), ParseError> {
         let (key, line) = (&entry.key, entry.line);
         let Some(flag) = flag else {
             let names = flags::all().filter(|flag| is_key(flag)).map(|flag| flag.name);
             let names = names.chain(SECTIONS.iter().map(|(name, _)| *name));
-            let meant = closest(key, names).map(|name| format!(", perhaps {name}"));
-            self.unknown.push(format!("{key} (line {line}{})", meant.unwrap_or_default()));
+            let suggestion = closest(key, names).map(|name| format!(", perhaps {name}"));
+            self.unknown.push(format!("{key} (line {line}{})", suggestion.unwrap_or_default()));
             return Ok(());
         };
         let text = match &entry.value {
-            Value::Text(text, plain) => scalar(flag, text, *plain),
+            YamlValue::Text(text, plain) => scalar(flag, text, *plain),
             // The flag would split the name, and accept each part.
-            Value::List(items)
+            YamlValue::List(items)
                 if flag.name.ends_with("-allowed-cn")
                     && items.iter().any(|name| name.contains(',')) =>
             {
                 Err(format!("the names in {key} must not contain a comma"))
             }
-            Value::List(items) => Ok(Some(items.join(","))),
-            Value::Section(_) => Err(format!("{key} takes a single value, and no keys below it")),
+            YamlValue::List(items) => Ok(Some(items.join(","))),
+            YamlValue::Section(_) => {
+                Err(format!("{key} takes a single value, and no keys below it"))
+            }
         };
         // A key without a value, or with an empty one, is ignored.
-        let text = text.map_err(|cause| Fault { cause, line })?;
+        let text = text.map_err(|cause| ParseError { cause, line })?;
         if let Some(text) = text.filter(|text| !text.is_empty()) {
-            self.settings.set(flag.name, Given { text, source: Source::File { line } });
+            self.settings.set(flag.name, GivenValue { text, source: ValueSource::File { line } });
         }
         Ok(())
     }
@@ -203,7 +206,7 @@ fn is_null(text: &str) -> bool {
 }
 
 /// The text of a file, in UTF-16 with a byte-order mark, or in UTF-8 with or without one.
-fn decoded(bytes: &[u8]) -> Option<Cow<'_, str>> {
+fn decode(bytes: &[u8]) -> Option<Cow<'_, str>> {
     let unit: fn([u8; 2]) -> u16 = match bytes {
         [0xff, 0xfe, ..] => u16::from_le_bytes,
         [0xfe, 0xff, ..] => u16::from_be_bytes,
@@ -219,12 +222,12 @@ fn decoded(bytes: &[u8]) -> Option<Cow<'_, str>> {
     char::decode_utf16(units).collect::<Result<String, _>>().ok().map(Cow::Owned)
 }
 
-fn refused(path: &str, cause: &str) -> Refusal {
+fn read_error(path: &str, cause: &str) -> Refusal {
     Refusal::new(format!("cannot read the configuration file {path}: {cause}"))
 }
 
 /// The keys of the first document, which is all that etcd reads.
-fn entries(text: &str) -> Result<Vec<Entry<'_>>, Fault> {
+fn entries(text: &str) -> Result<Vec<YamlEntry<'_>>, ParseError> {
     let mut parser = Parser::new_from_str(text);
     loop {
         let (event, at) = next(&mut parser)?;
@@ -233,14 +236,14 @@ fn entries(text: &str) -> Result<Vec<Entry<'_>>, Fault> {
             Event::StreamEnd | Event::DocumentEnd => return Ok(Vec::new()),
             Event::Scalar(text, ScalarStyle::Plain, ..) if is_null(&text) => return Ok(Vec::new()),
             Event::MappingStart(..) => return mapping(&mut parser, true),
-            _ => return Err(fault("it must consist of lines of the form KEY: VALUE", at)),
+            _ => return Err(error_at("it must consist of lines of the form KEY: VALUE", at)),
         }
     }
 }
 
 type Events<'a> = Parser<'a, saphyr_parser::StrInput<'a>>;
 
-fn next<'a>(parser: &mut Events<'a>) -> Result<(Event<'a>, Marker), Fault> {
+fn next<'a>(parser: &mut Events<'a>) -> Result<(Event<'a>, Marker), ParseError> {
     match parser.next_event() {
         Some(Ok((event, span))) => Ok((event, span.start)),
         Some(Err(error)) => Err(error.into()),
@@ -249,45 +252,50 @@ fn next<'a>(parser: &mut Events<'a>) -> Result<(Event<'a>, Marker), Fault> {
 }
 
 /// Reads a mapping to its end. Only the top one may contain others.
-fn mapping<'a>(parser: &mut Events<'a>, top: bool) -> Result<Vec<Entry<'a>>, Fault> {
+fn mapping<'a>(parser: &mut Events<'a>, top: bool) -> Result<Vec<YamlEntry<'a>>, ParseError> {
     let mut entries = Vec::new();
     loop {
         let (key, line) = match next(parser)? {
             (Event::MappingEnd, _) => return Ok(entries),
             (Event::Scalar(key, ..), at) => (key, at.line()),
-            (_, at) => return Err(fault("a key must be a single word", at)),
+            (_, at) => return Err(error_at("a key must be a single word", at)),
         };
         let value = match next(parser)? {
-            (Event::Scalar(text, style, ..), _) => Value::Text(text, style == ScalarStyle::Plain),
-            (Event::SequenceStart(..), _) => Value::List(sequence(parser)?),
-            (Event::MappingStart(..), _) if top => Value::Section(mapping(parser, false)?),
-            (Event::Alias(_), at) => {
-                return Err(fault("references (*) are not supported: write the value itself", at));
+            (Event::Scalar(text, style, ..), _) => {
+                YamlValue::Text(text, style == ScalarStyle::Plain)
             }
-            (_, at) => return Err(fault("there are too many levels", at)),
+            (Event::SequenceStart(..), _) => YamlValue::List(sequence(parser)?),
+            (Event::MappingStart(..), _) if top => YamlValue::Section(mapping(parser, false)?),
+            (Event::Alias(_), at) => {
+                return Err(error_at(
+                    "references (*) are not supported: write the value itself",
+                    at,
+                ));
+            }
+            (_, at) => return Err(error_at("there are too many levels", at)),
         };
-        entries.push(Entry { key, line, value });
+        entries.push(YamlEntry { key, line, value });
     }
 }
 
-fn sequence<'a>(parser: &mut Events<'a>) -> Result<Vec<Cow<'a, str>>, Fault> {
+fn sequence<'a>(parser: &mut Events<'a>) -> Result<Vec<Cow<'a, str>>, ParseError> {
     let mut items = Vec::new();
     loop {
         match next(parser)? {
             (Event::SequenceEnd, _) => return Ok(items),
             (Event::Scalar(text, ..), _) => items.push(text),
-            (_, at) => return Err(fault("a list must consist of single values", at)),
+            (_, at) => return Err(error_at("a list must consist of single values", at)),
         }
     }
 }
 
-fn fault(cause: &str, at: Marker) -> Fault {
-    Fault { cause: cause.to_owned(), line: at.line() }
+fn error_at(cause: &str, at: Marker) -> ParseError {
+    ParseError { cause: cause.to_owned(), line: at.line() }
 }
 
-impl From<ScanError> for Fault {
+impl From<ScanError> for ParseError {
     fn from(error: ScanError) -> Self {
-        fault(error.info(), *error.marker())
+        error_at(error.info(), *error.marker())
     }
 }
 

@@ -7,33 +7,34 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::refusals::{advertised_twice, judge, verifying};
-use super::settings::written;
-use super::{Config, Given, Mode, Scope, Settings, flags, grammar};
+use super::refusals::{advertised_twice, check_value, flag_error};
+use super::settings::display_name;
+use super::{Config, GivenValue, ProxyMode, Scope, Settings, flags, grammar};
 use crate::base::error::Refusal;
-use crate::base::http::Via;
-use crate::base::place::Place;
+use crate::base::http::HttpProxy;
 use crate::base::secret::redact;
+use crate::base::server_url::ServerUrl;
 use crate::base::time::Duration;
 use crate::base::url::{Scheme, Url};
-use crate::discovery::Token;
+pub use crate::compat::config::first_start::*;
+use crate::discovery::DiscoveryToken;
 
 /// How a new member gets into a cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Bootstrap {
     /// Where the list of members comes from.
-    pub members: Members,
+    pub members: MemberSource,
     /// `-initial-advertise-peer-urls`
     pub advertise_peer_urls: Vec<Url>,
     /// `-initial-cluster-token`
     pub token: String,
     /// `-initial-cluster-form`
-    pub form: Form,
+    pub form: FormPolicy,
 }
 
 /// Where the member list comes from, and whether its members form a cluster or have one.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Members {
+pub enum MemberSource {
     /// Form a cluster with the members of this list, which is not parsed yet.
     New(String),
     /// Join the cluster of these members if they have one, or form one with them.
@@ -43,25 +44,25 @@ pub enum Members {
     /// Ask a discovery service.
     Discovery(Discovery),
     /// Look up SRV records.
-    Srv(Srv),
+    Srv(SrvDiscovery),
 }
 
 /// What to look up in DNS, and what to do with the members found.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Srv {
+pub struct SrvDiscovery {
     /// `-discovery-srv`
     pub domain: String,
     /// `-discovery-srv-name`: which cluster of the domain to look for, if it has several.
     pub service: String,
     /// Whether the members found form a cluster or have one.
-    pub state: State,
+    pub state: ClusterState,
     /// `-discovery-srv-timeout`: how long to wait for an incomplete list to become complete.
     pub patience: Duration,
 }
 
 /// `-initial-cluster-state`
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum State {
+pub enum ClusterState {
     /// The members form a cluster.
     New,
     /// The members have a cluster. Join it.
@@ -74,9 +75,9 @@ pub enum State {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Discovery {
     /// `-discovery`
-    pub token: Token,
+    pub token: DiscoveryToken,
     /// `-discovery-proxy`
-    pub via: Option<Via>,
+    pub via: Option<HttpProxy>,
     /// `-discovery-fallback`
     pub fallback: Fallback,
 }
@@ -92,7 +93,7 @@ pub enum Fallback {
 
 /// `-initial-cluster-form`: which members a new member waits for before it forms the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Form {
+pub enum FormPolicy {
     /// Every listed member.
     Unanimous,
     /// None: elections need a majority anyway. etcd's rule.
@@ -100,7 +101,7 @@ pub enum Form {
 }
 
 /// The flags that say where the member list comes from. At most one may be given.
-const SOURCES: [&str; 3] = ["initial-cluster", "discovery", "discovery-srv"];
+const SOURCE_FLAGS: [&str; 3] = ["initial-cluster", "discovery", "discovery-srv"];
 
 impl Config {
     /// Reads the flags for the first start. The member list itself is not parsed here.
@@ -111,42 +112,44 @@ impl Config {
         let settings = &self.first_start;
         for (flag, given) in settings.iter() {
             let Some(known) = flags::find(flag) else { continue };
-            judge(settings, known, given)?;
+            check_value(settings, known, given)?;
         }
-        refuse_several(settings)?;
+        check_single_source(settings)?;
         if let Some(refusal) = advertised_twice(settings) {
             return Err(refusal);
         }
         let state = match settings.value("initial-cluster-state").as_str() {
-            "existing" => State::Existing,
-            "auto" => State::Auto,
-            _ => State::New,
+            "existing" => ClusterState::Existing,
+            "auto" => ClusterState::Auto,
+            _ => ClusterState::New,
         };
         let given = |flag: &str| settings.text(flag).map(String::from);
         let list = settings.expose("initial-cluster");
-        let patience = grammar::number(&settings.value("discovery-srv-timeout"));
-        let patience = Duration::from_millis(patience.unwrap_or_default());
+        let timeout = grammar::number(&settings.value("discovery-srv-timeout"));
+        let timeout = Duration::from_millis(timeout.unwrap_or_default());
         let members = match (given("discovery"), given("discovery-srv")) {
-            (Some(url), _) if state == State::Existing => return Err(discovery_of_existing(&url)),
-            (Some(_), _) => Members::Discovery(discovery(settings)?),
+            (Some(url), _) if state == ClusterState::Existing => {
+                return Err(discovery_conflict(&url));
+            }
+            (Some(_), _) => MemberSource::Discovery(discovery(settings)?),
             (None, Some(domain)) => {
                 let service = settings.value("discovery-srv-name");
-                Members::Srv(Srv { domain, service, state, patience })
+                MemberSource::Srv(SrvDiscovery { domain, service, state, patience: timeout })
             }
             (None, None) => match state {
-                State::New => Members::New(list),
-                State::Existing => Members::Existing(list),
-                State::Auto => Members::Auto(list),
+                ClusterState::New => MemberSource::New(list),
+                ClusterState::Existing => MemberSource::Existing(list),
+                ClusterState::Auto => MemberSource::Auto(list),
             },
         };
         let flag = "initial-advertise-peer-urls";
         let advertise_peer_urls = grammar::urls(&settings.expose(flag)).map_err(|cause| {
-            verifying(&format!("-{flag}: {cause}"))
+            flag_error(&format!("-{flag}: {cause}"))
                 .hint(format!("its value is {}", settings.value(flag)))
         })?;
         let form = match settings.value("initial-cluster-form").as_str() {
-            "majority" => Form::Majority,
-            _ => Form::Unanimous,
+            "majority" => FormPolicy::Majority,
+            _ => FormPolicy::Unanimous,
         };
         Ok(Bootstrap {
             members,
@@ -165,9 +168,9 @@ impl Config {
     pub fn joining(mut self, endpoints: &str, replaces: bool) -> Result<Self, Refusal> {
         let remedy = "give client URLs of running members: -endpoints http://10.0.1.10:2379";
         self.endpoints = grammar::urls(endpoints)
-            .map_err(|cause| verifying(&format!("-endpoints: {cause}")).hint(remedy))?;
+            .map_err(|cause| flag_error(&format!("-endpoints: {cause}")).hint(remedy))?;
         if self.endpoints.is_empty() {
-            return Err(verifying("-endpoints is missing").hint(remedy));
+            return Err(flag_error("-endpoints is missing").hint(remedy));
         }
         self.first_start = self.first_start.flag("initial-cluster-state", "existing");
         self.replaces = replaces;
@@ -181,17 +184,17 @@ impl Config {
             let ignored = flag.is_ignored_with_data() || self.resolver.is_none();
             ignored.then_some(flag.name)
         };
-        let proxy = (self.proxying.mode != Mode::Off).then_some("proxy");
+        let proxy = (self.proxying.mode != ProxyMode::Off).then_some("proxy");
         self.first_start.iter().filter_map(move |(flag, _)| first_start(flag)).chain(proxy)
     }
 }
 
 fn discovery(settings: &Settings) -> Result<Discovery, Refusal> {
     // Like every value, it was checked before.
-    let token = Token::parse(&settings.expose("discovery"))
-        .map_err(|cause| verifying(&format!("-discovery: {cause}")))?;
+    let token = DiscoveryToken::parse(&settings.expose("discovery"))
+        .map_err(|cause| flag_error(&format!("-discovery: {cause}")))?;
     let proxy = settings.expose("discovery-proxy");
-    let via = if proxy.is_empty() { None } else { Some(via(&proxy)?) };
+    let via = if proxy.is_empty() { None } else { Some(parse_proxy(&proxy)?) };
     let fallback = match settings.value("discovery-fallback").as_str() {
         "exit" => Fallback::Exit,
         _ => Fallback::Proxy,
@@ -200,39 +203,39 @@ fn discovery(settings: &Settings) -> Result<Discovery, Refusal> {
 }
 
 /// Parses `-discovery-proxy`. As in etcd, the default scheme is http.
-fn via(text: &str) -> Result<Via, Refusal> {
+fn parse_proxy(text: &str) -> Result<HttpProxy, Refusal> {
     let url = if text.contains("://") { text.into() } else { format!("http://{text}") };
     let invalid = |cause: &str| {
         Refusal::new(format!("invalid proxy address {:?}: {cause}", redact(text)))
             .hint("-discovery-proxy takes an HTTP proxy: [http://][USER:PASSWORD@]HOST:PORT")
     };
-    let (place, _) = Place::parse(&url).map_err(|cause| invalid(&cause))?;
-    if place.scheme == Scheme::Https {
+    let (address, _) = ServerUrl::parse(&url).map_err(|cause| invalid(&cause))?;
+    if address.scheme == Scheme::Https {
         return Err(invalid("only proxies with plain HTTP are supported"));
     }
-    let Place { host, port, credentials, .. } = place;
-    Ok(Via { host, port, credentials })
+    let ServerUrl { host, port, credentials, .. } = address;
+    Ok(HttpProxy { host, port, credentials })
 }
 
-fn refuse_several(settings: &Settings) -> Result<(), Refusal> {
-    let given: Vec<(&str, &Given)> =
-        SOURCES.iter().filter_map(|flag| Some((*flag, settings.given(flag)?))).collect();
+fn check_single_source(settings: &Settings) -> Result<(), Refusal> {
+    let given: Vec<(&str, &GivenValue)> =
+        SOURCE_FLAGS.iter().filter_map(|flag| Some((*flag, settings.given(flag)?))).collect();
     if given.len() < 2 {
         return Ok(());
     }
-    let refusal = verifying(
+    let refusal = flag_error(
         "multiple discovery or bootstrap flags are set. Choose one of \"initial-cluster\", \
          \"discovery\" or \"discovery-srv\"",
     );
     let both = given
         .iter()
-        .map(|(flag, given)| format!("{} is {}", written(flag, given.source), given.text));
+        .map(|(flag, given)| format!("{} is {}", display_name(flag, given.source), given.text));
     Err(refusal
         .hint(both.collect::<Vec<_>>().join("; "))
         .hint("keep the setting that this cluster should use, and remove the others"))
 }
 
-fn discovery_of_existing(url: &str) -> Refusal {
+fn discovery_conflict(url: &str) -> Refusal {
     Refusal::new("discovery URL should not be set when joining existing initial cluster")
         .hint(format!("-discovery is {url}; -initial-cluster-state is existing"))
         .hint(

@@ -4,6 +4,7 @@
 //! `-print-config` all read the same definition.
 
 use super::grammar::{self, Grammar};
+pub use crate::compat::config::flag::*;
 
 /// A flag of the command line.
 #[derive(Clone, Copy, Debug)]
@@ -61,7 +62,7 @@ const USED_WITH_DATA: &str = "discovery-srv-resolver";
 
 /// The headings of the flags in the help, as in etcd.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Group {
+pub enum FlagGroup {
     /// About this member.
     Member,
     /// About the data directory.
@@ -86,7 +87,7 @@ pub enum Group {
     Program,
 }
 
-impl Group {
+impl FlagGroup {
     /// The heading.
     pub const fn heading(self) -> &'static str {
         match self {
@@ -121,7 +122,7 @@ impl Flag {
         Self::new(name, "", Grammar::Bool, "false", help)
     }
 
-    pub(super) const fn of(mut self, scope: Scope) -> Self {
+    pub(super) const fn with_scope(mut self, scope: Scope) -> Self {
         self.scope = scope;
         self
     }

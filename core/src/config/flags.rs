@@ -22,21 +22,21 @@ pub use security::SECURITY;
 pub use storage::STORAGE;
 pub use v3::V3;
 
-use super::{Flag, Group};
+use super::{Flag, FlagGroup};
 
 /// All flags of a member, by the heading under which the help lists them.
-pub const FLAGS: [(Group, &[Flag]); 11] = [
-    (Group::Member, MEMBER),
-    (Group::Storage, STORAGE),
-    (Group::Clustering, CLUSTERING),
-    (Group::Proxy, PROXY),
-    (Group::Security, SECURITY),
-    (Group::Limits, LIMITS),
-    (Group::Logging, LOGGING),
-    (Group::Unsafe, UNSAFE),
-    (Group::V3, V3),
-    (Group::Deprecated, DEPRECATED),
-    (Group::Program, PROGRAM),
+pub const FLAGS: [(FlagGroup, &[Flag]); 11] = [
+    (FlagGroup::Member, MEMBER),
+    (FlagGroup::Storage, STORAGE),
+    (FlagGroup::Clustering, CLUSTERING),
+    (FlagGroup::Proxy, PROXY),
+    (FlagGroup::Security, SECURITY),
+    (FlagGroup::Limits, LIMITS),
+    (FlagGroup::Logging, LOGGING),
+    (FlagGroup::Unsafe, UNSAFE),
+    (FlagGroup::V3, V3),
+    (FlagGroup::Deprecated, DEPRECATED),
+    (FlagGroup::Program, PROGRAM),
 ];
 
 /// All flags of a member, in the order of the help.

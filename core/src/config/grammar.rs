@@ -6,10 +6,10 @@ use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 use core::net::SocketAddr;
 
-use super::signed_tokens::SignedTokens;
+use super::signed_tokens::JwtConfig;
 use crate::base::time::Duration;
 use crate::base::url::Url;
-use crate::discovery::Token;
+use crate::discovery::DiscoveryToken;
 
 /// The format of a value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -65,10 +65,10 @@ impl Grammar {
             Self::OneOf(words) if words.contains(&value) => Ok(()),
             Self::OneOf(_) => Err("invalid value".to_owned()),
             Self::Address => address(value).map(drop),
-            Self::Service => Token::parse(value).map(drop),
+            Self::Service => DiscoveryToken::parse(value).map(drop),
             Self::Domain => domain(value),
             Self::Socket => socket(value),
-            Self::Tokens => SignedTokens::parse(value).map(drop),
+            Self::Tokens => JwtConfig::parse(value).map(drop),
             Self::Origins => list(value).try_for_each(origin),
         }
     }
@@ -148,18 +148,18 @@ pub(super) fn duration(value: &str) -> Result<Duration, String> {
             None if unit.is_empty() && number == value => 1,
             None => return Err(malformed()),
         };
-        let (whole, part) = number.split_once('.').unwrap_or((number, ""));
+        let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
         // More digits make no difference.
-        let part = &part[..part.len().min(15)];
-        if whole.is_empty() && part.is_empty() {
+        let fraction = &fraction[..fraction.len().min(15)];
+        if whole.is_empty() && fraction.is_empty() {
             return Err(malformed());
         }
         let digits = |digits: &str| match digits {
             "" => Ok(0),
             _ => digits.parse::<u64>().map(u128::from).map_err(|_| malformed()),
         };
-        let scale = part.bytes().fold(1, |scale, _| scale * 10);
-        nanos += digits(whole)? * nanos_of_unit + digits(part)? * nanos_of_unit / scale;
+        let scale = fraction.bytes().fold(1, |scale, _| scale * 10);
+        nanos += digits(whole)? * nanos_of_unit + digits(fraction)? * nanos_of_unit / scale;
         rest = after;
     }
     let nanos = u64::try_from(nanos).map_err(|_| "value out of range".to_owned())?;
@@ -177,19 +177,19 @@ pub(super) fn boolean(value: &str) -> Option<bool> {
 
 /// The URL for an address of 0.4. etcd accepted only IP addresses; here, a host name works too.
 pub(super) fn address(value: &str) -> Result<Url, String> {
-    let place = |cause: &str| format!("address {value}: {cause}");
+    let error = |cause: &str| format!("address {value}: {cause}");
     if value.contains(',') {
-        return Err(place("it must be one address, not a list"));
+        return Err(error("it must be one address, not a list"));
     }
     if !value.contains(':') {
-        return Err(place("missing port in address"));
+        return Err(error("missing port in address"));
     }
     match Url::parse(&format!("http://{value}")) {
         Ok(url) if url.host().is_empty() => Err("bad IP in address specification".to_owned()),
-        Ok(url) if url.surroundings() != ("", "") => Err(place("it is not HOST:PORT")),
+        Ok(url) if url.userinfo_and_tail() != ("", "") => Err(error("it is not HOST:PORT")),
         Ok(url) => Ok(url),
         Err(_) if value.matches(':').count() > 1 && !value.starts_with('[') => {
-            Err(place("too many colons in address"))
+            Err(error("too many colons in address"))
         }
         Err(error) => Err(error.to_string()),
     }
@@ -197,7 +197,7 @@ pub(super) fn address(value: &str) -> Result<Url, String> {
 
 /// The pieces of a comma-separated list.
 pub(super) fn list(value: &str) -> impl Iterator<Item = &str> {
-    value.split(',').map(str::trim).filter(|piece| !piece.is_empty())
+    value.split(',').map(str::trim).filter(|item| !item.is_empty())
 }
 
 fn origin(value: &str) -> Result<(), String> {

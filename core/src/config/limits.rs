@@ -4,21 +4,21 @@ use alloc::format;
 
 use serde::{Deserialize, Serialize};
 
-use super::refusals::verifying;
+use super::refusals::flag_error;
 use super::{Settings, grammar};
 use crate::base::error::Refusal;
 use crate::base::time::Duration;
 
 /// The lowest limit for the head of a request, in bytes. No HTTP server works with less.
-const HEAD_BYTES_MIN: u64 = 8192;
+const MIN_HEAD_BYTES: u64 = 8192;
 
 /// The limit of simultaneous connections from other members. No flag sets it, because a cluster has
 /// few members.
-const PEERS: usize = 1024;
+const MAX_PEER_CONNECTIONS: usize = 1024;
 
 /// The limits of the ports. Most are for the client port.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Limits {
+pub struct ClientLimits {
     /// `-max-client-connections`
     pub connections: usize,
     /// The same for a proxy.
@@ -43,29 +43,29 @@ pub struct Limits {
     pub status_page: bool,
 }
 
-impl Limits {
+impl ClientLimits {
     /// Reads the flags. Each value must have been checked before.
     ///
     /// # Errors
     /// A limit is so low that no client could send a request.
     pub(super) fn read(settings: &Settings) -> Result<Self, Refusal> {
-        let number = |flag: &str, least: u64| match grammar::number(&settings.value(flag)) {
-            Ok(number) if number >= least => Ok(number),
-            _ => Err(verifying(&format!("-{flag} should be at least {least}")).hint(format!(
+        let number = |flag: &str, min: u64| match grammar::number(&settings.value(flag)) {
+            Ok(number) if number >= min => Ok(number),
+            _ => Err(flag_error(&format!("-{flag} should be at least {min}")).hint(format!(
                 "-{flag} is {}; no client could send a request",
                 settings.value(flag)
             ))),
         };
-        let count = |flag, least| {
-            number(flag, least).map(|number| usize::try_from(number).unwrap_or(usize::MAX))
+        let count = |flag, min| {
+            number(flag, min).map(|number| usize::try_from(number).unwrap_or(usize::MAX))
         };
         let time = |flag| number(flag, 1).map(Duration::from_millis);
         Ok(Self {
             connections: count("max-client-connections", 1)?,
             forwarded: count("max-client-connections", 1)?,
-            peers: PEERS,
+            peers: MAX_PEER_CONNECTIONS,
             watchers: count("max-watchers", 1)?,
-            head_bytes: count("max-header-bytes", HEAD_BYTES_MIN)?,
+            head_bytes: count("max-header-bytes", MIN_HEAD_BYTES)?,
             url_bytes: count("max-url-bytes", 1)?,
             body_bytes: count("max-body-bytes", 1)?,
             head_timeout: time("header-timeout")?,
@@ -76,7 +76,7 @@ impl Limits {
     }
 }
 
-impl Default for Limits {
+impl Default for ClientLimits {
     fn default() -> Self {
         Self::read(&Settings::new()).expect("the defaults are valid")
     }

@@ -4,10 +4,11 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::{Settings, grammar};
+pub use crate::compat::config::logging::*;
 
 /// The flags about the log.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Logging {
+pub struct LogConfig {
     /// One JSON object a line, in place of text.
     pub json: bool,
     /// How much is logged.
@@ -32,7 +33,7 @@ pub enum LogOutput {
 impl Settings {
     /// The settings of the log. Invalid values count as the default: a command that refuses them
     /// does so later.
-    pub fn logging(&self) -> Logging {
+    pub fn logging(&self) -> LogConfig {
         let debug = grammar::boolean(&self.value("debug")).unwrap_or_default();
         let level = match self.value("log-level").as_str() {
             _ if debug => Level::Debug,
@@ -42,7 +43,7 @@ impl Settings {
             _ => Level::Info,
         };
         let mut outputs = Vec::new();
-        for output in grammar::list(&self.value("log-outputs")).map(LogOutput::of) {
+        for output in grammar::list(&self.value("log-outputs")).map(LogOutput::parse) {
             if !outputs.contains(&output) {
                 outputs.push(output);
             }
@@ -50,13 +51,13 @@ impl Settings {
         if outputs.is_empty() {
             outputs.push(LogOutput::Stderr);
         }
-        Logging { json: self.value("log-format") == "json", level, outputs }
+        LogConfig { json: self.value("log-format") == "json", level, outputs }
     }
 }
 
 impl LogOutput {
     /// Reads etcd's words. Everything else is a file, which may be written as a URL.
-    fn of(text: &str) -> Self {
+    fn parse(text: &str) -> Self {
         match text {
             "default" | "stderr" | "/dev/stderr" => Self::Stderr,
             "stdout" | "/dev/stdout" => Self::Stdout,
@@ -101,28 +102,28 @@ mod tests {
 
     use super::*;
 
-    fn logging(flags: &[(&str, &str)]) -> Logging {
+    fn logging(flags: &[(&str, &str)]) -> LogConfig {
         flags.iter().fold(Settings::new(), |all, (flag, value)| all.flag(flag, *value)).logging()
     }
 
     #[test]
-    fn lines_of_text_go_to_standard_error() {
+    fn default_is_text_on_stderr() {
         let expected =
-            Logging { json: false, level: Level::Info, outputs: vec![LogOutput::Stderr] };
+            LogConfig { json: false, level: Level::Info, outputs: vec![LogOutput::Stderr] };
         assert_eq!(logging(&[]), expected);
-        let said = [("logger", "capnslog"), ("log-outputs", "default"), ("log-level", "info")];
-        assert_eq!(logging(&said), expected);
+        let explicit = [("logger", "capnslog"), ("log-outputs", "default"), ("log-level", "info")];
+        assert_eq!(logging(&explicit), expected);
     }
 
     #[test]
-    fn the_logger_of_etcd_chooses_the_format_unless_ours_is_given() {
+    fn logger_flag_sets_the_format_unless_log_format_is_given() {
         assert!(logging(&[("logger", "zap")]).json);
         assert!(!logging(&[("logger", "zap"), ("log-format", "text")]).json);
         assert!(logging(&[("logger", "capnslog"), ("log-format", "json")]).json);
     }
 
     #[test]
-    fn levels_have_etcd_s_names() {
+    fn levels_use_etcd_names() {
         for (name, level) in [
             ("debug", Level::Debug),
             ("warn", Level::Warning),
@@ -135,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn there_may_be_several_outputs_each_once() {
+    fn outputs_are_parsed_and_deduplicated() {
         let file = || LogOutput::File("/var/log/q.log".into());
         for (text, outputs) in [
             ("stdout", vec![LogOutput::Stdout]),

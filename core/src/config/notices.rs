@@ -5,8 +5,8 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::settings::written;
-use super::{Scope, Settings, Source, flags};
+use super::settings::display_name;
+use super::{Scope, Settings, ValueSource, flags};
 
 impl Settings {
     /// Lines for the log: one for each reason why given values have no effect, and one for what the
@@ -21,25 +21,26 @@ impl Settings {
                     lines.push(format!("flag \"-{name}\" is no longer supported - ignoring."));
                 }
                 Scope::NoEffect { why } if !flag.is_default(&given.text) => {
-                    without_effect.entry(why).or_default().push(written(name, given.source));
+                    without_effect.entry(why).or_default().push(display_name(name, given.source));
                 }
                 _ => {}
             }
         }
-        lines.extend(without_effect.into_iter().map(|(why, places)| {
-            let verb = if places.len() == 1 { "has" } else { "have" };
-            format!("{} {verb} no effect: {why}", places.join(", "))
+        lines.extend(without_effect.into_iter().map(|(why, locations)| {
+            let verb = if locations.len() == 1 { "has" } else { "have" };
+            format!("{} {verb} no effect: {why}", locations.join(", "))
         }));
-        lines.extend(self.advertised_by_default());
+        lines.extend(self.default_advertise_notice());
         lines
     }
 
     /// As in etcd, a configuration file may say where to listen without saying what to advertise.
-    fn advertised_by_default(&self) -> Option<String> {
+    fn default_advertise_notice(&self) -> Option<String> {
         let listen = self.given("listen-client-urls")?;
-        let said = ["advertise-client-urls", "addr"].iter().any(|flag| self.given(flag).is_some());
-        let of_file = matches!(listen.source, Source::File { .. });
-        (of_file && !said && self.value("proxy") == "off").then(|| {
+        let is_given =
+            ["advertise-client-urls", "addr"].iter().any(|flag| self.given(flag).is_some());
+        let is_from_file = matches!(listen.source, ValueSource::File { .. });
+        (is_from_file && !is_given && self.value("proxy") == "off").then(|| {
             format!(
                 "the configuration file sets listen-client-urls {} but not advertise-client-urls: \
                  clients are sent to {}",
@@ -53,14 +54,14 @@ impl Settings {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::Given;
+    use crate::config::GivenValue;
 
     fn notices(flags: &[(&str, &str)]) -> Vec<String> {
         flags.iter().fold(Settings::new(), |all, (flag, value)| all.flag(flag, *value)).notices()
     }
 
     #[test]
-    fn what_has_no_effect_is_said_once_for_each_reason() {
+    fn ineffective_flags_get_one_notice_per_reason() {
         let lines = notices(&[
             ("backend-batch-limit", "8"),
             ("backend-batch-interval", "1s"),
@@ -77,7 +78,7 @@ mod tests {
     }
 
     #[test]
-    fn who_asks_for_what_is_the_case_is_told_nothing() {
+    fn default_values_get_no_notice() {
         let silent = [
             ("enable-v2", "true"),
             ("pre-vote", "1"),
@@ -89,10 +90,10 @@ mod tests {
     }
 
     #[test]
-    fn a_file_may_leave_out_what_is_advertised() {
+    fn file_without_advertise_urls_gets_a_notice() {
         let mut settings = Settings::new();
-        let (text, source) = ("http://127.0.0.1:2389".into(), Source::File { line: 2 });
-        settings.set("listen-client-urls", Given { text, source });
+        let (text, source) = ("http://127.0.0.1:2389".into(), ValueSource::File { line: 2 });
+        settings.set("listen-client-urls", GivenValue { text, source });
         let lines = settings.notices();
         assert!(lines[0].ends_with("clients are sent to http://localhost:2379"), "{lines:?}");
         assert!(crate::config::Config::validate(settings, [0; 32]).is_ok());

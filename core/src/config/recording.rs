@@ -6,7 +6,7 @@ use super::{Settings, grammar};
 
 /// The flags about recordings.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Recording {
+pub struct RecordingConfig {
     /// `-record`: where to record from the start on. Without it, a signal starts the recording, in the
     /// data directory.
     pub dir: Option<String>,
@@ -18,8 +18,8 @@ pub struct Recording {
 
 impl Settings {
     /// The settings of recordings. [`Config::validate`](super::Config::validate) refuses invalid ones.
-    pub fn recording(&self) -> Recording {
-        Recording {
+    pub fn recording(&self) -> RecordingConfig {
+        RecordingConfig {
             dir: Some(self.value("record")).filter(|dir| !dir.is_empty()),
             bytes: grammar::number(&self.value("record-bytes")).unwrap_or_default(),
             values: grammar::boolean(&self.value("record-values")).unwrap_or_default(),
@@ -27,7 +27,7 @@ impl Settings {
     }
 }
 
-impl Default for Recording {
+impl Default for RecordingConfig {
     fn default() -> Self {
         Settings::new().recording()
     }

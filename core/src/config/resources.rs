@@ -19,16 +19,16 @@ pub(super) const FLAGS: [&str; 8] = [
 const MEMORY_DIVISOR: u64 = 4;
 
 /// The memory of a machine that does not report it, in bytes.
-const UNKNOWN_MEMORY: u64 = 4 << 30;
+const ASSUMED_MEMORY_BYTES: u64 = 4 << 30;
 
 /// The smallest budget, in bytes. A lower one would refuse ordinary requests.
-const MEMORY_MIN: usize = 16 << 20;
+const MIN_BUDGET_BYTES: usize = 16 << 20;
 
 /// The default budget is at least this many of the largest requests.
-const LARGEST_REQUESTS: usize = 8;
+const MIN_BUDGET_REQUESTS: usize = 8;
 
 /// gRPC raises shorter intervals between pings to this.
-const PING_INTERVAL_MIN: Duration = Duration::from_secs(1);
+const MIN_PING_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The resources that the clients of a member may use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -70,16 +70,16 @@ impl Resources {
         let duration = |flag| grammar::duration(&settings.value(flag)).ok().and_then(enabled);
         let memory_bytes = match count("max-client-memory-bytes") {
             0 => {
-                let share = settings.memory().unwrap_or(UNKNOWN_MEMORY) / MEMORY_DIVISOR;
+                let share = settings.memory().unwrap_or(ASSUMED_MEMORY_BYTES) / MEMORY_DIVISOR;
                 let largest = count("max-request-bytes").max(count("max-body-bytes"));
                 let share = usize::try_from(share).unwrap_or(usize::MAX);
-                share.max(largest.saturating_mul(LARGEST_REQUESTS))
+                share.max(largest.saturating_mul(MIN_BUDGET_REQUESTS))
             }
             given => given,
         };
         let pings = duration("grpc-keepalive-interval").zip(duration("grpc-keepalive-timeout"));
         Self {
-            memory_bytes: memory_bytes.max(MEMORY_MIN),
+            memory_bytes: memory_bytes.max(MIN_BUDGET_BYTES),
             streams: match number("max-concurrent-streams") {
                 0 => u32::MAX,
                 streams => u32::try_from(streams).unwrap_or(u32::MAX),
@@ -87,7 +87,7 @@ impl Resources {
             v3_watches: settings.given("max-watchers").map(|_| count("max-watchers")),
             send_timeout: enabled(Duration::from_millis(number("send-timeout"))),
             keepalive: pings.map(|(interval, timeout)| Keepalive {
-                interval: interval.max(PING_INTERVAL_MIN),
+                interval: interval.max(MIN_PING_INTERVAL),
                 timeout,
             }),
         }

@@ -9,32 +9,33 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::refusals::verifying;
-use super::settings::written;
+use super::refusals::flag_error;
+use super::settings::display_name;
 use super::{Settings, grammar};
 use crate::base::error::Refusal;
-use crate::base::tls::{Allowed, Role, Suites, Version};
+use crate::base::tls::{AllowedCerts, CipherSuites, TlsRole, TlsVersion};
 use crate::base::url::{Scheme, Url};
+pub use crate::compat::config::security::*;
 
 /// TLS of both ports, and of the connections to other members.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Security {
     /// Between clients and this member.
-    pub client: Tls,
+    pub client: TlsConfig,
     /// Between members.
-    pub peer: Tls,
+    pub peer: TlsConfig,
     /// Between this member and discovery services. Only the trusted authorities can be set:
     /// `-discovery-ca-file`.
-    pub public: Tls,
+    pub public: TlsConfig,
     /// The versions and cipher suites of both ports, and of the connections to other members.
-    pub suites: Suites,
+    pub suites: CipherSuites,
 }
 
 /// TLS in one role.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Tls {
+pub struct TlsConfig {
     /// The certificate that this member presents.
-    pub own: Own,
+    pub own: CertSource,
     /// File with the trusted authorities, in PEM. Without it, those of the system are trusted.
     pub authorities: Option<String>,
     /// Whether a client or peer that connects must present a certificate of one of these
@@ -44,12 +45,12 @@ pub struct Tls {
     pub revoked: Option<String>,
     /// Which certificates are accepted, both from incoming connections and from the members that
     /// this one connects to.
-    pub allowed: Allowed,
+    pub allowed: AllowedCerts,
 }
 
 /// The certificate that a member presents.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub enum Own {
+pub enum CertSource {
     /// None.
     #[default]
     Nothing,
@@ -66,41 +67,41 @@ pub enum Own {
 
 /// The flags of one role.
 #[derive(Debug)]
-struct Names {
+struct TlsFlags {
     certificate: &'static str,
     key: &'static str,
-    demand: &'static str,
-    authorities: &'static str,
-    old_authorities: &'static str,
+    cert_auth: &'static str,
+    ca: &'static str,
+    legacy_ca: &'static str,
     auto: &'static str,
     listen: &'static str,
-    revoked: &'static str,
+    crl: &'static str,
     allowed_host: &'static str,
     allowed_name: &'static str,
 }
 
-const CLIENT: Names = Names {
+const CLIENT: TlsFlags = TlsFlags {
     certificate: "cert-file",
     key: "key-file",
-    demand: "client-cert-auth",
-    authorities: "trusted-ca-file",
-    old_authorities: "ca-file",
+    cert_auth: "client-cert-auth",
+    ca: "trusted-ca-file",
+    legacy_ca: "ca-file",
     auto: "auto-tls",
     listen: "listen-client-urls",
-    revoked: "client-crl-file",
+    crl: "client-crl-file",
     allowed_host: "client-cert-allowed-hostname",
     allowed_name: "client-cert-allowed-cn",
 };
 
-const PEER: Names = Names {
+const PEER: TlsFlags = TlsFlags {
     certificate: "peer-cert-file",
     key: "peer-key-file",
-    demand: "peer-client-cert-auth",
-    authorities: "peer-trusted-ca-file",
-    old_authorities: "peer-ca-file",
+    cert_auth: "peer-client-cert-auth",
+    ca: "peer-trusted-ca-file",
+    legacy_ca: "peer-ca-file",
     auto: "peer-auto-tls",
     listen: "listen-peer-urls",
-    revoked: "peer-crl-file",
+    crl: "peer-crl-file",
     allowed_host: "peer-cert-allowed-hostname",
     allowed_name: "peer-cert-allowed-cn",
 };
@@ -109,17 +110,18 @@ impl Security {
     /// Reads the flags. Each value must have been checked before.
     pub(super) fn read(settings: &Settings) -> Result<Self, Refusal> {
         let authorities = settings.text("discovery-ca-file").filter(|file| !file.is_empty());
-        let public = Tls { authorities: authorities.map(String::from), ..Tls::default() };
+        let public =
+            TlsConfig { authorities: authorities.map(String::from), ..TlsConfig::default() };
         let suites = suites(settings)?;
         Ok(Self { client: CLIENT.read(settings)?, peer: PEER.read(settings)?, public, suites })
     }
 
     /// The settings for a role.
-    pub fn of(&self, role: Role) -> Tls {
+    pub fn of(&self, role: TlsRole) -> TlsConfig {
         match role {
-            Role::Client => self.client.clone(),
-            Role::Peer => self.peer.clone(),
-            Role::Public => self.public.clone(),
+            TlsRole::Client => self.client.clone(),
+            TlsRole::Peer => self.peer.clone(),
+            TlsRole::Public => self.public.clone(),
         }
     }
 
@@ -138,21 +140,22 @@ impl Security {
         peer: &'a [Url],
         client: &'a [Url],
     ) -> impl Iterator<Item = (&'static str, &'a Url)> {
-        let plain = |tls: &Tls, names: &Names, urls: &'a [Url]| {
+        let plain = |tls: &TlsConfig, names: &TlsFlags, urls: &'a [Url]| {
             let flag = names.certificate;
-            let shows = matches!(tls.own, Own::Files { .. });
-            let plain = urls.iter().filter(move |url| shows && url.scheme() == Scheme::Http);
+            let has_certificate = matches!(tls.own, CertSource::Files { .. });
+            let plain =
+                urls.iter().filter(move |url| has_certificate && url.scheme() == Scheme::Http);
             plain.map(move |url| (flag, url))
         };
         plain(&self.peer, &PEER, peer).chain(plain(&self.client, &CLIENT, client))
     }
 }
 
-impl Tls {
-    fn check_listeners(&self, names: &Names, urls: &[Url]) -> Result<(), Refusal> {
+impl TlsConfig {
+    fn check_listeners(&self, names: &TlsFlags, urls: &[Url]) -> Result<(), Refusal> {
         let https = urls.iter().find(|url| url.scheme() == Scheme::Https);
-        let (Some(url), Own::Nothing) = (https, &self.own) else { return Ok(()) };
-        let Names { certificate, key, auto, listen, .. } = names;
+        let (Some(url), CertSource::Nothing) = (https, &self.own) else { return Ok(()) };
+        let TlsFlags { certificate, key, auto, listen, .. } = names;
         Err(Refusal::new(format!(
             "cannot listen on TLS for {url}: KeyFile and CertFile are not presented"
         ))
@@ -165,75 +168,80 @@ impl Tls {
 }
 
 /// The requested versions and cipher suites.
-fn suites(settings: &Settings) -> Result<Suites, Refusal> {
+fn suites(settings: &Settings) -> Result<CipherSuites, Refusal> {
     let flag = "cipher-suites";
     let names = settings.value(flag);
-    let suites = Suites::parse(grammar::list(&names)).map_err(|cause| {
-        let given =
-            settings.given(flag).map_or_else(|| flag.into(), |given| written(flag, given.source));
-        let choices: Vec<&str> = Suites::choices().collect();
-        verifying(&cause)
+    let suites = CipherSuites::parse(grammar::list(&names)).map_err(|cause| {
+        let given = settings
+            .given(flag)
+            .map_or_else(|| flag.into(), |given| display_name(flag, given.source));
+        let choices: Vec<&str> = CipherSuites::choices().collect();
+        flag_error(&cause)
             .hint(format!("{given} is {names}"))
             .hint(format!("use the names that Go has for them: {}", choices.join(", ")))
     })?;
     match (&*settings.value("tls-min-version"), &*settings.value("tls-max-version")) {
         ("TLS1.3", "TLS1.2") => {
-            Err(verifying("min version (TLS1.3) is greater than max version (TLS1.2)")
+            Err(flag_error("min version (TLS1.3) is greater than max version (TLS1.2)")
                 .hint("lower -tls-min-version, or remove -tls-max-version"))
         }
         ("TLS1.3", _) if !suites.is_empty() => {
-            Err(verifying("cipher suites cannot be configured when only TLS1.3 is enabled")
+            Err(flag_error("cipher suites cannot be configured when only TLS1.3 is enabled")
                 .hint("remove -cipher-suites: it only chooses among the suites of TLS 1.2"))
         }
-        ("TLS1.3", _) => Ok(suites.only(Version::Tls13)),
+        ("TLS1.3", _) => Ok(suites.with_only_version(TlsVersion::Tls13)),
         (_, "TLS1.2") if !suites.has_tls_1_2() => {
-            Err(verifying("-cipher-suites has no secure suite of TLS 1.2")
+            Err(flag_error("-cipher-suites has no secure suite of TLS 1.2")
                 .hint("-tls-max-version is TLS1.2, so no client could connect")
                 .hint("add such a suite, or remove one of the two flags"))
         }
-        (_, "TLS1.2") => Ok(suites.only(Version::Tls12)),
+        (_, "TLS1.2") => Ok(suites.with_only_version(TlsVersion::Tls12)),
         _ => Ok(suites),
     }
 }
 
-impl Names {
-    fn read(&self, settings: &Settings) -> Result<Tls, Refusal> {
+impl TlsFlags {
+    fn read(&self, settings: &Settings) -> Result<TlsConfig, Refusal> {
         let file = |flag: &str| settings.text(flag).filter(|file| !file.is_empty());
         let own = match (file(self.certificate), file(self.key)) {
             (Some(certificate), Some(key)) => {
-                Own::Files { certificate: certificate.into(), key: key.into() }
+                CertSource::Files { certificate: certificate.into(), key: key.into() }
             }
-            (None, None) if settings.is_on(self.auto) => Own::SelfSigned,
-            (None, None) => Own::Nothing,
-            (Some(_), None) => return Err(self.half(settings, self.certificate, self.key)),
-            (None, Some(_)) => return Err(self.half(settings, self.key, self.certificate)),
+            (None, None) if settings.is_on(self.auto) => CertSource::SelfSigned,
+            (None, None) => CertSource::Nothing,
+            (Some(_), None) => {
+                return Err(self.incomplete_pair(settings, self.certificate, self.key));
+            }
+            (None, Some(_)) => {
+                return Err(self.incomplete_pair(settings, self.key, self.certificate));
+            }
         };
-        let (new, old) = (file(self.authorities), file(self.old_authorities));
+        let (new, old) = (file(self.ca), file(self.legacy_ca));
         if let (Some(new), Some(old)) = (new, old)
             && new != old
         {
-            let (flag, other) = (self.authorities, self.old_authorities);
-            return Err(verifying(&format!("Set only one of flags -{flag} and -{other}."))
+            let (flag, other) = (self.ca, self.legacy_ca);
+            return Err(flag_error(&format!("Set only one of flags -{flag} and -{other}."))
                 .hint(format!("-{flag} is {new}; -{other} is {old}"))
                 .hint(format!("-{other} is the old name from etcd 2.0: remove it")));
         }
-        let revoked = file(self.revoked);
+        let revoked = file(self.crl);
         let allowed = self.allowed(settings)?;
         // As in 3.4, each of these requires a certificate by itself.
-        let narrowing = revoked.map(|_| self.revoked).or(match allowed {
-            Allowed::All => None,
-            Allowed::CommonName(_) => Some(self.allowed_name),
-            Allowed::Host(_) => Some(self.allowed_host),
+        let restriction = revoked.map(|_| self.crl).or(match allowed {
+            AllowedCerts::All => None,
+            AllowedCerts::CommonName(_) => Some(self.allowed_name),
+            AllowedCerts::Host(_) => Some(self.allowed_host),
         });
-        let asked = settings.is_on(self.demand).then_some(self.demand).or(narrowing);
+        let required_by = settings.is_on(self.cert_auth).then_some(self.cert_auth).or(restriction);
         // etcd drops the CA if it makes its own certificate.
         let is_implied =
-            new.is_some() && matches!(own, Own::Files { .. }) && settings.follow_etcd_3();
-        let demand = asked.is_some() || old.is_some() || is_implied;
+            new.is_some() && matches!(own, CertSource::Files { .. }) && settings.follows_etcd_3();
+        let demand = required_by.is_some() || old.is_some() || is_implied;
         let authorities = new.or(old).map(String::from);
-        if let (Some(demand), None) = (asked, &authorities) {
-            let authorities = self.authorities;
-            return Err(verifying(&format!("-{demand} needs -{authorities}"))
+        if let (Some(demand), None) = (required_by, &authorities) {
+            let authorities = self.ca;
+            return Err(flag_error(&format!("-{demand} needs -{authorities}"))
                 .hint(format!(
                     "-{demand} is set; without -{authorities}, certificates from all authorities \
                      of this system would be accepted"
@@ -242,19 +250,19 @@ impl Names {
                     "set -{authorities} to a file with the authorities that sign the certificates"
                 )));
         }
-        Ok(Tls { own, authorities, demand, revoked: revoked.map(String::from), allowed })
+        Ok(TlsConfig { own, authorities, demand, revoked: revoked.map(String::from), allowed })
     }
 
     /// Which certificates of the right authorities are accepted.
-    fn allowed(&self, settings: &Settings) -> Result<Allowed, Refusal> {
+    fn allowed(&self, settings: &Settings) -> Result<AllowedCerts, Refusal> {
         let given = |flag: &str| settings.text(flag).filter(|text| !text.is_empty());
         match (given(self.allowed_name), given(self.allowed_host)) {
-            (None, None) => Ok(Allowed::All),
-            (Some(name), None) => Ok(Allowed::CommonName(name.into())),
-            (None, Some(host)) => Ok(Allowed::Host(host.into())),
+            (None, None) => Ok(AllowedCerts::All),
+            (Some(name), None) => Ok(AllowedCerts::CommonName(name.into())),
+            (None, Some(host)) => Ok(AllowedCerts::Host(host.into())),
             (Some(name), Some(host)) => {
                 let (by_name, by_host) = (self.allowed_name, self.allowed_host);
-                Err(verifying(&format!("Set only one of flags -{by_name} and -{by_host}."))
+                Err(flag_error(&format!("Set only one of flags -{by_name} and -{by_host}."))
                     .hint(format!("-{by_name} is {name}; -{by_host} is {host}"))
                     .hint("keep one: both restrict which certificates are accepted"))
             }
@@ -262,12 +270,13 @@ impl Names {
     }
 
     /// The refusal if only one of two files is given that belong together.
-    fn half(&self, settings: &Settings, there: &str, missing: &str) -> Refusal {
-        let given = settings.given(there);
-        let place = given.map_or_else(|| there.into(), |given| written(there, given.source));
+    fn incomplete_pair(&self, settings: &Settings, present: &str, missing: &str) -> Refusal {
+        let given = settings.given(present);
+        let location =
+            given.map_or_else(|| present.into(), |given| display_name(present, given.source));
         let file = given.map_or("", |given| given.text.as_str());
-        verifying(&format!("-{there} and -{missing} must be set together"))
-            .hint(format!("{place} is {file}; -{missing} is not set"))
+        flag_error(&format!("-{present} and -{missing} must be set together"))
+            .hint(format!("{location} is {file}; -{missing} is not set"))
             .hint(format!("set -{missing} too, or remove both for plain HTTP"))
     }
 }
@@ -288,7 +297,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_asked_for_by_default() {
+    fn tls_is_off_by_default() {
         assert_eq!(read(&[]), Ok(Security::default()));
         assert_eq!(read(&[("cert-file", ""), ("client-cert-auth", "false")]), read(&[]));
     }
@@ -304,29 +313,29 @@ mod tests {
             ("peer-client-cert-auth", "true"),
         ];
         let security = read(&flags).unwrap();
-        let files = |certificate: &str, key: &str| Own::Files {
+        let files = |certificate: &str, key: &str| CertSource::Files {
             certificate: certificate.into(),
             key: key.into(),
         };
-        let client = Tls { own: files("c", "k"), ..Tls::default() };
+        let client = TlsConfig { own: files("c", "k"), ..TlsConfig::default() };
         let authorities = Some("pa".into());
         let own = files("pc", "pk");
-        let peer = Tls { own, authorities, demand: true, ..Tls::default() };
+        let peer = TlsConfig { own, authorities, demand: true, ..TlsConfig::default() };
         let expected = Security { client: client.clone(), peer, ..Security::default() };
         assert_eq!(security, expected);
-        assert_eq!(security.of(Role::Client), client);
-        assert_eq!(security.of(Role::Public), Tls::default());
+        assert_eq!(security.of(TlsRole::Client), client);
+        assert_eq!(security.of(TlsRole::Public), TlsConfig::default());
     }
 
     #[test]
-    fn a_discovery_service_has_authorities_of_its_own() {
+    fn discovery_service_has_its_own_ca() {
         let security = read(&[("discovery-ca-file", "d"), ("trusted-ca-file", "a")]).unwrap();
-        let public = Tls { authorities: Some("d".into()), ..Tls::default() };
-        assert_eq!(security.of(Role::Public), public);
+        let public = TlsConfig { authorities: Some("d".into()), ..TlsConfig::default() };
+        assert_eq!(security.of(TlsRole::Public), public);
     }
 
     #[test]
-    fn the_authorities_of_2_0_demand_certificates_by_themselves() {
+    fn legacy_ca_file_requires_client_certificates() {
         let old = read(&[("ca-file", "a")]).unwrap().client;
         assert_eq!((old.authorities.as_deref(), old.demand), (Some("a"), true));
         let new = read(&[("trusted-ca-file", "a")]).unwrap().client;
@@ -339,18 +348,18 @@ mod tests {
     }
 
     #[test]
-    fn flags_that_keep_people_out_demand_a_certificate() {
+    fn restricting_flags_require_a_certificate() {
         for (flag, allowed) in [
-            ("client-crl-file", Allowed::All),
-            ("client-cert-allowed-hostname", Allowed::Host("x".into())),
+            ("client-crl-file", AllowedCerts::All),
+            ("client-cert-allowed-hostname", AllowedCerts::Host("x".into())),
         ] {
             let client = read(&[(flag, "x"), ("trusted-ca-file", "a")]).unwrap().client;
             assert_eq!((client.demand, client.allowed), (true, allowed), "{flag}");
         }
         for (flag, allowed) in [
-            ("peer-crl-file", Allowed::All),
-            ("peer-cert-allowed-hostname", Allowed::Host("x".into())),
-            ("peer-cert-allowed-cn", Allowed::CommonName("x".into())),
+            ("peer-crl-file", AllowedCerts::All),
+            ("peer-cert-allowed-hostname", AllowedCerts::Host("x".into())),
+            ("peer-cert-allowed-cn", AllowedCerts::CommonName("x".into())),
         ] {
             let peer = read(&[(flag, "x"), ("peer-trusted-ca-file", "a")]).unwrap().peer;
             assert_eq!((peer.demand, peer.allowed), (true, allowed), "{flag}");
@@ -363,7 +372,7 @@ mod tests {
     }
 
     #[test]
-    fn cipher_suites_have_the_names_of_go() {
+    fn cipher_suites_use_go_names() {
         let list = "TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384, TLS_AES_128_GCM_SHA256";
         let suites = read(&[("cipher-suites", list)]).unwrap().suites;
         assert_eq!((suites.rank(0xc030), suites.rank(0xc02f)), (Some(1), None));
@@ -374,7 +383,7 @@ mod tests {
     }
 
     #[test]
-    fn what_makes_no_sense_alone_is_refused() {
+    fn flag_without_its_counterpart_is_refused() {
         for (flags, message) in [
             (&[("cert-file", "c")][..], "-cert-file and -key-file must be set together"),
             (&[("peer-key-file", "k")], "-peer-key-file and -peer-cert-file must be set together"),
@@ -402,7 +411,7 @@ mod tests {
     }
 
     #[test]
-    fn a_certificate_that_is_not_used_is_noticed() {
+    fn unused_certificate_is_reported() {
         let security = read(&[("cert-file", "c"), ("key-file", "k")]).unwrap();
         let (peer, client) = (urls("http://a:1"), urls("http://a:2,https://a:3"));
         let unused: alloc::vec::Vec<_> = security.unused(&peer, &client).collect();
@@ -435,7 +444,7 @@ mod tests {
         let (min, max) = ("tls-min-version", "tls-max-version");
         let allowed = |flags: &[(&str, &str)]| {
             let suites = read(flags).ok()?.suites;
-            Some([Version::Tls12, Version::Tls13].map(|version| suites.allows(version)))
+            Some([TlsVersion::Tls12, TlsVersion::Tls13].map(|version| suites.allows(version)))
         };
         assert_eq!(allowed(&[(min, "TLS1.2"), (max, "TLS1.3")]), Some([true, true]));
         assert_eq!(allowed(&[(min, "TLS1.3")]), Some([false, true]));

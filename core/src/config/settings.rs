@@ -7,11 +7,11 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
-use super::copied::{self, Reading};
 use super::grammar::Grammar;
+use super::sanitize::{self, Sanitized};
 use super::{Flag, flags};
 use crate::base::secret::{Secret, redact};
-use crate::entry::veil::Veil;
+use crate::state::entry::redactor::Redactor;
 use crate::storage::provenance::Provenance;
 
 /// The given values of the flags as text, and where each was given. It matters whether a value was
@@ -22,14 +22,14 @@ use crate::storage::provenance::Provenance;
 /// [`Settings::expose`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Settings {
-    given: BTreeMap<String, Given>,
+    given: BTreeMap<String, GivenValue>,
     /// The whole text of the values that are redacted in `given`.
     #[serde(skip)]
     secrets: BTreeMap<String, Secret>,
     /// The original text of the values from which characters were removed.
-    written: BTreeMap<String, String>,
+    originals: BTreeMap<String, String>,
     /// For each value that can be read in two ways, the character that is in doubt.
-    doubts: BTreeMap<String, char>,
+    ambiguities: BTreeMap<String, char>,
     etcd_dir: Option<String>,
     memory: Option<u64>,
     disk: Option<u64>,
@@ -40,16 +40,16 @@ pub struct Settings {
 
 /// A value that was given.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Given {
-    /// As it was written, or as it was meant after [`Settings::read_as_meant`].
+pub struct GivenValue {
+    /// As it was written, or as it was meant after [`Settings::sanitize`].
     pub text: String,
     /// Where it was written.
-    pub source: Source,
+    pub source: ValueSource,
 }
 
 /// Where a value was given.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Source {
+pub enum ValueSource {
     /// On the command line.
     Flag,
     /// In the environment.
@@ -67,8 +67,8 @@ impl Settings {
         Self {
             given: BTreeMap::new(),
             secrets: BTreeMap::new(),
-            written: BTreeMap::new(),
-            doubts: BTreeMap::new(),
+            originals: BTreeMap::new(),
+            ambiguities: BTreeMap::new(),
             etcd_dir: None,
             literal_dir: None,
             memory: None,
@@ -81,16 +81,16 @@ impl Settings {
     /// line.
     #[must_use]
     pub fn flag(mut self, flag: &str, value: impl Into<String>) -> Self {
-        self.set(flag, Given { text: value.into(), source: Source::Flag });
+        self.set(flag, GivenValue { text: value.into(), source: ValueSource::Flag });
         self
     }
 
     /// Sets a value. The last one wins.
-    pub fn set(&mut self, flag: &str, mut given: Given) {
+    pub fn set(&mut self, flag: &str, mut given: GivenValue) {
         self.secrets.remove(flag);
-        let shown = redacted(flag, &given.text);
-        if shown != given.text {
-            let whole = core::mem::replace(&mut given.text, shown);
+        let printable = redacted(flag, &given.text);
+        if printable != given.text {
+            let whole = core::mem::replace(&mut given.text, printable);
             self.secrets.insert(flag.into(), Secret::new(whole));
         }
         self.given.insert(flag.into(), given);
@@ -110,7 +110,7 @@ impl Settings {
     }
 
     /// What was given for a flag.
-    pub fn given(&self, flag: &str) -> Option<&Given> {
+    pub fn given(&self, flag: &str) -> Option<&GivenValue> {
         self.given.get(flag)
     }
 
@@ -120,22 +120,22 @@ impl Settings {
     }
 
     /// Replaces the token in the URL of a discovery service by letters.
-    pub(crate) fn cover(&mut self, veil: &Veil) {
+    pub(crate) fn redact(&mut self, redactor: &Redactor) {
         self.secrets.clear();
         for given in [
             self.given.get_mut("discovery").map(|given| &mut given.text),
-            self.written.get_mut("discovery"),
+            self.originals.get_mut("discovery"),
         ] {
             let Some(url) = given else { continue };
             let from = url.trim_end_matches('/').rfind('/').map_or(0, |slash| slash + 1);
-            let token = veil.letters(&url.as_bytes()[from..]);
+            let token = redactor.letters(&url.as_bytes()[from..]);
             url.truncate(from);
             url.extend(token.into_iter().map(char::from));
         }
     }
 
     /// All flags that were given, in the order of their names.
-    pub fn iter(&self) -> impl Iterator<Item = (&str, &Given)> {
+    pub fn iter(&self) -> impl Iterator<Item = (&str, &GivenValue)> {
         self.given.iter().map(|(flag, given)| (flag.as_str(), given))
     }
 
@@ -193,27 +193,29 @@ impl Settings {
     /// like that were copied with it, and with known words in their usual case. An empty value is
     /// ignored, unless it is on the command line and the flag has a default or lists members.
     /// Returns a line for the log if characters were removed.
-    pub fn read_as_meant(&mut self) -> Option<String> {
-        let mut places = Vec::new();
+    pub fn sanitize(&mut self) -> Option<String> {
+        let mut locations = Vec::new();
         let mut characters = Vec::new();
         self.restore_secrets();
         for (name, given) in &mut self.given {
             let Some(flag) = flags::find(name) else { continue };
-            match copied::read(flag.grammar, &given.text, given.source) {
-                Reading::Literal => {}
-                Reading::Doubtful(doubt) => drop(self.doubts.insert(name.clone(), doubt)),
-                Reading::Meant(meant) => {
-                    let text = core::mem::replace(&mut given.text, meant);
-                    let kept = copied::strange(&given.text);
-                    let left_away: Vec<char> = copied::strange(&text)
+            match sanitize::clean(flag.grammar, &given.text, given.source) {
+                Sanitized::Unchanged => {}
+                Sanitized::Ambiguous(ambiguous) => {
+                    self.ambiguities.insert(name.clone(), ambiguous);
+                }
+                Sanitized::Cleaned(cleaned) => {
+                    let text = core::mem::replace(&mut given.text, cleaned);
+                    let retained = sanitize::suspicious_chars(&given.text);
+                    let removed: Vec<char> = sanitize::suspicious_chars(&text)
                         .into_iter()
-                        .filter(|strange| !kept.contains(strange))
+                        .filter(|c| !retained.contains(c))
                         .collect();
-                    if !left_away.is_empty() {
-                        places.push(written(name, given.source));
+                    if !removed.is_empty() {
+                        locations.push(display_name(name, given.source));
                     }
-                    characters.extend(left_away);
-                    self.written.insert(name.clone(), redacted(name, &text));
+                    characters.extend(removed);
+                    self.originals.insert(name.clone(), redacted(name, &text));
                 }
             }
         }
@@ -224,20 +226,20 @@ impl Settings {
         // not make this member a cluster of its own.
         let by_default = |flag: &Flag| flag.default.is_empty() && flag.grammar != Grammar::Members;
         self.given.retain(|name, given| {
-            let says_nothing =
-                given.source != Source::Flag || flags::find(name).is_some_and(by_default);
-            !(given.text.is_empty() && says_nothing)
+            let means_unset =
+                given.source != ValueSource::Flag || flags::find(name).is_some_and(by_default);
+            !(given.text.is_empty() && means_unset)
         });
         characters.sort_unstable();
         characters.dedup();
-        let names: Vec<String> = characters.into_iter().map(copied::named).collect();
-        (!places.is_empty())
-            .then(|| format!("{} read without {}", places.join(", "), names.join(", ")))
+        let names: Vec<String> = characters.into_iter().map(sanitize::describe_char).collect();
+        (!locations.is_empty())
+            .then(|| format!("{} read without {}", locations.join(", "), names.join(", ")))
     }
 
     /// The character that is in doubt if the value of a flag can be read in two ways.
-    pub(super) fn doubt(&self, flag: &str) -> Option<char> {
-        self.doubts.get(flag).copied()
+    pub(super) fn ambiguous_char(&self, flag: &str) -> Option<char> {
+        self.ambiguities.get(flag).copied()
     }
 
     /// The data directory that the values name if they are read literally; `None` if that is the
@@ -245,8 +247,8 @@ impl Settings {
     /// there. The shell checks whether it exists.
     pub fn literal_dir(&self) -> Option<String> {
         let given = |flag: &str| self.text(flag).filter(|text| !text.is_empty());
-        match (given("data-dir"), self.written.get("data-dir"), self.written.get("name")) {
-            (Some(_), Some(written), _) => Some(written.clone()),
+        match (given("data-dir"), self.originals.get("data-dir"), self.originals.get("name")) {
+            (Some(_), Some(original), _) => Some(original.clone()),
             (None, _, Some(name)) => Some(format!("{name}.quorate")),
             _ => None,
         }
@@ -280,15 +282,15 @@ fn redacted(flag: &str, text: &str) -> String {
 }
 
 /// The environment variable of a flag: `ETCD_INITIAL_CLUSTER`.
-pub fn variable(flag: &str) -> String {
+pub fn variable_name(flag: &str) -> String {
     format!("ETCD_{}", flag.to_ascii_uppercase().replace('-', "_"))
 }
 
 /// The name under which a value was written: `-name` or `ETCD_NAME`.
-pub(super) fn written(flag: &str, source: Source) -> String {
+pub(super) fn display_name(flag: &str, source: ValueSource) -> String {
     match source {
-        Source::Flag => format!("-{flag}"),
-        Source::Environment => variable(flag),
-        Source::File { line } => format!("{flag} in line {line} of the configuration file"),
+        ValueSource::Flag => format!("-{flag}"),
+        ValueSource::Environment => variable_name(flag),
+        ValueSource::File { line } => format!("{flag} in line {line} of the configuration file"),
     }
 }

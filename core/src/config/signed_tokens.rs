@@ -6,16 +6,16 @@ use alloc::string::String;
 
 use super::grammar;
 use crate::base::time::Duration;
-use crate::users::signed::{Algorithm, Family, Terms};
+use crate::state::v3::auth::jwt::{JwtAlgorithm, JwtOptions, KeyFamily};
 
 /// How long a token is valid by default, as in etcd.
-const TTL: Duration = Duration::from_secs(300);
+const DEFAULT_TTL: Duration = Duration::from_secs(300);
 
 /// The options of `-auth-token jwt,…`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct SignedTokens {
+pub struct JwtConfig {
     /// `sign-method`
-    pub algorithm: Algorithm,
+    pub algorithm: JwtAlgorithm,
     /// `pub-key`: the file with the key that verifies.
     pub public_key: Option<String>,
     /// `priv-key`: the file with the key that signs.
@@ -24,7 +24,7 @@ pub struct SignedTokens {
     pub ttl: Duration,
 }
 
-impl SignedTokens {
+impl JwtConfig {
     /// Reads the value of the flag. `None` stands for simple tokens, which need no keys.
     ///
     /// # Errors
@@ -55,25 +55,25 @@ impl SignedTokens {
             }
         }
         let method = method.ok_or("sign-method is missing")?;
-        let algorithm = Algorithm::named(&method).ok_or_else(|| {
+        let algorithm = JwtAlgorithm::named(&method).ok_or_else(|| {
             format!("sign-method {method:?} is none of RS, PS, ES and HS with 256, 384 or 512")
         })?;
-        if private_key.is_none() && (algorithm.family == Family::Hmac || public_key.is_none()) {
+        if private_key.is_none() && (algorithm.family == KeyFamily::Hmac || public_key.is_none()) {
             return Err("priv-key is missing".to_owned());
         }
-        let ttl = ttl.map_or(Ok(TTL), |ttl| lifetime(&ttl))?;
+        let ttl = ttl.map_or(Ok(DEFAULT_TTL), |ttl| parse_ttl(&ttl))?;
         Ok(Some(Self { algorithm, public_key, private_key, ttl }))
     }
 
     /// How this member makes tokens.
-    pub fn terms(&self) -> Terms {
+    pub fn terms(&self) -> JwtOptions {
         let Self { algorithm, ttl, ref private_key, .. } = *self;
-        Terms { algorithm, ttl, issues: private_key.is_some() }
+        JwtOptions { algorithm, ttl, issues: private_key.is_some() }
     }
 }
 
 /// Tokens expire at whole seconds.
-fn lifetime(ttl: &str) -> Result<Duration, String> {
+fn parse_ttl(ttl: &str) -> Result<Duration, String> {
     let has_unit = ttl.ends_with(|last: char| last.is_ascii_alphabetic());
     match grammar::duration(ttl) {
         Ok(ttl) if has_unit && ttl >= Duration::from_secs(1) => Ok(ttl),
@@ -86,23 +86,23 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_options_are_those_of_etcd() {
+    fn jwt_options_match_etcd() {
         for simple in ["simple", "", "Simple", "simple,x=y"] {
-            assert_eq!(SignedTokens::parse(simple), Ok(None), "{simple}");
+            assert_eq!(JwtConfig::parse(simple), Ok(None), "{simple}");
         }
         let given = "jwt,pub-key=/k/a.pem,priv-key=/k/a=b.key,sign-method=RS256,ttl=10m";
-        let read = SignedTokens::parse(given).unwrap().unwrap();
+        let read = JwtConfig::parse(given).unwrap().unwrap();
         assert_eq!(read.algorithm.name(), "RS256");
         assert_eq!(read.public_key.as_deref(), Some("/k/a.pem"));
         assert_eq!(read.private_key.as_deref(), Some("/k/a=b.key"));
         assert_eq!(read.ttl, Duration::from_secs(600));
-        let read = SignedTokens::parse(" JWT , Sign-Method = es384, pub-key=a ").unwrap().unwrap();
-        assert_eq!((read.ttl, read.terms().issues), (TTL, false));
-        assert!(SignedTokens::parse("jwt,sign-method=HS512,priv-key=a").unwrap().is_some());
+        let read = JwtConfig::parse(" JWT , Sign-Method = es384, pub-key=a ").unwrap().unwrap();
+        assert_eq!((read.ttl, read.terms().issues), (DEFAULT_TTL, false));
+        assert!(JwtConfig::parse("jwt,sign-method=HS512,priv-key=a").unwrap().is_some());
     }
 
     #[test]
-    fn what_is_wrong_is_named() {
+    fn invalid_option_is_named_in_the_error() {
         for (value, cause) in [
             ("jwd", "\"jwd\" is neither simple nor jwt"),
             ("jwt", "sign-method is missing"),
@@ -115,7 +115,7 @@ mod tests {
             ("jwt,sign-method=HS256,priv-key=a,ttl=300", "ttl \"300\" is no duration"),
             ("jwt,sign-method=HS256,priv-key=a,ttl=0s", "ttl \"0s\" is no duration"),
         ] {
-            let error = SignedTokens::parse(value).unwrap_err();
+            let error = JwtConfig::parse(value).unwrap_err();
             assert!(error.starts_with(cause), "{value}: {error}");
         }
     }

@@ -7,11 +7,11 @@ use serde::{Deserialize, Serialize};
 use super::{Settings, grammar};
 
 /// The newest snapshot, and the one before it in case the newest cannot be read.
-const SNAPSHOTS_MIN: usize = 2;
+const MIN_SNAPSHOTS: usize = 2;
 
 /// The settings for storage, except the data directory.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Storage {
+pub struct StorageConfig {
     /// `-wal-dir`, if the log is outside the data directory. This is for messages and for the
     /// record of the place: disk operations always use [`wal::DIR`](crate::storage::wal::DIR).
     pub wal_dir: Option<String>,
@@ -24,7 +24,7 @@ pub struct Storage {
     pub quota: Option<u64>,
 }
 
-impl Storage {
+impl StorageConfig {
     /// Reads the flags. Each value must have been checked before.
     pub(super) fn read(settings: &Settings) -> Self {
         let count = |flag: &str| match grammar::number(&settings.value(flag)) {
@@ -36,39 +36,39 @@ impl Storage {
         let quota = grammar::integer(&settings.value("quota-backend-bytes")).unwrap_or_default();
         Self {
             wal_dir: Some(settings.value("wal-dir")).filter(|dir| !dir.is_empty()),
-            snapshots: count("max-snapshots").max(SNAPSHOTS_MIN),
+            snapshots: count("max-snapshots").max(MIN_SNAPSHOTS),
             segments: count("max-wals"),
-            quota: limit(quota, settings.memory(), settings.disk()),
+            quota: quota_bytes(quota, settings.memory(), settings.disk()),
         }
     }
 }
 
-impl Default for Storage {
+impl Default for StorageConfig {
     fn default() -> Self {
         Self::read(&Settings::new())
     }
 }
 
 /// The limit if the machine's memory is unknown: etcd's default.
-const UNKNOWN: u64 = 2 << 30;
+const FALLBACK_QUOTA: u64 = 2 << 30;
 
 /// If no limit is given, the store may take the disk or the memory divided by this, whichever is more.
 /// The rest is for the log, for data that a compaction has not freed yet, and for a snapshot that is
 /// being received.
-const PART: u64 = 4;
+const QUOTA_DIVISOR: u64 = 4;
 
 /// The most that the size of the disk allows by default. Each segment is a memory mapping, twice during a
 /// transfer, and Linux gives a process 65,530 of them (`vm.max_map_count`).
-const OF_DISK_MAX: u64 = 64 << 30;
+const MAX_DISK_QUOTA: u64 = 64 << 30;
 
 /// The limit in bytes for a value of `-quota-backend-bytes`, if this process may use `memory` bytes, and
 /// its file system has `disk` bytes; `None` for no limit.
-fn limit(given: i64, memory: Option<u64>, disk: Option<u64>) -> Option<u64> {
+fn quota_bytes(given: i64, memory: Option<u64>, disk: Option<u64>) -> Option<u64> {
     match given {
         // If the memory is unknown, only this limit keeps the index from outgrowing it.
         0 => {
-            let of_disk = (disk.unwrap_or(0) / PART).min(OF_DISK_MAX);
-            Some(memory.map_or(UNKNOWN, |memory| of_disk.max(memory / PART)))
+            let disk_quota = (disk.unwrap_or(0) / QUOTA_DIVISOR).min(MAX_DISK_QUOTA);
+            Some(memory.map_or(FALLBACK_QUOTA, |memory| disk_quota.max(memory / QUOTA_DIVISOR)))
         }
         _ => u64::try_from(given).ok(),
     }
@@ -79,14 +79,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_limit_follows_from_the_flag_and_the_machine() {
+    fn quota_follows_the_flag_or_the_machine() {
         let (memory, disk) = (Some(16 << 30), Some(100 << 30));
-        assert_eq!(limit(0, memory, disk), Some(25 << 30));
-        assert_eq!(limit(0, memory, Some(1 << 30)), Some(4 << 30));
-        assert_eq!(limit(0, memory, Some(2 << 40)), Some(64 << 30));
-        assert_eq!(limit(0, memory, None), Some(4 << 30));
-        assert_eq!(limit(0, None, disk), Some(2 << 30));
-        assert_eq!(limit(1000, memory, disk), Some(1000));
-        assert_eq!(limit(-1, memory, disk), None);
+        assert_eq!(quota_bytes(0, memory, disk), Some(25 << 30));
+        assert_eq!(quota_bytes(0, memory, Some(1 << 30)), Some(4 << 30));
+        assert_eq!(quota_bytes(0, memory, Some(2 << 40)), Some(64 << 30));
+        assert_eq!(quota_bytes(0, memory, None), Some(4 << 30));
+        assert_eq!(quota_bytes(0, None, disk), Some(2 << 30));
+        assert_eq!(quota_bytes(1000, memory, disk), Some(1000));
+        assert_eq!(quota_bytes(-1, memory, disk), None);
     }
 }

@@ -4,21 +4,21 @@ use alloc::vec::Vec;
 
 /// If one word begins with the other, they match only if the shorter one has at least this many
 /// letters.
-const BEGINNING: usize = 4;
+const MIN_PREFIX_LEN: usize = 4;
 
 /// The word of `known` that is most similar to `word`, if one is similar enough.
 pub fn closest<'a>(word: &str, known: impl Iterator<Item = &'a str>) -> Option<&'a str> {
-    let plain = |text: &str| text.to_ascii_lowercase().replace(['_', ' '], "-");
-    let word = plain(word);
+    let normalize = |text: &str| text.to_ascii_lowercase().replace(['_', ' '], "-");
+    let word = normalize(word);
     let length = word.chars().count();
     let allowed = length / 4;
     let rank = |other: &str| {
-        let other = plain(other);
+        let other = normalize(other);
         let distance = distance(&word, &other);
-        let begins = other.starts_with(&word) || word.starts_with(&other);
+        let is_prefix = other.starts_with(&word) || word.starts_with(&other);
         match distance {
             _ if distance <= allowed => Some(distance),
-            _ if begins && length.min(other.len()) >= BEGINNING => Some(distance),
+            _ if is_prefix && length.min(other.len()) >= MIN_PREFIX_LEN => Some(distance),
             _ => None,
         }
     };
@@ -55,7 +55,7 @@ mod tests {
     use crate::config::flags;
 
     #[test]
-    fn distances() {
+    fn edit_distance_counts_a_swap_as_one() {
         for (a, b, expected) in
             [("", "", 0), ("", "ab", 2), ("ab", "ba", 1), ("abc", "ac", 1), ("name", "game", 1)]
         {
@@ -64,9 +64,9 @@ mod tests {
     }
 
     #[test]
-    fn what_is_alike_is_meant() {
+    fn closest_flag_is_suggested() {
         let flag = |word| closest(word, flags::all().map(|flag| flag.name));
-        for (word, meant) in [
+        for (word, expected) in [
             ("inital-cluster", Some("initial-cluster")),
             ("listen-client-url", Some("listen-client-urls")),
             ("data_dir", Some("data-dir")),
@@ -78,7 +78,7 @@ mod tests {
             ("x", None),
             ("", None),
         ] {
-            assert_eq!(flag(word), meant, "{word}");
+            assert_eq!(flag(word), expected, "{word}");
         }
     }
 }

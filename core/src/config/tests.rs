@@ -9,7 +9,7 @@ use std::vec::Vec;
 use super::grammar::Grammar;
 use super::*;
 use crate::base::error::Refusal;
-use crate::discovery::Token;
+use crate::discovery::DiscoveryToken;
 
 fn validate(settings: Settings) -> Result<Config, Refusal> {
     Config::validate(settings, [0; 32])
@@ -29,9 +29,9 @@ fn flag(flag: &str, value: &str) -> Settings {
     Settings::default().flag(flag, value)
 }
 
-fn variable_of(flag: &str, value: &str) -> Settings {
+fn from_env(flag: &str, value: &str) -> Settings {
     let mut settings = Settings::default();
-    settings.set(flag, Given { text: value.into(), source: Source::Environment });
+    settings.set(flag, GivenValue { text: value.into(), source: ValueSource::Environment });
     settings
 }
 
@@ -40,14 +40,14 @@ fn texts(urls: &[Url]) -> Vec<&str> {
 }
 
 #[test]
-fn without_a_flag_the_member_is_a_cluster_of_its_own() {
+fn defaults_form_a_single_member_cluster() {
     let config = Config::validate(Settings::default(), [7; 32]).unwrap();
     assert_eq!(config.name, "default");
     assert_eq!(config.data_dir, "default.quorate");
     assert_eq!(texts(&config.listen_peer_urls), ["http://localhost:2380"]);
     assert_eq!(texts(&config.listen_client_urls), ["http://localhost:2379"]);
     assert_eq!(texts(&config.advertise_client_urls), ["http://localhost:2379"]);
-    assert!(config.proxying.mode == Mode::Off && !config.force_new_cluster);
+    assert!(config.proxying.mode == ProxyMode::Off && !config.force_new_cluster);
     assert_eq!(config.heartbeat_interval, Duration::from_millis(100));
     assert_eq!(config.election_timeout, Duration::from_secs(1));
     assert_eq!(config.snapshot_count, 10_000);
@@ -55,13 +55,13 @@ fn without_a_flag_the_member_is_a_cluster_of_its_own() {
     assert_eq!(config.wal_segment_bytes, 64 << 20);
     assert_eq!(config.entropy, [7; 32]);
     let bootstrap = config.bootstrap().unwrap();
-    assert_eq!(bootstrap.members, Members::New("default=http://localhost:2380".into()));
+    assert_eq!(bootstrap.members, MemberSource::New("default=http://localhost:2380".into()));
     assert_eq!(texts(&bootstrap.advertise_peer_urls), ["http://localhost:2380"]);
-    assert_eq!((bootstrap.token.as_str(), bootstrap.form), ("etcd-cluster", Form::Unanimous));
+    assert_eq!((bootstrap.token.as_str(), bootstrap.form), ("etcd-cluster", FormPolicy::Unanimous));
 }
 
 #[test]
-fn every_flag_is_defined_once_and_whole() {
+fn every_flag_is_unique_with_help_and_a_valid_default() {
     let mut names: Vec<&str> = flags::all().map(|flag| flag.name).collect();
     let count = names.len();
     names.sort_unstable();
@@ -70,31 +70,35 @@ fn every_flag_is_defined_once_and_whole() {
     for flag in flags::all() {
         let name = flag.name;
         assert!(flag.help.ends_with('.'), "{name}");
-        let asks_nothing = flag.default.is_empty() || flag.scope == Scope::Program;
-        assert!(asks_nothing || flag.grammar.check(flag.default).is_ok(), "default of {name}");
+        let is_inert = flag.default.is_empty() || flag.scope == Scope::Program;
+        assert!(is_inert || flag.grammar.check(flag.default).is_ok(), "default of {name}");
         // An explicit default changes nothing, even for a missing feature.
-        if !asks_nothing
+        if !is_inert
             && matches!(flag.scope, Scope::Always | Scope::Missing { .. } | Scope::NoEffect { .. })
         {
-            assert_eq!(message(self::flag(name, flag.default)).replace(CLIENTS, ""), "", "{name}");
+            assert_eq!(
+                message(self::flag(name, flag.default)).replace(ADVERTISE_REQUIRED, ""),
+                "",
+                "{name}"
+            );
         }
     }
 }
 
-const CLIENTS: &str = "error verifying flags, -advertise-client-urls is required when \
+const ADVERTISE_REQUIRED: &str = "error verifying flags, -advertise-client-urls is required when \
                        -listen-client-urls is set explicitly";
 
 #[test]
-fn flags_that_do_not_exist_are_errors_of_syntax() {
+fn unknown_flag_is_a_syntax_error() {
     let refusal = validate(flag("no-such-flag", "1")).unwrap_err();
     assert_eq!(refusal.message, "flag provided but not defined: -no-such-flag");
     assert_eq!(refusal.code(), 2);
 }
 
 #[test]
-fn explicit_client_listeners_demand_explicit_client_urls() {
+fn listen_client_urls_require_advertise_client_urls() {
     let settings = flag("listen-client-urls", "http://10.0.1.10:2379");
-    assert_eq!(message(settings.clone()), CLIENTS);
+    assert_eq!(message(settings.clone()), ADVERTISE_REQUIRED);
     for (other, value) in [
         ("advertise-client-urls", "http://10.0.1.10:2379"),
         ("addr", "10.0.1.10:2379"),
@@ -104,12 +108,12 @@ fn explicit_client_listeners_demand_explicit_client_urls() {
         assert_eq!(message(settings.clone().flag(other, value)), "", "{other}");
     }
     let settings = settings.flag("discovery", "http://d/t").flag("discovery-fallback", "exit");
-    assert_eq!(message(settings), CLIENTS);
-    assert_eq!(message(variable_of("listen-client-urls", "http://h:1")), CLIENTS);
+    assert_eq!(message(settings), ADVERTISE_REQUIRED);
+    assert_eq!(message(from_env("listen-client-urls", "http://h:1")), ADVERTISE_REQUIRED);
 }
 
 #[test]
-fn timers_are_held_within_their_bounds() {
+fn heartbeat_and_election_timeout_are_bounded() {
     let timers = |heartbeat: &str, election: &str| {
         message(flag("heartbeat-interval", heartbeat).flag("election-timeout", election))
     };
@@ -131,7 +135,7 @@ fn timers_are_held_within_their_bounds() {
 }
 
 #[test]
-fn an_address_is_listened_on_once() {
+fn duplicate_listen_address_is_refused() {
     let listen = |peer: &str, client: &str| {
         message(
             flag("listen-peer-urls", peer)
@@ -148,27 +152,27 @@ fn an_address_is_listened_on_once() {
 }
 
 #[test]
-fn a_name_is_not_empty() {
+fn empty_name_is_refused() {
     assert!(message(flag("name", "")).ends_with("-name must not be empty"));
 }
 
 /// Users have these flags in unit files and variables, often with etcd's own defaults.
 #[test]
-fn every_flag_of_etcd_is_known_and_its_default_is_taken() {
+fn every_etcd_flag_is_accepted_with_its_default() {
     let table = include_str!("tests/etcd-flags.tsv");
     for line in table.lines().filter(|line| !line.starts_with('#')) {
         let mut columns = line.split('\t');
         let name = columns.next().unwrap();
         let known = flags::find(name).unwrap_or_else(|| panic!("-{name} is unknown"));
-        let there = |default: &&str| *default != "-" && known.scope != Scope::Gone;
-        for default in columns.filter(there) {
+        let is_present = |default: &&str| *default != "-" && known.scope != Scope::Gone;
+        for default in columns.filter(is_present) {
             let default = default.trim_matches('\'');
-            for source in [Source::Flag, Source::Environment] {
+            for source in [ValueSource::Flag, ValueSource::Environment] {
                 let mut settings = Settings::new();
-                settings.set(name, Given { text: default.into(), source });
-                assert_eq!(settings.read_as_meant(), None, "{name}");
-                let judged = validate(settings).and_then(|config| config.bootstrap());
-                let refused = judged.err().filter(|refusal| refusal.message != CLIENTS);
+                settings.set(name, GivenValue { text: default.into(), source });
+                assert_eq!(settings.sanitize(), None, "{name}");
+                let result = validate(settings).and_then(|config| config.bootstrap());
+                let refused = result.err().filter(|refusal| refusal.message != ADVERTISE_REQUIRED);
                 assert_eq!(refused, None, "{name}={default}");
             }
         }
@@ -180,13 +184,13 @@ fn every_flag_of_etcd_is_known_and_its_default_is_taken() {
 fn flags_of_missing_features_are_refused_by_name() {
     for flag in flags::all() {
         let Scope::Missing { feature, inert } = flag.scope else { continue };
-        let asking = match flag.grammar {
+        let active = match flag.grammar {
             Grammar::Bool => "true",
             Grammar::Number => "7",
             _ => "x",
         };
         let expected = std::format!("{feature} is not supported by this version");
-        assert_eq!(message(self::flag(flag.name, asking)), expected, "{}", flag.name);
+        assert_eq!(message(self::flag(flag.name, active)), expected, "{}", flag.name);
         for value in inert {
             assert_eq!(message(self::flag(flag.name, value)), "", "{} {value}", flag.name);
         }
@@ -201,17 +205,18 @@ fn flags_of_missing_features_are_refused_by_name() {
 }
 
 #[test]
-fn of_several_wrong_values_the_command_line_is_told_first() {
-    let mut settings = variable_of("election-timeout", "x").flag("proxy", "q");
+fn command_line_error_is_reported_first() {
+    let mut settings = from_env("election-timeout", "x").flag("proxy", "q");
     assert!(message(settings.clone()).contains("-proxy"));
-    settings = variable_of("proxy", "q");
-    settings.set("election-timeout", Given { text: "x".into(), source: Source::Environment });
+    settings = from_env("proxy", "q");
+    settings
+        .set("election-timeout", GivenValue { text: "x".into(), source: ValueSource::Environment });
     assert_eq!(message(settings), "invalid value \"q\" for ETCD_PROXY: invalid value");
 }
 
 #[test]
-fn origins_are_told_apart() {
-    let settings = variable_of("name", "n").flag("peer-addr", "10.0.1.10:7001");
+fn effective_value_reports_its_origin() {
+    let settings = from_env("name", "n").flag("peer-addr", "10.0.1.10:7001");
     let table = [
         ("name", "n", Origin::Environment),
         ("peer-addr", "10.0.1.10:7001", Origin::Flag),
@@ -231,7 +236,7 @@ fn origins_are_told_apart() {
 }
 
 #[test]
-fn the_directory_of_etcd_is_looked_for_where_none_is_given() {
+fn etcd_dir_is_probed_only_without_data_dir() {
     assert_eq!(Settings::default().etcd_dir().as_deref(), Some("default.etcd"));
     assert_eq!(flag("name", "n").etcd_dir().as_deref(), Some("n.etcd"));
     assert_eq!(flag("data-dir", "").etcd_dir().as_deref(), Some("default.etcd"));

@@ -3,22 +3,22 @@
 use serde::{Deserialize, Serialize};
 
 use super::{Settings, grammar};
-use crate::auth::password::{COST, COST_MAX, COST_MIN};
 use crate::base::time::Duration;
+use crate::state::v2::auth::password::{COST_MAX, COST_MIN, DEFAULT_COST};
 
-/// etcd's default for [`V3::request_bytes`].
-const REQUEST_BYTES: usize = 3 << 19;
-/// etcd's default for [`V3::session_ttl`], which it also takes for 0.
-const SESSION_TTL: Duration = Duration::from_secs(300);
-/// The shortest [`V3::progress_interval`], as in etcd.
-const PROGRESS_MIN: Duration = Duration::from_millis(100);
-/// The name of the flag for [`V3::progress_interval`] since etcd 3.6.
-const PROGRESS: &str = "watch-progress-notify-interval";
+/// etcd's default for [`V3Config::request_bytes`].
+const DEFAULT_REQUEST_BYTES: usize = 3 << 19;
+/// etcd's default for [`V3Config::session_ttl`], which it also takes for 0.
+const DEFAULT_SESSION_TTL: Duration = Duration::from_secs(300);
+/// The shortest [`V3Config::progress_interval`], as in etcd.
+const MIN_PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
+/// The name of the flag for [`V3Config::progress_interval`] since etcd 3.6.
+const PROGRESS_FLAG: &str = "watch-progress-notify-interval";
 const HOUR: Duration = Duration::from_secs(3600);
 
 /// The flags of the v3 API that have an effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct V3 {
+pub struct V3Config {
     /// `-max-request-bytes`: bytes that a write may have in the log.
     pub request_bytes: usize,
     /// `-max-txn-ops`: operations in each list of a transaction.
@@ -30,12 +30,12 @@ pub struct V3 {
     /// `-bcrypt-cost`: the cost of the hashes of new passwords.
     pub password_cost: u32,
     /// `-auto-compaction-mode` and `-auto-compaction-retention`
-    pub history: History,
+    pub history: Retention,
 }
 
 /// How much history of the v3 keys the cluster keeps by itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum History {
+pub enum Retention {
     /// All of it, until a client compacts it.
     All,
     /// What was the case within this time.
@@ -44,12 +44,12 @@ pub enum History {
     Revisions(i64),
 }
 
-impl V3 {
+impl V3Config {
     /// Reads the flags. Each value must have been checked before.
     pub(super) fn read(settings: &Settings) -> Self {
         let number = |flag| grammar::number(&settings.value(flag)).unwrap_or_default();
         let count = |flag| usize::try_from(number(flag)).unwrap_or(usize::MAX);
-        let progress = match settings.value(PROGRESS) {
+        let progress = match settings.value(PROGRESS_FLAG) {
             unset if unset.is_empty() => {
                 settings.value("experimental-watch-progress-notify-interval")
             }
@@ -57,19 +57,21 @@ impl V3 {
         };
         Self {
             request_bytes: match count("max-request-bytes") {
-                0 => REQUEST_BYTES,
+                0 => DEFAULT_REQUEST_BYTES,
                 bytes => bytes,
             },
             txn_operations: count("max-txn-ops"),
-            progress_interval: grammar::duration(&progress).unwrap_or_default().max(PROGRESS_MIN),
+            progress_interval: grammar::duration(&progress)
+                .unwrap_or_default()
+                .max(MIN_PROGRESS_INTERVAL),
             session_ttl: match number("auth-token-ttl") {
-                0 => SESSION_TTL,
+                0 => DEFAULT_SESSION_TTL,
                 seconds => Duration::from_secs(seconds),
             },
             password_cost: u32::try_from(number("bcrypt-cost"))
                 .ok()
                 .filter(|cost| (COST_MIN..=COST_MAX).contains(cost))
-                .unwrap_or(COST),
+                .unwrap_or(DEFAULT_COST),
             history: history(
                 &settings.value("auto-compaction-mode"),
                 &settings.value("auto-compaction-retention"),
@@ -78,7 +80,7 @@ impl V3 {
     }
 }
 
-impl Default for V3 {
+impl Default for V3Config {
     fn default() -> Self {
         Self::read(&Settings::new())
     }
@@ -86,17 +88,19 @@ impl Default for V3 {
 
 /// A number without a unit counts hours or revisions. If revisions are counted, a time keeps
 /// everything: etcd takes its nanoseconds for their number.
-fn history(mode: &str, retention: &str) -> History {
+fn history(mode: &str, retention: &str) -> Retention {
     match (mode, grammar::number(retention)) {
-        (_, Ok(0)) => History::All,
-        ("revision", Ok(count)) => i64::try_from(count).map_or(History::All, History::Revisions),
-        ("revision", Err(_)) => History::All,
+        (_, Ok(0)) => Retention::All,
+        ("revision", Ok(count)) => {
+            i64::try_from(count).map_or(Retention::All, Retention::Revisions)
+        }
+        ("revision", Err(_)) => Retention::All,
         (_, Ok(hours)) => {
-            History::Time(HOUR.saturating_mul(u32::try_from(hours).unwrap_or(u32::MAX)))
+            Retention::Time(HOUR.saturating_mul(u32::try_from(hours).unwrap_or(u32::MAX)))
         }
         (_, Err(_)) => match grammar::duration(retention) {
-            Ok(time) if !time.is_zero() => History::Time(time),
-            _ => History::All,
+            Ok(time) if !time.is_zero() => Retention::Time(time),
+            _ => Retention::All,
         },
     }
 }
@@ -106,24 +110,24 @@ mod tests {
     use super::*;
 
     #[test]
-    fn history_is_kept_as_in_etcd() {
-        let minutes = |minutes: u64| History::Time(Duration::from_secs(60 * minutes));
+    fn retention_is_parsed_as_in_etcd() {
+        let minutes = |minutes: u64| Retention::Time(Duration::from_secs(60 * minutes));
         for (mode, retention, expected) in [
-            ("periodic", "0", History::All),
+            ("periodic", "0", Retention::All),
             ("periodic", "8", minutes(480)),
             ("periodic", "1h30m", minutes(90)),
             ("periodic", "0.5h", minutes(30)),
-            ("periodic", "-1h", History::All),
-            ("revision", "1000", History::Revisions(1000)),
-            ("revision", "0", History::All),
-            ("revision", "1h", History::All),
+            ("periodic", "-1h", Retention::All),
+            ("revision", "1000", Retention::Revisions(1000)),
+            ("revision", "0", Retention::All),
+            ("revision", "1h", Retention::All),
         ] {
             assert_eq!(history(mode, retention), expected, "{mode} {retention}");
         }
     }
 
     #[test]
-    fn the_flags_are_read() {
+    fn v3_flags_are_read() {
         let settings = Settings::new()
             .flag("max-request-bytes", "1000")
             .flag("max-txn-ops", "12")
@@ -131,21 +135,27 @@ mod tests {
             .flag("bcrypt-cost", "12")
             .flag("experimental-watch-progress-notify-interval", "1m30s")
             .flag("auto-compaction-retention", "1");
-        let expected = V3 {
+        let expected = V3Config {
             request_bytes: 1000,
             txn_operations: 12,
             progress_interval: Duration::from_secs(90),
             session_ttl: Duration::from_secs(60),
             password_cost: 12,
-            history: History::Time(HOUR),
+            history: Retention::Time(HOUR),
         };
-        assert_eq!(V3::read(&settings), expected);
-        let renamed = settings.flag(PROGRESS, "5s");
-        assert_eq!(V3::read(&renamed).progress_interval, Duration::from_secs(5));
-        let default = V3::default();
-        assert_eq!((default.request_bytes, default.session_ttl), (REQUEST_BYTES, SESSION_TTL));
-        for (given, cost) in [("3", COST), ("4", 4), ("16", 16), ("17", COST)] {
-            assert_eq!(V3::read(&Settings::new().flag("bcrypt-cost", given)).password_cost, cost);
+        assert_eq!(V3Config::read(&settings), expected);
+        let renamed = settings.flag(PROGRESS_FLAG, "5s");
+        assert_eq!(V3Config::read(&renamed).progress_interval, Duration::from_secs(5));
+        let default = V3Config::default();
+        assert_eq!(
+            (default.request_bytes, default.session_ttl),
+            (DEFAULT_REQUEST_BYTES, DEFAULT_SESSION_TTL)
+        );
+        for (given, cost) in [("3", DEFAULT_COST), ("4", 4), ("16", 16), ("17", DEFAULT_COST)] {
+            assert_eq!(
+                V3Config::read(&Settings::new().flag("bcrypt-cost", given)).password_cost,
+                cost
+            );
         }
     }
 }

@@ -5,20 +5,20 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::environment_proxy::EnvironmentProxy;
-use super::refusals::{gone, judge, literal_dir, set_twice, verifying};
-use super::security::Own;
+use super::refusals::{ambiguous_data_dir, check_value, flag_error, removed_flag, set_twice};
+use super::security::CertSource;
 use super::{
-    Bounds, Config, Given, Limits, Proxying, Scope, Security, Settings, SignedTokens, Source,
-    Storage, V3, exposure, flags, grammar, missing,
+    Bounds, ClientLimits, Config, GivenValue, JwtConfig, ProxyConfig, Scope, Security, Settings,
+    StorageConfig, V3Config, ValueSource, exposure, flags, grammar, unsupported,
 };
 use crate::base::error::Refusal;
-use crate::base::gate::Gate;
+use crate::base::http::gate::OriginPolicy;
 use crate::base::time::Duration;
 use crate::base::url::{Scheme, Url};
 use crate::storage::wal;
 
-const ELECTION_MS_MAX: u64 = 50_000;
-const SNAPSHOT_COUNT: u64 = 10_000;
+const MAX_ELECTION_MS: u64 = 50_000;
+const DEFAULT_SNAPSHOT_COUNT: u64 = 10_000;
 const SNAPSHOT_CATCH_UP_ENTRIES: u64 = 5_000;
 
 impl Config {
@@ -35,14 +35,14 @@ impl Config {
         }
         let name = settings.value("name");
         if name.is_empty() {
-            return Err(verifying("-name must not be empty")
+            return Err(flag_error("-name must not be empty")
                 .hint("give a name, or remove -name to use \"default\""));
         }
         let heartbeat_ms = number(&settings, "heartbeat-interval");
         let election_ms = number(&settings, "election-timeout");
         check_timers(heartbeat_ms, election_ms)?;
         require_advertised(&settings)?;
-        missing::refuse(&settings)?;
+        unsupported::check(&settings)?;
         exposure::check(&settings)?;
         let security = Security::read(&settings)?;
         let listen_peer_urls = urls(&settings, "listen-peer-urls");
@@ -51,13 +51,13 @@ impl Config {
         check_listeners(&listen_peer_urls, &listen_client_urls, &listen_metrics_urls)?;
         check_metrics(&security, &listen_metrics_urls)?;
         let snapshot_count = match number(&settings, "snapshot-count") {
-            0 => SNAPSHOT_COUNT,
+            0 => DEFAULT_SNAPSHOT_COUNT,
             count => count,
         };
         let dir = settings.text("data-dir").filter(|dir| !dir.is_empty()).map(String::from);
         let data_dir = dir.unwrap_or_else(|| format!("{name}.quorate"));
         if let Some(literal) = settings.take_literal_dir() {
-            return Err(literal_dir(&literal, &data_dir));
+            return Err(ambiguous_data_dir(&literal, &data_dir));
         }
         Ok(Self {
             data_dir,
@@ -72,17 +72,17 @@ impl Config {
             replaces: false,
             resolver: settings.text("discovery-srv-resolver").and_then(|text| text.parse().ok()),
             security,
-            proxying: Proxying::read(&settings),
+            proxying: ProxyConfig::read(&settings),
             strict_reconfig_check: grammar::boolean(&settings.value("strict-reconfig-check"))
                 .unwrap_or_default(),
             force_new_cluster: grammar::boolean(&settings.value("force-new-cluster"))
                 .unwrap_or_default(),
-            limits: Limits::read(&settings)?,
-            storage: Storage::read(&settings),
-            v3: V3::read(&settings),
-            signed_tokens: SignedTokens::parse(&settings.value("auth-token")).unwrap_or_default(),
+            limits: ClientLimits::read(&settings)?,
+            storage: StorageConfig::read(&settings),
+            v3: V3Config::read(&settings),
+            signed_tokens: JwtConfig::parse(&settings.value("auth-token")).unwrap_or_default(),
             bounds: Bounds::for_memory(settings.memory()),
-            gate: Gate {
+            gate: OriginPolicy {
                 origins: texts(&settings, "cors"),
                 hosts: texts(&settings, "host-whitelist"),
             },
@@ -95,7 +95,7 @@ impl Config {
                 ["name", "peer-addr"].contains(&flag)
                     || exposure::FLAGS.contains(&flag)
                     || super::resources::FLAGS.contains(&flag)
-                    || is_first(flag)
+                    || is_first_start_flag(flag)
             }),
             entropy,
         })
@@ -110,33 +110,33 @@ fn wal_segment_bytes(memory: Option<u64>) -> u64 {
     share.clamp(16 * MIB, wal::SEGMENT_BYTES)
 }
 
-fn is_first(flag: &str) -> bool {
+fn is_first_start_flag(flag: &str) -> bool {
     flags::find(flag).is_some_and(|flag| flag.scope == Scope::FirstStart)
 }
 
 /// Checks each value by itself. An error on the command line is reported first. Of the errors in
 /// the environment or the file, the last one in the order of the names is reported, as in etcd.
 fn check_syntax(settings: &Settings) -> Result<(), Refusal> {
-    let (mut of_flags, mut of_environment) = (None, None);
+    let (mut flag_refusal, mut env_refusal) = (None, None);
     for (name, given) in settings.iter() {
-        let Some(refusal) = judged(settings, name, given) else { continue };
+        let Some(refusal) = refusal_for(settings, name, given) else { continue };
         match given.source {
-            Source::Flag => of_flags = of_flags.or(Some(refusal)),
-            Source::Environment | Source::File { .. } => of_environment = Some(refusal),
+            ValueSource::Flag => flag_refusal = flag_refusal.or(Some(refusal)),
+            ValueSource::Environment | ValueSource::File { .. } => env_refusal = Some(refusal),
         }
     }
-    of_flags.or(of_environment).map_or(Ok(()), Err)
+    flag_refusal.or(env_refusal).map_or(Ok(()), Err)
 }
 
-fn judged(settings: &Settings, name: &str, given: &Given) -> Option<Refusal> {
+fn refusal_for(settings: &Settings, name: &str, given: &GivenValue) -> Option<Refusal> {
     let Some(flag) = flags::find(name) else {
         return Some(Refusal::new(format!("flag provided but not defined: -{name}")).of_syntax());
     };
     match flag.scope {
         Scope::FirstStart | Scope::Ignored => None,
-        Scope::Gone => Some(gone(flag, given)),
+        Scope::Gone => Some(removed_flag(flag, given)),
         Scope::Always | Scope::Missing { .. } | Scope::NoEffect { .. } | Scope::Program => {
-            judge(settings, flag, given).err()
+            check_value(settings, flag, given).err()
         }
     }
 }
@@ -159,7 +159,7 @@ fn texts(settings: &Settings, flag: &str) -> Vec<String> {
 /// Metrics are served with the certificate for clients, so https URLs need one.
 fn check_metrics(security: &Security, urls: &[Url]) -> Result<(), Refusal> {
     let https = urls.iter().find(|url| url.scheme() == Scheme::Https);
-    let (Some(url), Own::Nothing) = (https, &security.client.own) else { return Ok(()) };
+    let (Some(url), CertSource::Nothing) = (https, &security.client.own) else { return Ok(()) };
     Err(Refusal::new(format!(
         "cannot listen on TLS for {url}: KeyFile and CertFile are not presented"
     ))
@@ -169,11 +169,11 @@ fn check_metrics(security: &Security, urls: &[Url]) -> Result<(), Refusal> {
 
 fn check_timers(heartbeat_ms: u64, election_ms: u64) -> Result<(), Refusal> {
     if heartbeat_ms == 0 {
-        return Err(verifying("-heartbeat-interval[0ms] should be at least 1ms")
+        return Err(flag_error("-heartbeat-interval[0ms] should be at least 1ms")
             .hint("the leader would have to send heartbeats without a pause; the default is 100"));
     }
     if heartbeat_ms.saturating_mul(5) > election_ms {
-        return Err(verifying(&format!(
+        return Err(flag_error(&format!(
             "-election-timeout[{election_ms}ms] should be at least as 5 times as \
              -heartbeat-interval[{heartbeat_ms}ms]"
         ))
@@ -184,13 +184,13 @@ fn check_timers(heartbeat_ms: u64, election_ms: u64) -> Result<(), Refusal> {
             election_ms / 5
         )));
     }
-    if election_ms > ELECTION_MS_MAX {
-        return Err(verifying(&format!(
+    if election_ms > MAX_ELECTION_MS {
+        return Err(flag_error(&format!(
             "-election-timeout[{election_ms}ms] is too long, and should be set less than \
-             {ELECTION_MS_MAX}ms"
+             {MAX_ELECTION_MS}ms"
         ))
         .hint("when a leader fails, the cluster would have none for that long")
-        .hint(format!("lower -election-timeout to at most {ELECTION_MS_MAX}")));
+        .hint(format!("lower -election-timeout to at most {MAX_ELECTION_MS}")));
     }
     Ok(())
 }
@@ -202,7 +202,7 @@ fn check_timers(heartbeat_ms: u64, election_ms: u64) -> Result<(), Refusal> {
 fn require_advertised(settings: &Settings) -> Result<(), Refusal> {
     let Some(given) = settings.given("listen-client-urls") else { return Ok(()) };
     let listen = &given.text;
-    if matches!(given.source, Source::File { .. }) {
+    if matches!(given.source, ValueSource::File { .. }) {
         return Ok(());
     }
     let advertised = ["advertise-client-urls", "addr"].iter().any(|f| settings.given(f).is_some());
@@ -213,7 +213,7 @@ fn require_advertised(settings: &Settings) -> Result<(), Refusal> {
         return Ok(());
     }
     let default = flags::find("advertise-client-urls").map_or("", |flag| flag.default);
-    Err(verifying("-advertise-client-urls is required when -listen-client-urls is set explicitly")
+    Err(flag_error("-advertise-client-urls is required when -listen-client-urls is set explicitly")
         .hint(format!(
             "-listen-client-urls is {listen}; -advertise-client-urls is not set, and its default \
              {default} would send clients elsewhere"
@@ -230,21 +230,21 @@ fn check_listeners(peer: &[Url], client: &[Url], metrics: &[Url]) -> Result<(), 
         peer.chain(client).chain(metrics.iter().map(|url| ("-listen-metrics-urls", url)))
     };
     for (at, (flag, url)) in all().enumerate() {
-        let place = |url: &Url| (url.canonical_host(), url.port());
+        let endpoint = |url: &Url| (url.canonical_host(), url.port());
         // For port 0, the system chooses another free port each time.
         let mut before = all().take(at).filter(|_| url.port() != 0);
-        let Some((first, _)) = before.find(|(_, other)| place(other) == place(url)) else {
+        let Some((first, _)) = before.find(|(_, other)| endpoint(other) == endpoint(url)) else {
             continue;
         };
-        let shown = format!("{url}");
-        let text = shown.split_once("://").map_or("", |(_, address)| address);
-        let who = if first == flag {
+        let printed = format!("{url}");
+        let text = printed.split_once("://").map_or("", |(_, address)| address);
+        let conflict = if first == flag {
             format!("{flag} has {url} twice")
         } else {
             format!("{first} and {flag} both have {url}")
         };
         return Err(Refusal::new(format!("listen tcp {text}: bind: address already in use"))
-            .hint(who)
+            .hint(conflict)
             .hint("use each address once, and different ports for members and clients"));
     }
     Ok(())

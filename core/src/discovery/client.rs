@@ -16,30 +16,30 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use super::answer::{ServiceAnswer, ServiceFailure};
-use super::registered::{Own, judge};
-use super::{Listing, Registration, Token, Verdict, refusals};
+use super::registered::{Registrant, evaluate};
+use super::response::{ServiceError, ServiceResponse};
+use super::{DiscoveryStatus, DiscoveryToken, Registration, TokenListing, refusals};
 use crate::base::error::Refusal;
-use crate::base::http::{Answer, Call, Method, Via};
+use crate::base::http::{Call, CallResponse, HttpProxy, Method};
 use crate::base::id::CallId;
 use crate::base::note::Note;
-use crate::base::place::Place;
 use crate::base::rng::Rng;
 use crate::base::secret::redact;
+use crate::base::server_url::ServerUrl;
 use crate::base::time::{Duration, Instant};
-use crate::base::tls::Role;
-use crate::cluster::list::InitialCluster;
+use crate::base::tls::TlsRole;
+use crate::state::cluster::list::InitialCluster;
 
 /// How long an answer may take, except for a watch.
-const TIMEOUT: Duration = Duration::from_secs(10);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long one watch lasts. A connection that has died silently is noticed when it ends.
-const WATCH: Duration = Duration::from_secs(20);
+const WATCH_TIMEOUT: Duration = Duration::from_secs(20);
 /// The pause after a failure, and after a watch without an event.
-const PAUSE: Duration = Duration::from_secs(1);
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// How many times the pause is doubled, once for each further failure in a row.
-const DOUBLINGS: u32 = 5;
+const MAX_DOUBLINGS: u32 = 5;
 /// Redirections that are followed for one request.
-const REDIRECTIONS: u32 = 10;
+const MAX_REDIRECTS: u32 = 10;
 
 /// The v2 API's error code for a missing key.
 const KEY_NOT_FOUND: u64 = 100;
@@ -50,7 +50,7 @@ const EVENT_INDEX_CLEARED: u64 = 401;
 
 /// What to ask for next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Step {
+enum NextCall {
     /// The size of the cluster.
     Size,
     /// The registrations.
@@ -73,13 +73,13 @@ enum Step {
 
 /// A member that looks for its new cluster, or a proxy that looks for one.
 #[derive(Debug)]
-pub struct Client {
-    token: Token,
-    via: Option<Via>,
-    own: Option<Own>,
+pub struct DiscoveryClient {
+    token: DiscoveryToken,
+    via: Option<HttpProxy>,
+    local: Option<Registrant>,
     data_dir: String,
     rng: Rng,
-    step: Step,
+    step: NextCall,
     /// When the next call is due; absent while one is running.
     due: Option<Instant>,
     call: Option<CallId>,
@@ -87,55 +87,61 @@ pub struct Client {
     /// Failures in a row.
     failures: u32,
     /// Whether the server has proved to be a discovery service.
-    proved: bool,
+    verified: bool,
     /// Whether the registration is recorded.
     recorded: bool,
     /// Whether the caller has allowed the registration.
     allowed: bool,
     /// Whether the service has confirmed the registration, and has not listed the members since.
     created: bool,
-    news: Vec<Note>,
-    told: Option<Note>,
+    notes: Vec<Note>,
+    last_note: Option<Note>,
 }
 
-impl Client {
+impl DiscoveryClient {
     /// Looks for the members of `token`, through an HTTP proxy if there is one, from now on.
     /// `data_dir` is for messages, `rng` for the lengths of pauses.
-    pub fn new(token: Token, via: Option<Via>, data_dir: String, rng: Rng, now: Instant) -> Self {
+    pub fn new(
+        token: DiscoveryToken,
+        via: Option<HttpProxy>,
+        data_dir: String,
+        rng: Rng,
+        now: Instant,
+    ) -> Self {
         Self {
             token,
             via,
-            own: None,
+            local: None,
             data_dir,
             rng,
-            step: Step::Size,
+            step: NextCall::Size,
             due: Some(now),
             call: None,
             redirected: None,
             failures: 0,
-            proved: false,
+            verified: false,
             recorded: false,
             allowed: false,
             created: false,
-            news: Vec::new(),
-            told: None,
+            notes: Vec::new(),
+            last_note: None,
         }
     }
 
-    /// The same, to become one of the members. `own` lists this member alone. `recorded` is the
+    /// The same, to become one of the members. `local` lists this member alone. `recorded` is the
     /// registration that the data directory has recorded before.
     ///
     /// # Errors
-    /// `own` is invalid, or others could not read its registration.
+    /// `local` is invalid, or others could not read its registration.
     pub fn member(
         mut self,
-        own: &InitialCluster,
+        local: &InitialCluster,
         recorded: Option<Registration>,
     ) -> Result<Self, Refusal> {
-        let name = own.iter().next().map(|(name, _)| name.to_string()).unwrap_or_default();
-        own.check(&name, self.token.as_str())?;
-        let registration = Registration::new(&self.token, own);
-        if InitialCluster::parse(&registration.value).as_ref() != Ok(own) {
+        let name = local.iter().next().map(|(name, _)| name.to_string()).unwrap_or_default();
+        local.check(&name, self.token.as_str())?;
+        let registration = Registration::new(&self.token, local);
+        if InitialCluster::parse(&registration.value).as_ref() != Ok(local) {
             return Err(Refusal::new(format!("the name {name:?} cannot be registered"))
                 .hint(
                     "a registration has the form NAME=URL,…, so a name must not contain a comma or \
@@ -143,55 +149,59 @@ impl Client {
                 )
                 .hint("give this member another -name"));
         }
-        let may_be_there = recorded.as_ref() == Some(&registration);
-        self.own = Some(Own { name, registration, recorded, may_be_there });
-        self.recorded = may_be_there;
+        let maybe_registered = recorded.as_ref() == Some(&registration);
+        self.local = Some(Registrant { name, registration, recorded, maybe_registered });
+        self.recorded = maybe_registered;
         Ok(self)
     }
 
     /// The token.
-    pub const fn token(&self) -> &Token {
+    pub const fn token(&self) -> &DiscoveryToken {
         &self.token
     }
 
-    /// The registration to record before [`Client::register`], unless it is recorded already.
+    /// The registration to record before [`DiscoveryClient::register`], unless it is recorded already.
     pub fn to_record(&self) -> Option<&Registration> {
-        self.own.as_ref().filter(|_| !self.recorded).map(|own| &own.registration)
+        self.local.as_ref().filter(|_| !self.recorded).map(|local| &local.registration)
     }
 
     /// Registers this member. Its registration is recorded by now.
     pub fn register(&mut self, now: Instant) {
         self.recorded = true;
         self.allowed = true;
-        if self.step == Step::Hold {
-            self.next(Step::Create, now);
+        if self.step == NextCall::Hold {
+            self.schedule(NextCall::Create, now);
         }
     }
 
     /// Whether the record is wrong, because the key has turned out to be another member's. The
     /// record must then be removed, or the next start would take the key for its own.
     pub fn record_is_wrong(&self) -> bool {
-        self.allowed && self.own.as_ref().is_some_and(|own| !own.may_be_there)
+        self.allowed && self.local.as_ref().is_some_and(|local| !local.maybe_registered)
     }
 
-    /// When [`Client::ask`] is due.
+    /// When [`DiscoveryClient::ask`] is due.
     pub const fn deadline(&self) -> Option<Instant> {
         self.due
     }
 
-    /// The call that is due now, with an ID from `fresh`.
-    pub fn ask(&mut self, now: Instant, fresh: impl FnOnce() -> CallId) -> Option<(CallId, Call)> {
+    /// The call that is due now, with an ID from `next_id`.
+    pub fn ask(
+        &mut self,
+        now: Instant,
+        next_id: impl FnOnce() -> CallId,
+    ) -> Option<(CallId, Call)> {
         let due = self.due.is_some_and(|due| due <= now);
         let request = self.request().filter(|_| due)?;
-        let call = fresh();
+        let call = next_id();
         self.due = None;
         self.call = Some(call);
         Some((call, request))
     }
 
     /// The notes since the last time.
-    pub fn news(&mut self) -> Vec<Note> {
-        core::mem::take(&mut self.news)
+    pub fn take_notes(&mut self) -> Vec<Note> {
+        core::mem::take(&mut self.notes)
     }
 
     /// An HTTP call has ended.
@@ -202,20 +212,20 @@ impl Client {
         &mut self,
         now: Instant,
         call: CallId,
-        result: Result<Answer, String>,
-    ) -> Result<Verdict, Refusal> {
+        result: Result<CallResponse, String>,
+    ) -> Result<DiscoveryStatus, Refusal> {
         if self.call != Some(call) {
-            return Ok(Verdict::Wait);
+            return Ok(DiscoveryStatus::Wait);
         }
         self.call = None;
-        let verdict = self.take(now, result);
-        if matches!(verdict, Err(_) | Ok(Verdict::Complete(_) | Verdict::Full(..))) {
-            self.step = Step::Done;
+        let status = self.handle_response(now, result);
+        if matches!(status, Err(_) | Ok(DiscoveryStatus::Complete(_) | DiscoveryStatus::Full(..))) {
+            self.step = NextCall::Done;
         }
-        verdict
+        status
     }
 
-    fn next(&mut self, step: Step, at: Instant) {
+    fn schedule(&mut self, step: NextCall, at: Instant) {
         self.step = step;
         self.redirected = None;
         self.due = Some(at);
@@ -223,23 +233,26 @@ impl Client {
 
     fn request(&self) -> Option<Call> {
         let mut call = match self.step {
-            Step::Size => self.get("_config/size?quorum=true", TIMEOUT),
+            NextCall::Size => self.get("_config/size?quorum=true", REQUEST_TIMEOUT),
             // The quorum must confirm the listing: a server that lags would hide an earlier
             // registration.
-            Step::List { .. } => self.get("?quorum=true&recursive=false&sorted=true", TIMEOUT),
-            Step::Create => self.create()?,
-            Step::Watch { since } => {
-                self.get(&format!("?recursive=true&wait=true&waitIndex={since}"), WATCH)
+            NextCall::List { .. } => {
+                self.get("?quorum=true&recursive=false&sorted=true", REQUEST_TIMEOUT)
             }
-            Step::Hold | Step::Done => return None,
+            NextCall::Create => self.create()?,
+            NextCall::Watch { since } => {
+                self.get(&format!("?recursive=true&wait=true&waitIndex={since}"), WATCH_TIMEOUT)
+            }
+            NextCall::Hold | NextCall::Done => return None,
         };
         if let Some((url, _)) = &self.redirected {
             call.url.clone_from(url);
         }
         // Only the service itself gets the credentials, wherever a redirection leads.
-        let place = self.token.place();
-        let theirs = Place::parse(&call.url).is_ok_and(|(other, _)| other.is_at(place));
-        let credentials = place.credentials.iter().filter(|_| theirs);
+        let server = self.token.server();
+        let is_service =
+            ServerUrl::parse(&call.url).is_ok_and(|(other, _)| other.is_same_server(server));
+        let credentials = server.credentials.iter().filter(|_| is_service);
         call.headers.extend(credentials.map(|value| ("Authorization".into(), value.clone())));
         call.via.clone_from(&self.via);
         Some(call)
@@ -250,168 +263,184 @@ impl Client {
             Some(query) => format!("{}?{query}", self.token.url("")),
             None => self.token.url(rest),
         };
-        Call::get(url, Role::Public, timeout)
+        Call::get(url, TlsRole::Public, timeout)
     }
 
     fn create(&self) -> Option<Call> {
-        let Registration { key, value, .. } = &self.own.as_ref()?.registration;
+        let Registration { key, value, .. } = &self.local.as_ref()?.registration;
         let form =
             form_urlencoded::Serializer::new(String::new()).append_pair("value", value).finish();
         Some(Call {
             method: Method::Put,
             headers: [("Content-Type".into(), "application/x-www-form-urlencoded".into())].into(),
             body: Bytes::from(form),
-            ..self.get(&format!("{key}?prevExist=false"), TIMEOUT)
+            ..self.get(&format!("{key}?prevExist=false"), REQUEST_TIMEOUT)
         })
     }
 
-    fn take(&mut self, now: Instant, result: Result<Answer, String>) -> Result<Verdict, Refusal> {
-        let answer = match result {
-            Ok(answer) => answer,
-            Err(cause) => return Ok(self.failed(now, cause)),
+    fn handle_response(
+        &mut self,
+        now: Instant,
+        result: Result<CallResponse, String>,
+    ) -> Result<DiscoveryStatus, Refusal> {
+        let response = match result {
+            Ok(response) => response,
+            Err(cause) => return Ok(self.handle_failure(now, cause)),
         };
-        if self.redirect(now, &answer) {
-            return Ok(Verdict::Wait);
+        if self.redirect(now, &response) {
+            return Ok(DiscoveryStatus::Wait);
         }
-        let said = match ServiceAnswer::read(&answer) {
-            Ok(said) => said,
-            Err(ServiceFailure::Passing(cause)) => return Ok(self.failed(now, cause)),
+        let parsed = match ServiceResponse::parse(&response) {
+            Ok(parsed) => parsed,
+            Err(ServiceError::Transient(cause)) => return Ok(self.handle_failure(now, cause)),
             // It was a discovery service before, so something else is answering in its place for
             // now.
-            Err(ServiceFailure::NotTheService(cause)) if self.proved => {
-                return Ok(self.failed(now, cause));
+            Err(ServiceError::NotDiscovery(cause)) if self.verified => {
+                return Ok(self.handle_failure(now, cause));
             }
-            Err(ServiceFailure::NotTheService(cause)) => {
+            Err(ServiceError::NotDiscovery(cause)) => {
                 let url = self.request().map(|call| call.url).unwrap_or_default();
-                return Err(refusals::not_the_service(&self.token, &url, &cause));
+                return Err(refusals::bad_endpoint(&self.token, &url, &cause));
             }
-            Err(ServiceFailure::Refused(cause)) => {
+            Err(ServiceError::Denied(cause)) => {
                 return Err(refusals::denied(&self.token, &cause));
             }
         };
-        self.proved = true;
-        match (self.step, said) {
-            (Step::Size, ServiceAnswer::Node { entry, .. }) => {
+        self.verified = true;
+        match (self.step, parsed) {
+            (NextCall::Size, ServiceResponse::Node { entry, .. }) => {
                 let size = size(&entry.value)
                     .ok_or_else(|| refusals::bad_size(&self.token, &entry.value))?;
-                self.next(Step::List { size }, now);
-                Ok(Verdict::Wait)
+                self.schedule(NextCall::List { size }, now);
+                Ok(DiscoveryStatus::Wait)
             }
             (
-                Step::Size | Step::List { .. },
-                ServiceAnswer::Error { code: KEY_NOT_FOUND, cause, .. },
+                NextCall::Size | NextCall::List { .. },
+                ServiceResponse::Error { code: KEY_NOT_FOUND, cause, .. },
             ) => Err(refusals::no_size(&self.token, &cause)),
-            (Step::List { size }, ServiceAnswer::Node { below, index, .. }) => {
-                self.listed(now, &Listing::new(below, index), size)
+            (NextCall::List { size }, ServiceResponse::Node { children, index, .. }) => {
+                self.handle_listing(now, &TokenListing::new(children, index), size)
             }
-            (Step::Create, ServiceAnswer::Node { .. }) => {
+            (NextCall::Create, ServiceResponse::Node { .. }) => {
                 self.created = true;
-                self.may_be_there();
-                self.next(Step::Size, now);
-                Ok(Verdict::Wait)
+                self.maybe_registered();
+                self.schedule(NextCall::Size, now);
+                Ok(DiscoveryStatus::Wait)
             }
-            (Step::Create, ServiceAnswer::Error { code: NODE_EXIST, .. }) => {
-                self.next(Step::Size, now);
-                Ok(Verdict::Wait)
+            (NextCall::Create, ServiceResponse::Error { code: NODE_EXIST, .. }) => {
+                self.schedule(NextCall::Size, now);
+                Ok(DiscoveryStatus::Wait)
             }
-            (Step::Watch { .. }, ServiceAnswer::Node { .. }) => {
-                self.next(Step::Size, now);
-                Ok(Verdict::Wait)
+            (NextCall::Watch { .. }, ServiceResponse::Node { .. }) => {
+                self.schedule(NextCall::Size, now);
+                Ok(DiscoveryStatus::Wait)
             }
-            (Step::Watch { .. }, ServiceAnswer::Error { code: EVENT_INDEX_CLEARED, .. }) => {
-                self.next(Step::Size, now + PAUSE);
-                Ok(Verdict::Wait)
+            (NextCall::Watch { .. }, ServiceResponse::Error { code: EVENT_INDEX_CLEARED, .. }) => {
+                self.schedule(NextCall::Size, now + RETRY_DELAY);
+                Ok(DiscoveryStatus::Wait)
             }
-            (_, ServiceAnswer::Error { code, message, cause }) => {
+            (_, ServiceResponse::Error { code, message, cause }) => {
                 let url = self.request().map(|call| call.url).unwrap_or_default();
-                let words = format!("error {code}: {message} ({cause})");
-                Err(refusals::misunderstood(&url, &words))
+                let description = format!("error {code}: {message} ({cause})");
+                Err(refusals::bad_request(&url, &description))
             }
-            (Step::Hold | Step::Done, ServiceAnswer::Node { .. }) => Ok(Verdict::Wait),
+            (NextCall::Hold | NextCall::Done, ServiceResponse::Node { .. }) => {
+                Ok(DiscoveryStatus::Wait)
+            }
         }
     }
 
     /// Follows a redirection. Returns false if the answer is none, or one too many.
-    fn redirect(&mut self, now: Instant, answer: &Answer) -> bool {
-        let Some(location) = answer.header("location").filter(|_| answer.status / 100 == 3) else {
+    fn redirect(&mut self, now: Instant, response: &CallResponse) -> bool {
+        let Some(location) = response.header("location").filter(|_| response.status / 100 == 3)
+        else {
             return false;
         };
-        let times = self.redirected.as_ref().map_or(0, |(_, times)| *times) + 1;
-        let here = self.redirected.as_ref().map_or(self.token.as_str(), |(url, _)| url);
-        let url = match Place::parse(here) {
-            Ok((place, _)) if location.starts_with('/') => format!("{place}{location}"),
+        let redirects = self.redirected.as_ref().map_or(0, |(_, redirects)| *redirects) + 1;
+        let current = self.redirected.as_ref().map_or(self.token.as_str(), |(url, _)| url);
+        let url = match ServerUrl::parse(current) {
+            Ok((server, _)) if location.starts_with('/') => format!("{server}{location}"),
             _ => location.to_string(),
         };
-        if times <= REDIRECTIONS {
-            self.redirected = Some((url, times));
+        if redirects <= MAX_REDIRECTS {
+            self.redirected = Some((url, redirects));
             self.due = Some(now);
         }
-        times <= REDIRECTIONS
+        redirects <= MAX_REDIRECTS
     }
 
     /// From now on, a registration like this member's may be its own.
-    const fn may_be_there(&mut self) {
-        if let Some(own) = &mut self.own {
-            own.may_be_there = true;
+    const fn maybe_registered(&mut self) {
+        if let Some(local) = &mut self.local {
+            local.maybe_registered = true;
         }
     }
 
     /// The call has failed, so the service is asked again after a pause.
-    fn failed(&mut self, now: Instant, cause: String) -> Verdict {
-        let mut pause = PAUSE;
+    fn handle_failure(&mut self, now: Instant, cause: String) -> DiscoveryStatus {
+        let mut pause = RETRY_DELAY;
         // A watch may end without an event, and a proxy on the way may cut it off. So this is no
         // failure: the next request shows whether the service is down.
-        let watched = matches!(self.step, Step::Watch { .. });
-        if !watched {
+        let is_watch = matches!(self.step, NextCall::Watch { .. });
+        if !is_watch {
             // A proxy does not back off: it has nothing else to do, and its clients wait for it.
-            let doublings = if self.own.is_some() { DOUBLINGS } else { 0 };
-            pause = PAUSE.saturating_mul(1 << self.failures.min(doublings));
+            let doublings = if self.local.is_some() { MAX_DOUBLINGS } else { 0 };
+            pause = RETRY_DELAY.saturating_mul(1 << self.failures.min(doublings));
             self.failures += 1;
         }
         // Members that were started together must not retry together.
         let millis = u64::try_from(pause.as_millis()).unwrap_or_default();
         pause += Duration::from_millis(self.rng.below(millis / 2 + 1));
-        if !watched {
-            let service = self.token.place().to_string();
-            self.news.push(Note::DiscoveryFailed { service, cause, pause });
+        if !is_watch {
+            let service = self.token.server().to_string();
+            self.notes.push(Note::DiscoveryFailed { service, cause, pause });
         }
-        if self.step == Step::Create {
-            self.may_be_there();
+        if self.step == NextCall::Create {
+            self.maybe_registered();
             if planted!(RegisterTwice)
-                && let Some(own) = &mut self.own
+                && let Some(local) = &mut self.local
             {
-                own.registration.key = own.registration.key.chars().rev().collect();
+                local.registration.key = local.registration.key.chars().rev().collect();
             }
         }
-        let step = if self.step == Step::Create { Step::Create } else { Step::Size };
-        self.next(step, now + pause);
-        Verdict::Wait
+        let step = if self.step == NextCall::Create { NextCall::Create } else { NextCall::Size };
+        self.schedule(step, now + pause);
+        DiscoveryStatus::Wait
     }
 
-    fn listed(&mut self, now: Instant, listing: &Listing, size: usize) -> Result<Verdict, Refusal> {
-        let own = self.own.as_ref();
-        let verdict = judge(&self.token, own, &self.data_dir, listing, size)?;
-        self.tell(listing, size);
-        let forgotten = core::mem::take(&mut self.created);
-        let is_member = self.own.is_some();
-        match verdict {
-            Verdict::Complete(_) | Verdict::Full(..) => return Ok(verdict),
+    fn handle_listing(
+        &mut self,
+        now: Instant,
+        listing: &TokenListing,
+        size: usize,
+    ) -> Result<DiscoveryStatus, Refusal> {
+        let local = self.local.as_ref();
+        let status = evaluate(&self.token, local, &self.data_dir, listing, size)?;
+        self.report_progress(listing, size);
+        let not_listed = core::mem::take(&mut self.created);
+        let is_member = self.local.is_some();
+        match status {
+            DiscoveryStatus::Complete(_) | DiscoveryStatus::Full(..) => return Ok(status),
             _ if is_member && !self.allowed => {
-                self.step = Step::Hold;
-                return Ok(Verdict::Register);
+                self.step = NextCall::Hold;
+                return Ok(DiscoveryStatus::Register);
             }
-            Verdict::Register if forgotten => {
-                self.step = Step::Create;
-                return Ok(self.failed(now, "it does not list what it has accepted".to_string()));
+            DiscoveryStatus::Register if not_listed => {
+                self.step = NextCall::Create;
+                return Ok(
+                    self.handle_failure(now, "it does not list what it has accepted".to_string())
+                );
             }
-            Verdict::Register => self.next(Step::Create, now),
-            Verdict::Wait => self.next(Step::Watch { since: listing.index + 1 }, now),
+            DiscoveryStatus::Register => self.schedule(NextCall::Create, now),
+            DiscoveryStatus::Wait => {
+                self.schedule(NextCall::Watch { since: listing.index + 1 }, now)
+            }
         }
         self.failures = 0;
-        Ok(Verdict::Wait)
+        Ok(DiscoveryStatus::Wait)
     }
 
-    fn tell(&mut self, listing: &Listing, size: usize) {
+    fn report_progress(&mut self, listing: &TokenListing, size: usize) {
         let registered: Vec<String> = listing
             .entries
             .iter()
@@ -420,9 +449,9 @@ impl Client {
             .collect();
         let missing = size - registered.len();
         let note = Note::Discovered { registered, missing };
-        if self.told.as_ref() != Some(&note) {
-            self.news.push(note.clone());
-            self.told = Some(note);
+        if self.last_note.as_ref() != Some(&note) {
+            self.notes.push(note.clone());
+            self.last_note = Some(note);
         }
     }
 }

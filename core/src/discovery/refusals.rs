@@ -4,44 +4,45 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::registered::Own;
-use super::{Entry, Registration, Token};
+use super::registered::Registrant;
+use super::{DiscoveryEntry, DiscoveryToken, Registration};
 use crate::base::error::Refusal;
 use crate::base::secret::redact;
 
-const NEW_TOKEN: &str = "a token forms only one cluster: create a new token for this cluster, and \
+const NEW_TOKEN_HINT: &str = "a token forms only one cluster: create a new token for this cluster, and \
                          use it on all its members";
 
 /// There is no size. `cause` is the path that the service does not have.
-pub(super) fn no_size(token: &Token, cause: &str) -> Refusal {
-    let place = token.url("_config");
-    let refusal =
-        Refusal::new(format!("the cluster doesn't have a size configuration value in {place}"));
-    let of_config = ["/_config", "/_config/size"].iter().any(|end| cause.ends_with(end));
-    if of_config {
+pub(super) fn no_size(token: &DiscoveryToken, cause: &str) -> Refusal {
+    let config_url = token.url("_config");
+    let refusal = Refusal::new(format!(
+        "the cluster doesn't have a size configuration value in {config_url}"
+    ));
+    let is_config_path = ["/_config", "/_config/size"].iter().any(|end| cause.ends_with(end));
+    if is_config_path {
         refusal
             .hint("the service knows the token, but not the size of its cluster")
-            .hint(format!("set the size: curl -X PUT {place}/size -d value=3"))
+            .hint(format!("set the size: curl -X PUT {config_url}/size -d value=3"))
     } else {
         refusal
-            .hint(format!("the service {} does not know this token", token.place()))
+            .hint(format!("the service {} does not know this token", token.server()))
             .hint("compare -discovery with the created URL; the service may have deleted the token")
-            .hint(NEW_TOKEN)
+            .hint(NEW_TOKEN_HINT)
     }
 }
 
-pub(super) fn bad_size(token: &Token, value: &str) -> Refusal {
+pub(super) fn bad_size(token: &DiscoveryToken, value: &str) -> Refusal {
     let key = token.url("_config/size");
     Refusal::new("discovery: size key is bad")
         .hint(format!("{key} is {value:?}, but must be a whole number, 1 or more"))
         .hint(format!("correct it: curl -X PUT {key} -d value=3"))
 }
 
-pub(super) fn not_the_service(token: &Token, url: &str, instead: &str) -> Refusal {
+pub(super) fn bad_endpoint(token: &DiscoveryToken, url: &str, instead: &str) -> Refusal {
     let refusal = Refusal::new("discovery: bad discovery endpoint")
         .hint(format!("{url} does not answer like a discovery service: {instead}"));
     if token.url("").contains("/v2/keys/") {
-        refusal.hint(format!("the server at {} does not have the v2 API of etcd", token.place()))
+        refusal.hint(format!("the server at {} does not have the v2 API of etcd", token.server()))
     } else {
         refusal.hint(
             "for a token in your own cluster, the URL must contain /v2/keys, as in \
@@ -50,18 +51,22 @@ pub(super) fn not_the_service(token: &Token, url: &str, instead: &str) -> Refusa
     }
 }
 
-pub(super) fn denied(token: &Token, cause: &str) -> Refusal {
-    Refusal::new(format!("discovery: the service {} has refused access: {cause}", token.place()))
+pub(super) fn denied(token: &DiscoveryToken, cause: &str) -> Refusal {
+    Refusal::new(format!("discovery: the service {} has refused access: {cause}", token.server()))
         .hint("if it needs credentials, add them to the URL: http://USER:PASSWORD@HOST/TOKEN")
 }
 
-pub(super) fn misunderstood(url: &str, cause: &str) -> Refusal {
+pub(super) fn bad_request(url: &str, cause: &str) -> Refusal {
     Refusal::new(format!("discovery: the service has refused the request: {cause}"))
         .hint(format!("the request was for {url}"))
 }
 
 /// No place is left for this member.
-pub(crate) fn full(token: &Token, size: usize, members: &[Entry]) -> Refusal {
+pub(crate) fn cluster_full(
+    token: &DiscoveryToken,
+    size: usize,
+    members: &[DiscoveryEntry],
+) -> Refusal {
     Refusal::new("discovery: cluster is full")
         .hint(format!(
             "its size is {size}, and that many members are registered: {}",
@@ -69,28 +74,36 @@ pub(crate) fn full(token: &Token, size: usize, members: &[Entry]) -> Refusal {
         ))
         .hint("with -discovery-fallback proxy, this process forwards requests to that cluster")
         .hint("to add a member to a running cluster, see -initial-cluster-state existing")
-        .hint(format!("{token} is used up. {NEW_TOKEN}"))
+        .hint(format!("{token} is used up. {NEW_TOKEN_HINT}"))
 }
 
 /// The key is taken, and nothing in the data directory says that this member took it.
-pub(super) fn registered_before(own: &Own, token: &Token, data_dir: &str) -> Refusal {
+pub(super) fn already_registered(
+    local: &Registrant,
+    token: &DiscoveryToken,
+    data_dir: &str,
+) -> Refusal {
     Refusal::new(format!(
         "member {:?} has previously registered with discovery service token ({token}).",
-        own.name
+        local.name
     ))
     .hint(format!(
         "{} is registered under {}, but the data directory {data_dir} has neither a log nor a \
          record of the registration",
-        redact(&own.registration.value),
-        own.registration.key
+        redact(&local.registration.value),
+        local.registration.key
     ))
     .hint("if its data is in another directory, start it with that -data-dir")
     .hint("if it is lost, or the bootstrap has failed, use a new discovery token for all members")
 }
 
 /// The key is taken by a member with the same peer URLs and another name.
-pub(super) fn other_name(own: &Own, token: &Token, entry: &Entry) -> Refusal {
-    let Registration { key, value, .. } = &own.registration;
+pub(super) fn id_taken(
+    local: &Registrant,
+    token: &DiscoveryToken,
+    entry: &DiscoveryEntry,
+) -> Refusal {
+    let Registration { key, value, .. } = &local.registration;
     Refusal::new(format!(
         "member ID {key} is registered by another member with discovery service token ({token})."
     ))
@@ -106,7 +119,11 @@ pub(super) fn other_name(own: &Own, token: &Token, entry: &Entry) -> Refusal {
 }
 
 /// The flags have changed since this directory registered.
-pub(super) fn changed(own: &Own, token: &Token, recorded: &Registration) -> Refusal {
+pub(super) fn flags_changed(
+    local: &Registrant,
+    token: &DiscoveryToken,
+    recorded: &Registration,
+) -> Refusal {
     Refusal::new(format!(
         "this data directory has registered another member with discovery service token ({token})."
     ))
@@ -114,13 +131,13 @@ pub(super) fn changed(own: &Own, token: &Token, recorded: &Registration) -> Refu
         "it registered {} under {}, but the flags now give {}",
         redact(&recorded.value),
         recorded.key,
-        redact(&own.registration.value)
+        redact(&local.registration.value)
     ))
     .hint("start it with its earlier -name and -initial-advertise-peer-urls")
     .hint("or start over with an empty -data-dir, and a new discovery token for all members")
 }
 
-pub(super) fn same_name(token: &Token, name: &str, owners: &[&str]) -> Refusal {
+pub(super) fn duplicate_name(token: &DiscoveryToken, name: &str, owners: &[&str]) -> Refusal {
     Refusal::new(format!(
         "member with duplicated name has registered with discovery service token({token})."
     ))
@@ -129,24 +146,24 @@ pub(super) fn same_name(token: &Token, name: &str, owners: &[&str]) -> Refusal {
     .hint("use a different -name for each member, and a new discovery token for all of them")
 }
 
-pub(super) fn same_url(token: &Token, list: &[Entry], url: &str) -> Refusal {
+pub(super) fn duplicate_url(token: &DiscoveryToken, list: &[DiscoveryEntry], url: &str) -> Refusal {
     let values: Vec<&str> = list.iter().map(|entry| entry.value.as_str()).collect();
     Refusal::new(format!("discovery cluster {} has duplicate url", redact(&values.join(","))))
         .hint(format!("more than one member has registered {} with {token}", redact(url)))
         .hint("use different peer URLs for each member, and a new discovery token for all of them")
 }
 
-pub(super) fn bad_value(token: &Token, entry: &Entry, cause: &str) -> Refusal {
+pub(super) fn bad_value(token: &DiscoveryToken, entry: &DiscoveryEntry, cause: &str) -> Refusal {
     Refusal::new("discovery: invalid URL")
         .hint(format!(
             "{} holds {:?}, which is not NAME=http://HOST:PORT: {cause}",
             token.url(&entry.key),
             redact(&entry.value)
         ))
-        .hint(format!("it takes the place of a member. {NEW_TOKEN}"))
+        .hint(format!("it takes the place of a member. {NEW_TOKEN_HINT}"))
 }
 
-fn describe(members: &[Entry]) -> String {
+fn describe(members: &[DiscoveryEntry]) -> String {
     let values: Vec<&str> = members.iter().map(|entry| entry.value.as_str()).collect();
     redact(&values.join(", ")).into_owned()
 }

@@ -7,89 +7,95 @@ use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::{Entry, Listing, Registration, Token, Verdict, refusals};
+use super::{
+    DiscoveryEntry, DiscoveryStatus, DiscoveryToken, Registration, TokenListing, refusals,
+};
 use crate::base::error::Refusal;
 use crate::base::url::Url;
-use crate::cluster::list::InitialCluster;
+use crate::state::cluster::list::InitialCluster;
 
 /// The member that asks.
 #[derive(Clone, Debug)]
-pub(super) struct Own {
+pub(super) struct Registrant {
     pub(super) name: String,
     pub(super) registration: Registration,
     /// The registration that the data directory has recorded before.
     pub(super) recorded: Option<Registration>,
     /// Whether a registration like this one may be its own: an earlier process has recorded it, or
     /// this one has sent it, and was not told that the key existed already.
-    pub(super) may_be_there: bool,
+    pub(super) maybe_registered: bool,
 }
 
-/// Decides by the registrations. Without `own`, a proxy only looks for the members.
+/// Decides by the registrations. Without `local`, a proxy only looks for the members.
 ///
 /// # Errors
 /// This member can never get into the cluster, or the cluster can never form.
-pub(super) fn judge(
-    token: &Token,
-    own: Option<&Own>,
+pub(super) fn evaluate(
+    token: &DiscoveryToken,
+    local: Option<&Registrant>,
     data_dir: &str,
-    listing: &Listing,
+    listing: &TokenListing,
     size: usize,
-) -> Result<Verdict, Refusal> {
+) -> Result<DiscoveryStatus, Refusal> {
     let first = &listing.entries[..size.min(listing.entries.len())];
-    let all_there = first.len() == size || planted!(FormBeforeLast) && first.len() + 1 == size;
-    let Some(own) = own else {
-        return if all_there {
-            cluster(token, first).map(Verdict::Complete)
+    let complete = first.len() == size || planted!(FormBeforeLast) && first.len() + 1 == size;
+    let Some(local) = local else {
+        return if complete {
+            cluster(token, first).map(DiscoveryStatus::Complete)
         } else {
-            Ok(Verdict::Wait)
+            Ok(DiscoveryStatus::Wait)
         };
     };
-    let Some(entry) = first.iter().find(|entry| entry.key == own.registration.key) else {
-        if all_there {
-            let refusal = refusals::full(token, size, first);
-            return found_members(token, first).map(|list| Verdict::Full(list, refusal));
+    let Some(entry) = first.iter().find(|entry| entry.key == local.registration.key) else {
+        if complete {
+            let refusal = refusals::cluster_full(token, size, first);
+            return valid_members(token, first).map(|list| DiscoveryStatus::Full(list, refusal));
         }
-        let recorded = own.recorded.as_ref().filter(|recorded| recorded.token == token.as_str());
+        let recorded = local.recorded.as_ref().filter(|recorded| recorded.token == token.as_str());
         if let Some(recorded) = recorded.filter(|r| first.iter().any(|entry| entry.key == r.key)) {
-            return Err(refusals::changed(own, token, recorded));
+            return Err(refusals::flags_changed(local, token, recorded));
         }
-        let mut with_own = first.to_vec();
-        let Registration { key, value, .. } = &own.registration;
-        with_own.push(Entry { key: key.clone(), value: value.clone(), created: u64::MAX });
-        cluster(token, &with_own)?.check(&own.name, token.as_str())?;
-        return Ok(Verdict::Register);
+        let mut with_local = first.to_vec();
+        let Registration { key, value, .. } = &local.registration;
+        with_local.push(DiscoveryEntry {
+            key: key.clone(),
+            value: value.clone(),
+            created: u64::MAX,
+        });
+        cluster(token, &with_local)?.check(&local.name, token.as_str())?;
+        return Ok(DiscoveryStatus::Register);
     };
-    if entry.value != own.registration.value {
-        return Err(refusals::other_name(own, token, entry));
+    if entry.value != local.registration.value {
+        return Err(refusals::id_taken(local, token, entry));
     }
-    if !own.may_be_there {
-        return Err(refusals::registered_before(own, token, data_dir));
+    if !local.maybe_registered {
+        return Err(refusals::already_registered(local, token, data_dir));
     }
     let list = cluster(token, first)?;
-    list.check(&own.name, token.as_str())?;
-    Ok(if all_there { Verdict::Complete(list) } else { Verdict::Wait })
+    list.check(&local.name, token.as_str())?;
+    Ok(if complete { DiscoveryStatus::Complete(list) } else { DiscoveryStatus::Wait })
 }
 
 /// The member list that these registrations make up.
-fn cluster(token: &Token, entries: &[Entry]) -> Result<InitialCluster, Refusal> {
+fn cluster(token: &DiscoveryToken, entries: &[DiscoveryEntry]) -> Result<InitialCluster, Refusal> {
     let mut names: BTreeMap<String, &str> = BTreeMap::new();
     let mut urls: BTreeMap<String, &str> = BTreeMap::new();
     for entry in entries {
-        let (name, its_urls) = member(token, entry)?;
+        let (name, member_urls) = member(token, entry)?;
         if let Some(first) = names.insert(name.clone(), &entry.value) {
-            return Err(refusals::same_name(token, &name, &[first, &entry.value]));
+            return Err(refusals::duplicate_name(token, &name, &[first, &entry.value]));
         }
-        for url in its_urls {
+        for url in member_urls {
             if urls.insert(url.canonical(), &entry.value).is_some() {
-                return Err(refusals::same_url(token, entries, &url.canonical()));
+                return Err(refusals::duplicate_url(token, entries, &url.canonical()));
             }
         }
     }
-    InitialCluster::parse(&joined(entries))
+    InitialCluster::parse(&join_values(entries))
 }
 
 /// The one member that a registration names.
-fn member(token: &Token, entry: &Entry) -> Result<(String, Vec<Url>), Refusal> {
+fn member(token: &DiscoveryToken, entry: &DiscoveryEntry) -> Result<(String, Vec<Url>), Refusal> {
     let list = InitialCluster::parse(&entry.value)
         .map_err(|refusal| refusals::bad_value(token, entry, &refusal.message))?;
     let mut members = list.iter();
@@ -101,16 +107,19 @@ fn member(token: &Token, entry: &Entry) -> Result<(String, Vec<Url>), Refusal> {
 }
 
 /// The members whose registrations are valid, for a proxy, which only has to find the cluster.
-fn found_members(token: &Token, entries: &[Entry]) -> Result<InitialCluster, Refusal> {
-    let sound: Vec<Entry> =
+fn valid_members(
+    token: &DiscoveryToken,
+    entries: &[DiscoveryEntry],
+) -> Result<InitialCluster, Refusal> {
+    let valid: Vec<DiscoveryEntry> =
         entries.iter().filter(|entry| member(token, entry).is_ok()).cloned().collect();
-    if let (true, Some(entry)) = (sound.is_empty(), entries.first()) {
+    if let (true, Some(entry)) = (valid.is_empty(), entries.first()) {
         member(token, entry)?;
     }
-    InitialCluster::parse(&joined(&sound))
+    InitialCluster::parse(&join_values(&valid))
 }
 
-fn joined(entries: &[Entry]) -> String {
+fn join_values(entries: &[DiscoveryEntry]) -> String {
     let values: Vec<&str> = entries.iter().map(|entry| entry.value.as_str()).collect();
     values.join(",")
 }
@@ -124,30 +133,34 @@ mod tests {
 
     const A: &str = "a=http://a:1";
 
-    fn token() -> Token {
-        Token::parse("http://h/t").unwrap()
+    fn token() -> DiscoveryToken {
+        DiscoveryToken::parse("http://h/t").unwrap()
     }
 
-    fn own(may_be_there: bool) -> Own {
+    fn local(maybe_registered: bool) -> Registrant {
         let registration = Registration::new(&token(), &InitialCluster::parse(A).unwrap());
-        Own { name: "a".to_owned(), registration, recorded: None, may_be_there }
+        Registrant { name: "a".to_owned(), registration, recorded: None, maybe_registered }
     }
 
-    fn listing(values: &[&str]) -> Listing {
+    fn listing(values: &[&str]) -> TokenListing {
         let key = |value: &&str| match InitialCluster::parse(value) {
             Ok(list) if list.len() == 1 => Registration::new(&token(), &list).key,
             _ => format!("junk{value}"),
         };
-        let entry = |(value, created): (&&str, u64)| Entry {
+        let entry = |(value, created): (&&str, u64)| DiscoveryEntry {
             key: key(value),
             value: (*value).to_owned(),
             created,
         };
-        Listing { entries: values.iter().zip(1..).map(entry).collect(), index: 9 }
+        TokenListing { entries: values.iter().zip(1..).map(entry).collect(), index: 9 }
     }
 
-    fn standing(own: &Own, values: &[&str], size: usize) -> Result<Verdict, Refusal> {
-        judge(&token(), Some(own), "dir", &listing(values), size)
+    fn status(
+        local: &Registrant,
+        values: &[&str],
+        size: usize,
+    ) -> Result<DiscoveryStatus, Refusal> {
+        evaluate(&token(), Some(local), "dir", &listing(values), size)
     }
 
     fn list(values: &[&str]) -> InitialCluster {
@@ -155,48 +168,49 @@ mod tests {
     }
 
     /// The members that have the places, if all are taken without this one.
-    fn taken(verdict: Result<Verdict, Refusal>) -> Option<InitialCluster> {
+    fn members_if_full(verdict: Result<DiscoveryStatus, Refusal>) -> Option<InitialCluster> {
         match verdict {
-            Ok(Verdict::Full(list, _)) => Some(list),
+            Ok(DiscoveryStatus::Full(list, _)) => Some(list),
             _ => None,
         }
     }
 
     #[test]
-    fn the_first_are_the_cluster() {
+    fn first_registrations_form_the_cluster() {
         let (b, c) = ("b=http://b:1", "c=http://c:1");
-        let mine = own(true);
+        let mine = local(true);
         for (values, size, expected) in [
-            (&[][..], 1, Verdict::Register),
-            (&[b], 2, Verdict::Register),
-            (&[A], 2, Verdict::Wait),
-            (&[A], 1, Verdict::Complete(list(&[A]))),
-            (&[b, A, c], 2, Verdict::Complete(list(&[A, b]))),
+            (&[][..], 1, DiscoveryStatus::Register),
+            (&[b], 2, DiscoveryStatus::Register),
+            (&[A], 2, DiscoveryStatus::Wait),
+            (&[A], 1, DiscoveryStatus::Complete(list(&[A]))),
+            (&[b, A, c], 2, DiscoveryStatus::Complete(list(&[A, b]))),
         ] {
-            assert_eq!(standing(&mine, values, size), Ok(expected), "{values:?} {size}");
+            assert_eq!(status(&mine, values, size), Ok(expected), "{values:?} {size}");
         }
-        assert_eq!(taken(standing(&mine, &[b], 1)), Some(list(&[b])));
-        assert_eq!(taken(standing(&mine, &[b, c, A], 2)), Some(list(&[b, c])));
-        for (values, size, expected) in
-            [(&[b][..], 2, Verdict::Wait), (&[b, c, A], 2, Verdict::Complete(list(&[b, c])))]
-        {
-            assert_eq!(judge(&token(), None, "", &listing(values), size), Ok(expected));
+        assert_eq!(members_if_full(status(&mine, &[b], 1)), Some(list(&[b])));
+        assert_eq!(members_if_full(status(&mine, &[b, c, A], 2)), Some(list(&[b, c])));
+        for (values, size, expected) in [
+            (&[b][..], 2, DiscoveryStatus::Wait),
+            (&[b, c, A], 2, DiscoveryStatus::Complete(list(&[b, c]))),
+        ] {
+            assert_eq!(evaluate(&token(), None, "", &listing(values), size), Ok(expected));
         }
     }
 
     #[test]
-    fn a_registration_counts_as_ones_own_only_with_a_record() {
-        let refusal = standing(&own(false), &[A], 2).unwrap_err();
+    fn existing_registration_is_refused_without_a_local_record() {
+        let refusal = status(&local(false), &[A], 2).unwrap_err();
         assert_eq!(
             refusal.message,
             "member \"a\" has previously registered with discovery service token (http://h/t)."
         );
         assert!(refusal.hints[0].contains("data directory dir"), "{refusal:?}");
-        assert_eq!(standing(&own(false), &["b=http://b:1", A], 1).map(drop), Ok(()));
+        assert_eq!(status(&local(false), &["b=http://b:1", A], 1).map(drop), Ok(()));
     }
 
     #[test]
-    fn what_is_wrong_with_one_of_the_first_is_told_before_registering() {
+    fn invalid_earlier_registration_is_reported_before_registering() {
         for (values, message) in [
             (&["other=http://a:1"][..], "is registered by another member with"),
             (&["a=http://b:1"], "member with duplicated name has registered with"),
@@ -207,27 +221,27 @@ mod tests {
             (&["b=http://b:1,c=http://c:1"], "discovery: invalid URL"),
             (&["b=http://0.0.0.0:1"], "but other members cannot connect to that address"),
         ] {
-            let refusal = standing(&own(false), values, 4).unwrap_err();
+            let refusal = status(&local(false), values, 4).unwrap_err();
             assert!(refusal.message.contains(message), "{values:?}: {refusal:?}");
         }
         // An error after the first registrations does not matter, and none does to a member that is
         // too late.
-        assert_eq!(standing(&own(true), &[A, "foo"], 1), Ok(Verdict::Complete(list(&[A]))));
-        let found = standing(&own(true), &["foo", "b=http://b:1"], 2);
-        assert_eq!(taken(found), Some(list(&["b=http://b:1"])));
-        assert!(standing(&own(true), &["foo"], 1).is_err());
+        assert_eq!(status(&local(true), &[A, "foo"], 1), Ok(DiscoveryStatus::Complete(list(&[A]))));
+        let found = status(&local(true), &["foo", "b=http://b:1"], 2);
+        assert_eq!(members_if_full(found), Some(list(&["b=http://b:1"])));
+        assert!(status(&local(true), &["foo"], 1).is_err());
     }
 
     #[test]
-    fn flags_that_have_changed_since_the_registration_are_refused() {
-        let mut changed = own(false);
+    fn flags_changed_since_the_registration_are_refused() {
+        let mut changed = local(false);
         let before = Registration::new(&token(), &list(&["b=http://b:1"]));
         changed.recorded = Some(before.clone());
-        let refusal = standing(&changed, &["b=http://b:1"], 2).unwrap_err();
+        let refusal = status(&changed, &["b=http://b:1"], 2).unwrap_err();
         assert!(refusal.message.starts_with("this data directory has registered another member"));
         // If the old registration did not arrive, or was for another token, it does not matter.
-        assert_eq!(standing(&changed, &["c=http://c:1"], 2), Ok(Verdict::Register));
+        assert_eq!(status(&changed, &["c=http://c:1"], 2), Ok(DiscoveryStatus::Register));
         changed.recorded = Some(Registration { token: "http://h/u".to_owned(), ..before });
-        assert_eq!(standing(&changed, &["b=http://b:1"], 2), Ok(Verdict::Register));
+        assert_eq!(status(&changed, &["b=http://b:1"], 2), Ok(DiscoveryStatus::Register));
     }
 }

@@ -8,11 +8,11 @@ use alloc::string::{String, ToString as _};
 
 use serde::{Deserialize, Serialize};
 
-use super::Token;
-use crate::base::disk::{Replace, Script, SmallFile};
+use super::DiscoveryToken;
+use crate::base::disk::{AtomicWrite, DiskOps, SmallFile};
 use crate::base::error::Refusal;
 use crate::base::id::MemberId;
-use crate::cluster::list::InitialCluster;
+use crate::state::cluster::list::InitialCluster;
 use crate::storage::disk_state::REGISTRATION;
 
 const FILE: SmallFile = SmallFile { path: REGISTRATION, magic: b"QUORDISC", version: 1 };
@@ -29,11 +29,11 @@ pub struct Registration {
 }
 
 impl Registration {
-    /// What the only member of `own` registers.
-    pub fn new(token: &Token, own: &InitialCluster) -> Self {
-        let urls = own.iter().next().map(|(_, urls)| urls).unwrap_or_default();
+    /// What the only member of `local` registers.
+    pub fn new(token: &DiscoveryToken, local: &InitialCluster) -> Self {
+        let urls = local.iter().next().map(|(_, urls)| urls).unwrap_or_default();
         let key = MemberId::derive(urls, token.as_str()).to_string();
-        Self { token: token.as_str().into(), key, value: own.expose() }
+        Self { token: token.as_str().into(), key, value: local.expose() }
     }
 
     /// Reads the record.
@@ -45,9 +45,9 @@ impl Registration {
     }
 
     /// Begins to write the record.
-    pub fn write(&self, script: &mut Script) -> Replace {
+    pub fn write(&self, ops: &mut DiskOps) -> AtomicWrite {
         let content = serde_json::to_vec(self).expect("strings can be encoded as JSON");
-        FILE.write(&content, script)
+        FILE.write(&content, ops)
     }
 }
 
@@ -56,10 +56,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_record_is_read_again_and_nothing_else() {
-        let token = Token::parse("http://h/t").unwrap();
-        let own = InitialCluster::parse("a=http://b:1,a=http://a:1").unwrap();
-        let registration = Registration::new(&token, &own);
+    fn record_round_trips_and_other_content_is_rejected() {
+        let token = DiscoveryToken::parse("http://h/t").unwrap();
+        let local = InitialCluster::parse("a=http://b:1,a=http://a:1").unwrap();
+        let registration = Registration::new(&token, &local);
         assert_eq!(registration.value, "a=http://a:1,a=http://b:1");
         let content = serde_json::to_vec(&registration).unwrap();
         assert_eq!(Registration::decode(&FILE.encode(&content)), Ok(registration));
@@ -67,7 +67,7 @@ mod tests {
     }
 
     #[test]
-    fn the_key_is_the_members_id_under_the_whole_url() {
+    fn key_is_the_member_id_derived_from_the_whole_token_url() {
         // As etcd registered them in the recordings.
         let url = "http://127.0.2.1:21501/v2/keys/discovery/";
         for (token, member, key) in [
@@ -79,9 +79,9 @@ mod tests {
             ("dup", "infra0=http://127.0.1.10:21380", "e4adf7bc27bb0a7"),
             ("dup/", "infra0=http://127.0.1.10:21380", "5263049805bd6e72"),
         ] {
-            let token = Token::parse(&(String::from(url) + token)).unwrap();
-            let own = InitialCluster::parse(member).unwrap();
-            assert_eq!(Registration::new(&token, &own).key, key);
+            let token = DiscoveryToken::parse(&(String::from(url) + token)).unwrap();
+            let local = InitialCluster::parse(member).unwrap();
+            assert_eq!(Registration::new(&token, &local).key, key);
         }
     }
 }

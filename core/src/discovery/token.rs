@@ -4,28 +4,28 @@ use alloc::borrow::ToOwned as _;
 use alloc::format;
 use alloc::string::String;
 
-use crate::base::place::Place;
 use crate::base::secret::Secret;
+use crate::base::server_url::ServerUrl;
 
 /// The URL of a token. The URLs of all requests are made from it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Token {
+pub struct DiscoveryToken {
     text: Secret,
-    place: Place,
+    server: ServerUrl,
     path: String,
 }
 
-impl Token {
+impl DiscoveryToken {
     /// Reads the value of `-discovery`.
     ///
     /// # Errors
     /// The cause in words.
     pub fn parse(text: &str) -> Result<Self, String> {
-        let (place, rest) = Place::parse(text)?;
+        let (server, rest) = ServerUrl::parse(text)?;
         let path = &rest[..rest.find(['?', '#']).unwrap_or(rest.len())];
         Ok(Self {
             text: Secret::new(text.to_owned()),
-            place,
+            server,
             path: path.trim_end_matches('/').to_owned(),
         })
     }
@@ -36,21 +36,21 @@ impl Token {
     }
 
     /// The service.
-    pub const fn place(&self) -> &Place {
-        &self.place
+    pub const fn server(&self) -> &ServerUrl {
+        &self.server
     }
 
     /// The URL of `rest` below the token, or of the token itself if `rest` is empty.
     pub(super) fn url(&self, rest: &str) -> String {
-        let Self { place, path, .. } = self;
-        if rest.is_empty() { format!("{place}{path}") } else { format!("{place}{path}/{rest}") }
+        let Self { server, path, .. } = self;
+        if rest.is_empty() { format!("{server}{path}") } else { format!("{server}{path}/{rest}") }
     }
 }
 
-impl core::fmt::Display for Token {
+impl core::fmt::Display for DiscoveryToken {
     /// The URL without credentials.
     fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
-        match self.place.credentials {
+        match self.server.credentials {
             Some(_) => f.write_str(&self.url("")),
             None => f.write_str(self.text.expose()),
         }
@@ -64,12 +64,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn requests_go_below_the_path_and_the_whole_text_is_the_token() {
-        let token = Token::parse("http://u:p@h:1/v2/keys/t/?x#y").unwrap();
+    fn request_urls_use_the_path_while_the_token_keeps_its_full_text() {
+        let token = DiscoveryToken::parse("http://u:p@h:1/v2/keys/t/?x#y").unwrap();
         assert_eq!(token.as_str(), "http://u:p@h:1/v2/keys/t/?x#y");
         assert_eq!(token.url(""), "http://h:1/v2/keys/t");
         assert_eq!(token.url("_config/size"), "http://h:1/v2/keys/t/_config/size");
         assert_eq!(token.to_string(), "http://h:1/v2/keys/t");
-        assert_eq!(Token::parse("http://h/t/").unwrap().to_string(), "http://h/t/");
+        assert_eq!(DiscoveryToken::parse("http://h/t/").unwrap().to_string(), "http://h/t/");
     }
 }

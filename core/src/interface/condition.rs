@@ -7,18 +7,19 @@
 use alloc::string::String;
 use alloc::vec::Vec;
 
+pub use crate::compat::interface::condition::*;
 use serde::{Deserialize, Serialize};
 
 /// The condition of one member. Times are in RFC 3339, IDs in hexadecimal.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-pub struct Condition {
+pub struct MemberCondition {
     /// The release of Quorate.
     pub version: String,
     /// When the process was started.
     pub started: String,
     /// How it started, and why so.
-    pub start: Start,
+    pub start: StartSummary,
     /// What the member waits for; empty if it waits for nothing.
     pub waits_for: Vec<String>,
     /// Why the member refuses writes: its disk has no space or no free file.
@@ -32,18 +33,18 @@ pub struct Condition {
     /// The last elections that the member has seen, oldest first.
     pub elections: Vec<Election>,
     /// The disks with its data.
-    pub disks: Vec<Disk>,
+    pub disks: Vec<DiskUsage>,
     /// The certificates that it shows to others.
-    pub certificates: Vec<Certificate>,
+    pub certificates: Vec<CertificateSummary>,
     /// The last minutes.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub recent: Option<Recent>,
+    pub recent: Option<RecentSeries>,
 }
 
 /// The decision of a start.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Start {
+pub struct StartSummary {
     /// What the member did, as it follows its name in a sentence.
     pub decision: String,
     /// Why.
@@ -53,7 +54,7 @@ pub struct Start {
 /// The last minutes of a member, in steps. All lists are equally long, and end now.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-pub struct Recent {
+pub struct RecentSeries {
     /// The length of a step, in seconds.
     pub step: u64,
     /// Entries of the log that were committed.
@@ -69,7 +70,7 @@ pub struct Recent {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 #[non_exhaustive]
-pub struct Opening {
+pub struct OpenAccess {
     /// What is open, as it follows the member's name in a sentence.
     pub what: String,
     /// How to close it.
@@ -104,7 +105,7 @@ pub struct Election {
 /// A disk.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-pub struct Disk {
+pub struct DiskUsage {
     /// A directory on it.
     pub path: String,
     /// The free space in bytes.
@@ -116,7 +117,7 @@ pub struct Disk {
 /// A certificate.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-pub struct Certificate {
+pub struct CertificateSummary {
     /// The flag that names its file, without dashes.
     pub flag: String,
     /// Whom it was issued to.
@@ -127,9 +128,9 @@ pub struct Certificate {
 
 /// What only the machine knows about a member.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Surroundings {
+pub struct HostInfo {
     /// The disks with its data.
-    pub disks: Vec<Disk>,
+    pub disks: Vec<DiskUsage>,
     /// The certificates that it shows to others.
-    pub certificates: Vec<Certificate>,
+    pub certificates: Vec<CertificateSummary>,
 }

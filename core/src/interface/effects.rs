@@ -4,27 +4,27 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use super::{Output, Task};
-use crate::base::disk::Script;
+use crate::base::disk::DiskOps;
 use crate::base::id::CallId;
 use crate::base::note::Note;
-use crate::storage::checkpoint::{Io, Work, WorkKind};
+use crate::storage::checkpoint::{CheckpointIo, CheckpointTask, TaskKind};
 
 /// The effects of one input, from all parts of a node.
 pub(crate) struct Effects<'a> {
     /// Disk operations. They follow all other outputs of the input.
-    pub(crate) script: &'a mut Script,
+    pub(crate) ops: &'a mut DiskOps,
     /// Everything else.
     pub(crate) out: &'a mut Vec<Output>,
-    calls: &'a mut u64,
+    last_call: &'a mut u64,
 }
 
 impl<'a> Effects<'a> {
     pub(crate) const fn new(
-        script: &'a mut Script,
-        calls: &'a mut u64,
+        ops: &'a mut DiskOps,
+        last_call: &'a mut u64,
         out: &'a mut Vec<Output>,
     ) -> Self {
-        Self { script, out, calls }
+        Self { ops, out, last_call }
     }
 
     pub(crate) fn note(&mut self, note: Note) {
@@ -32,20 +32,21 @@ impl<'a> Effects<'a> {
     }
 
     /// A call ID that was never used before.
-    pub(crate) const fn call(&mut self) -> CallId {
-        *self.calls += 1;
-        CallId(*self.calls)
+    pub(crate) const fn next_call(&mut self) -> CallId {
+        *self.last_call += 1;
+        CallId(*self.last_call)
     }
 }
 
-impl Io for Effects<'_> {
-    fn script(&mut self) -> &mut Script {
-        self.script
+impl CheckpointIo for Effects<'_> {
+    fn disk_ops(&mut self) -> &mut DiskOps {
+        self.ops
     }
 
-    fn compute(&mut self, work: WorkKind) -> CallId {
-        let call = self.call();
-        self.out.push(Output::Compute { call, task: Task::Checkpoint(Work(Box::new(work))) });
+    fn compute(&mut self, work: TaskKind) -> CallId {
+        let call = self.next_call();
+        self.out
+            .push(Output::Compute { call, task: Task::Checkpoint(CheckpointTask(Box::new(work))) });
         call
     }
 }

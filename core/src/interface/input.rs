@@ -6,18 +6,19 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::base::disk::Done;
+use crate::base::disk::OpResult;
 use crate::base::dns;
-use crate::base::http::Answer;
+use crate::base::http::CallResponse;
 use crate::base::id::{CallId, ClientId, MemberId};
 use crate::base::url::Url;
-use crate::cluster::identity::Introduction;
-use crate::database;
-use crate::keyspace::{self, KvHash};
+pub use crate::compat::interface::input::*;
 use crate::raft::Message;
+use crate::state::cluster::identity::Introduction;
+use crate::state::v3::keyspace::{self, KvHash};
 use crate::storage::checkpoint;
-use crate::storage::dump::Dump;
-use crate::storage::snap::Piece;
+use crate::storage::dump::StateSnapshot;
+use crate::storage::etcd_db;
+use crate::storage::snap::SnapshotChunk;
 
 /// Something that happened.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -65,20 +66,20 @@ pub enum Input {
         id: ClientId,
     },
     /// A disk operation that carried a ticket has ended.
-    Disk(Done),
+    Disk(OpResult),
     /// A call has ended: answered, or failed with the cause in words.
     Http {
         /// The call.
         call: CallId,
         /// The result.
-        result: Result<Answer, String>,
+        result: Result<CallResponse, String>,
     },
     /// A DNS look-up has ended.
     Dns {
         /// The look-up.
         call: CallId,
         /// The result.
-        answer: dns::Answer,
+        answer: dns::DnsResult,
     },
     /// A proxy could not forward a request to a member: the connection failed or broke off.
     EndpointFailed {
@@ -90,7 +91,7 @@ pub enum Input {
         /// The computation.
         call: CallId,
         /// The result.
-        result: Computed,
+        result: TaskResult,
     },
     /// An event on the link to a peer.
     Link {
@@ -121,26 +122,26 @@ pub enum ListenError {
 
 /// The result of a [`Task`](super::Task).
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub enum Computed {
+pub enum TaskResult {
     /// The JSON dump of an image.
     Encoded(#[serde(with = "crate::base::sparse")] Bytes),
     /// The image from a JSON dump, or why the dump is invalid.
-    Decoded(Result<Dump, String>),
+    Decoded(Result<StateSnapshot, String>),
     /// The hash of a password.
     Hashed(String),
     /// Whether the password was correct.
     Verified(bool),
     /// The checksum of the v3 keyspace, or why there is none.
-    HashedKeys(Result<KvHash, keyspace::Error>),
+    HashedKeys(Result<KvHash, keyspace::KeyspaceError>),
     /// The prefixes whose keys take the most space, each with their approximate size in bytes.
     Largest(Vec<(String, u64)>),
     /// The next piece of a snapshot file.
-    Piece(Piece),
+    Piece(SnapshotChunk),
     /// The result of a step of a checkpoint.
-    Checkpoint(checkpoint::Outcome),
+    Checkpoint(checkpoint::CheckpointResult),
     /// The database of a snapshot. No node asks for it.
     #[serde(skip)]
-    LaidOut(database::File),
+    LaidOut(etcd_db::DatabaseFile),
 }
 
 /// An event on the link to a peer.

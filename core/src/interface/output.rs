@@ -9,21 +9,21 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::{Routes, View};
-use crate::auth::password;
 use crate::base::disk::Op;
-use crate::base::dns::Query;
+use crate::base::dns::DnsQuery;
 use crate::base::error::Refusal;
 use crate::base::http::Call;
 use crate::base::id::{CallId, ClientId, MemberId};
 use crate::base::note::Note;
 use crate::base::url::Url;
-use crate::database;
-use crate::keyspace;
 use crate::raft::Message;
+use crate::state::v2::auth::password;
+use crate::state::v2::store;
+use crate::state::v3::keyspace;
 use crate::storage::checkpoint;
-use crate::storage::dump::Dump;
-use crate::storage::snap::Pieces;
-use crate::store;
+use crate::storage::dump::StateSnapshot;
+use crate::storage::etcd_db;
+use crate::storage::snap::SnapshotEncoder;
 
 /// An action for the driver. The driver carries out outputs in the order in which they were pushed.
 #[derive(Clone, Debug)]
@@ -53,7 +53,7 @@ pub enum Output {
         /// The ID under which the answer comes in.
         call: CallId,
         /// The query.
-        query: Query,
+        query: DnsQuery,
     },
     /// Compute something that takes too long for the loop.
     Compute {
@@ -84,14 +84,14 @@ pub enum Output {
 /// A pure computation that may take long.
 #[derive(Clone, Debug)]
 pub enum Task {
-    /// Write the replicated state as bytes: [`Dump::encode`].
-    Encode(Dump),
-    /// Read such bytes: [`Dump::decode`].
+    /// Write the replicated state as bytes: [`StateSnapshot::encode`].
+    Encode(StateSnapshot),
+    /// Read such bytes: [`StateSnapshot::decode`].
     Decode(Bytes),
-    /// Encode the next piece of a snapshot file: [`Pieces::encode`].
+    /// Encode the next piece of a snapshot file: [`SnapshotEncoder::encode`].
     EncodePiece {
         /// What is left of the file.
-        rest: Pieces,
+        rest: SnapshotEncoder,
         /// About how many bytes the piece has.
         bytes: usize,
     },
@@ -102,7 +102,7 @@ pub enum Task {
         /// Random bytes.
         salt: [u8; 16],
     },
-    /// Hash a password with another cost than the default: [`password::hash_at`].
+    /// Hash a password with another cost than the default: [`password::hash_with_cost`].
     HashPasswordAt {
         /// The cost.
         cost: u32,
@@ -121,46 +121,46 @@ pub enum Task {
     /// Compute the checksum of the v3 keyspace: [`keyspace::Image::hash_kv`].
     HashKeys {
         /// The keyspace.
-        keys: keyspace::Image,
+        keys: keyspace::KeyspaceImage,
         /// The last revision that counts; 0 for the current one.
         revision: i64,
     },
-    /// Lay out the database of a snapshot: [`database::Contents::lay_out`].
-    LayOut(database::Contents),
+    /// Lay out the database of a snapshot: [`etcd_db::DatabaseContents::lay_out`].
+    LayOut(etcd_db::DatabaseContents),
     /// Find the prefixes whose keys take the most space.
     FindLargest {
         /// The keyspace of the v3 API.
-        keys: keyspace::Image,
+        keys: keyspace::KeyspaceImage,
         /// The store of the v2 API.
-        store: store::Image,
+        store: store::StoreImage,
     },
-    /// Do a step of a checkpoint: [`checkpoint::Work::run`].
-    Checkpoint(checkpoint::Work),
+    /// Do a step of a checkpoint: [`checkpoint::CheckpointTask::run`].
+    Checkpoint(checkpoint::CheckpointTask),
 }
 
 impl Task {
     /// Computes the result. Drivers call this on a separate thread, or in place.
-    pub fn run(self) -> super::Computed {
+    pub fn run(self) -> super::TaskResult {
         match self {
-            Self::Encode(dump) => super::Computed::Encoded(dump.encode()),
-            Self::Decode(bytes) => super::Computed::Decoded(Dump::decode(&bytes)),
-            Self::EncodePiece { rest, bytes } => super::Computed::Piece(rest.encode(bytes)),
+            Self::Encode(state) => super::TaskResult::Encoded(state.encode()),
+            Self::Decode(bytes) => super::TaskResult::Decoded(StateSnapshot::decode(&bytes)),
+            Self::EncodePiece { rest, bytes } => super::TaskResult::Piece(rest.encode(bytes)),
             Self::HashPassword { password, salt } => {
-                super::Computed::Hashed(password::hash(&password, salt))
+                super::TaskResult::Hashed(password::hash(&password, salt))
             }
             Self::HashPasswordAt { cost, password, salt } => {
-                super::Computed::Hashed(password::hash_at(cost, &password, salt))
+                super::TaskResult::Hashed(password::hash_with_cost(cost, &password, salt))
             }
             Self::VerifyPassword { password, hash } => {
-                super::Computed::Verified(password::verify(&password, &hash))
+                super::TaskResult::Verified(password::verify(&password, &hash))
             }
             Self::HashKeys { keys, revision } => {
-                super::Computed::HashedKeys(keys.hash_kv(revision))
+                super::TaskResult::HashedKeys(keys.hash_kv(revision))
             }
-            Self::Checkpoint(work) => super::Computed::Checkpoint(work.run()),
-            Self::LayOut(contents) => super::Computed::LaidOut(contents.lay_out()),
+            Self::Checkpoint(work) => super::TaskResult::Checkpoint(work.run()),
+            Self::LayOut(contents) => super::TaskResult::LaidOut(contents.lay_out()),
             Self::FindLargest { keys, store } => {
-                super::Computed::Largest(super::usage::largest(&keys, &store))
+                super::TaskResult::Largest(super::usage::largest_prefixes(&keys, &store))
             }
         }
     }

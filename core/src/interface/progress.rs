@@ -3,7 +3,8 @@
 use alloc::vec::Vec;
 
 use crate::base::id::MemberId;
-use crate::raft::{Followed, Lag};
+pub use crate::compat::interface::progress::*;
+use crate::raft::{FollowerStatus, LagReason};
 
 /// What the leader knows about the members.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -22,35 +23,35 @@ pub struct MemberProgress {
     /// The member.
     pub id: MemberId,
     /// Its replication progress, if the leader tracks it.
-    pub followed: Option<Followed>,
+    pub followed: Option<FollowerStatus>,
     /// What keeps a learner from becoming a voter, if anything does.
-    pub hurdle: Option<Hurdle>,
+    pub hurdle: Option<PromotionBlocker>,
 }
 
 /// What keeps a learner from becoming a voter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Hurdle {
+pub enum PromotionBlocker {
     /// Not all members are known to be Quorate.
     Mixed,
     /// The learner was added, but has not started.
     NotStarted,
     /// The learner has not caught up.
-    Lags(Lag),
+    Lags(LagReason),
     /// Another membership change comes first.
     AnotherChange,
 }
 
-impl Hurdle {
+impl PromotionBlocker {
     /// What has to happen, in words for an operator.
-    pub const fn words(self) -> &'static str {
+    pub const fn description(self) -> &'static str {
         match self {
             Self::Mixed => "all members must be Quorate, and must have told the leader so",
             Self::NotStarted => "it must be started, and reachable at its peer URLs",
-            Self::Lags(Lag::Silent) => "it must answer: the leader does not hear from it",
-            Self::Lags(Lag::Uncounted) => "it must get back entries that it has lost",
-            Self::Lags(Lag::Snapshot) => "it must install a snapshot",
-            Self::Lags(Lag::Unmatched) => "its log must be compared with the leader's",
-            Self::Lags(Lag::Behind) => "it must catch up with the log",
+            Self::Lags(LagReason::Silent) => "it must answer: the leader does not hear from it",
+            Self::Lags(LagReason::Uncounted) => "it must get back entries that it has lost",
+            Self::Lags(LagReason::Snapshot) => "it must install a snapshot",
+            Self::Lags(LagReason::Unmatched) => "its log must be compared with the leader's",
+            Self::Lags(LagReason::Behind) => "it must catch up with the log",
             Self::AnotherChange => "another membership change must finish first",
         }
     }

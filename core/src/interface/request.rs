@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::v3;
 use crate::base::id::MemberId;
 use crate::base::url::Url;
-use crate::store::{Command, Watch};
+use crate::state::v2::store::{Command, Watch};
 
 /// A request that the node itself must handle. Plain reads are not among them: they are answered
 /// from the published [`View`](super::View).
@@ -23,7 +23,7 @@ pub enum Request {
     /// `/quorate/members`: the replication progress of the members.
     Progress,
     /// A request of the v3 API.
-    V3(Box<v3::Ask>),
+    V3(Box<v3::NodeRequest>),
     /// Has a quorum confirm this member's list of members. The view that is published before the
     /// answer has the confirmed list.
     Confirm,

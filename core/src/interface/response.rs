@@ -5,12 +5,13 @@ use alloc::boxed::Box;
 use super::progress::Progress;
 use super::v3;
 use crate::base::member::Member;
-use crate::cluster::change::Refused;
-use crate::store;
+pub use crate::compat::interface::response::*;
+use crate::state::cluster::change::ConfChangeError;
+use crate::state::v2::store;
 
 /// The indexes that the v2 API sends with an answer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Stamp {
+pub struct IndexStamp {
     /// `X-Etcd-Index`
     pub store_index: u64,
     /// `X-Raft-Index`: the highest index known to be committed.
@@ -25,19 +26,19 @@ pub enum Response {
     /// The answer to [`Request::Keys`](super::Request::Keys).
     Keys {
         /// The event, or the store's refusal.
-        result: Result<store::Event, store::Error>,
+        result: Result<store::StoreEvent, store::StoreError>,
         /// The indexes at the time of the answer.
-        stamp: Stamp,
+        stamp: IndexStamp,
     },
     /// The watch has begun: the head of the HTTP response must be sent now.
     Watching {
         /// The indexes when it began.
-        stamp: Stamp,
+        stamp: IndexStamp,
     },
     /// An event of a watch.
-    Event(store::Event),
+    Event(store::StoreEvent),
     /// The watch could not begin (error 401).
-    WatchRefused(store::Error),
+    WatchRefused(store::StoreError),
     /// The watch ends without a further event: the watcher was too slow, or the server stops.
     WatchEnded,
     /// The answer to [`Request::Members`](super::Request::Members): the member, if one was added.
@@ -46,16 +47,16 @@ pub enum Response {
     /// not lead.
     Progress(Option<Box<Progress>>),
     /// The answer to [`Request::V3`](super::Request::V3).
-    V3(v3::Told),
+    V3(v3::NodeResponse),
     /// The answer to [`Request::Confirm`](super::Request::Confirm).
-    Confirmed(Confirmed),
+    Confirmed(Confirmation),
     /// The request could not go through the log.
-    Failed(Failure),
+    Failed(RequestFailure),
 }
 
 /// Who confirms a member's list of members.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Confirmed {
+pub enum Confirmation {
     /// A quorum.
     Quorum,
     /// Nobody: the cluster may have members of etcd, so etcd's rules hold.
@@ -85,27 +86,29 @@ pub enum MembersFailure {
     TooManyLearners,
 }
 
-impl From<&Refused> for MembersFailure {
-    fn from(refused: &Refused) -> Self {
-        match refused {
-            Refused::Removed => Self::Removed,
-            Refused::IdExists => Self::IdExists,
-            Refused::UrlExists => Self::UrlExists,
-            Refused::TooManyLearners => Self::TooManyLearners,
+impl From<&ConfChangeError> for MembersFailure {
+    fn from(error: &ConfChangeError) -> Self {
+        match error {
+            ConfChangeError::Removed => Self::Removed,
+            ConfChangeError::IdExists => Self::IdExists,
+            ConfChangeError::UrlExists => Self::UrlExists,
+            ConfChangeError::TooManyLearners => Self::TooManyLearners,
             // The others concern promotions, and changes that no member of Quorate proposes.
-            Refused::NotFound | Refused::NotLearner | Refused::Malformed(_) => Self::NotFound,
+            ConfChangeError::NotFound
+            | ConfChangeError::NotLearner
+            | ConfChangeError::Malformed(_) => Self::NotFound,
         }
     }
 }
 
 /// Why a request could not go through the log. For `/v2/keys`, all are error 300 of the v2 API.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Failure {
+pub enum RequestFailure {
     /// No answer within the request timeout. The request may still be carried out.
     TimedOut,
-    /// As [`Failure::TimedOut`]; the leader changed around the time of the request.
+    /// As [`RequestFailure::TimedOut`]; the leader changed around the time of the request.
     TimedOutLeaderFailure,
-    /// As [`Failure::TimedOut`]; this member could not reach the leader, or leads and could not
+    /// As [`RequestFailure::TimedOut`]; this member could not reach the leader, or leads and could not
     /// reach a quorum.
     TimedOutConnectionLost,
     /// Too many requests wait already. This one will not be carried out.
@@ -123,22 +126,22 @@ pub enum Failure {
 }
 
 /// The message for the client.
-pub(crate) const fn failure_text(failure: &Failure) -> &'static str {
+pub(crate) const fn failure_message(failure: &RequestFailure) -> &'static str {
     match failure {
-        Failure::TimedOut => "etcdserver: request timed out",
-        Failure::TimedOutLeaderFailure => {
+        RequestFailure::TimedOut => "etcdserver: request timed out",
+        RequestFailure::TimedOutLeaderFailure => {
             "etcdserver: request timed out, possibly due to previous leader failure"
         }
-        Failure::TimedOutConnectionLost => {
+        RequestFailure::TimedOutConnectionLost => {
             "etcdserver: request timed out, possibly due to connection lost"
         }
-        Failure::TooManyRequests => "etcdserver: too many requests",
-        Failure::NoSpace => "etcdserver: no space, the disk of this member is full",
-        Failure::StoreFull => {
+        RequestFailure::TooManyRequests => "etcdserver: too many requests",
+        RequestFailure::NoSpace => "etcdserver: no space, the disk of this member is full",
+        RequestFailure::StoreFull => {
             "etcdserver: no space, the store has reached -quota-backend-bytes: delete keys first"
         }
-        Failure::NoFiles => "etcdserver: no room, this member cannot open more files",
-        Failure::Stopping => "etcdserver: server stopped",
-        Failure::UnknownMethod => "etcdserver: unknown method",
+        RequestFailure::NoFiles => "etcdserver: no room, this member cannot open more files",
+        RequestFailure::Stopping => "etcdserver: server stopped",
+        RequestFailure::UnknownMethod => "etcdserver: unknown method",
     }
 }

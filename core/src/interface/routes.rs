@@ -4,16 +4,17 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use crate::base::http::{Head, Method, Reply};
+use crate::base::http::reply;
+use crate::base::http::{Method, Reply, RequestHead};
+use crate::base::json;
 use crate::base::url::Url;
-use crate::base::{json, reply};
-use crate::config::{Mode, Proxying};
+use crate::config::{ProxyConfig, ProxyMode};
 
 /// Where a proxy sends requests now. The value never changes; a new one replaces it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Routes {
     /// The flags of the proxy: its mode and its timeouts.
-    pub proxying: Proxying,
+    pub proxying: ProxyConfig,
     /// The client URLs of members that answer, in the order in which they are tried.
     pub available: Vec<Url>,
     /// The client URLs of members that have just failed.
@@ -24,7 +25,7 @@ pub struct Routes {
 
 /// What becomes of a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Decision {
+pub enum RouteDecision {
     /// Send this reply.
     Answer(Reply),
     /// Forward the request to the first of these URLs that accepts a connection.
@@ -33,43 +34,43 @@ pub enum Decision {
 
 impl Routes {
     /// Decides what to do with a request, by its head.
-    pub fn decide(&self, head: &Head) -> Decision {
+    pub fn decide(&self, head: &RequestHead) -> RouteDecision {
         if head.path == "/v2/config/local/proxy" {
-            return Decision::Answer(self.configuration(head.method));
+            return RouteDecision::Answer(self.config_reply(head.method));
         }
-        let reads = matches!(head.method, Method::Get | Method::Head);
-        if self.proxying.mode == Mode::Readonly && !reads {
+        let is_read = matches!(head.method, Method::Get | Method::Head);
+        if self.proxying.mode == ProxyMode::Readonly && !is_read {
             let (headers, body) = (Vec::new(), bytes::Bytes::new());
-            return Decision::Answer(Reply { status: 501, headers, body });
+            return RouteDecision::Answer(Reply { status: 501, headers, body });
         }
         // A member that has just failed may be back once all others have been tried.
         let urls: Vec<Url> = self.available.iter().chain(&self.down).cloned().collect();
         if urls.is_empty() {
-            let words = "proxy: zero endpoints currently available";
-            return Decision::Answer(reply::message(503, &self.explained(words)));
+            let message = "proxy: zero endpoints currently available";
+            return RouteDecision::Answer(reply::message(503, &self.with_reason(message)));
         }
-        Decision::Forward(urls)
+        RouteDecision::Forward(urls)
     }
 
     /// `GET /v2/config/local/proxy`: the URLs that requests are forwarded to.
-    fn configuration(&self, method: Method) -> Reply {
+    fn config_reply(&self, method: Method) -> Reply {
         if method != Method::Get {
             return reply::method_not_allowed(&[Method::Get]);
         }
-        let mut body = json::Writer::default();
+        let mut body = json::JsonWriter::default();
         body.object(|fields| fields.strings("endpoints", self.available.iter().map(Url::as_str)));
         reply::json(200, body.finish_line())
     }
 
     /// The reply to the client after `tried` members gave no answer.
-    pub fn nobody_answered(&self, tried: usize) -> Reply {
-        let words = format!("proxy: unable to get response from {tried} endpoint(s)");
-        reply::message(502, &self.explained(&words))
+    pub fn bad_gateway(&self, tried: usize) -> Reply {
+        let message = format!("proxy: unable to get response from {tried} endpoint(s)");
+        reply::message(502, &self.with_reason(&message))
     }
 
     /// etcd's message, which clients may look for, followed by the reason.
-    fn explained(&self, words: &str) -> String {
-        if self.why.is_empty() { words.into() } else { format!("{words}: {}", self.why) }
+    fn with_reason(&self, message: &str) -> String {
+        if self.why.is_empty() { message.into() } else { format!("{message}: {}", self.why) }
     }
 }
 
@@ -88,45 +89,44 @@ mod tests {
         Routes { proxying, available: urls(available), down: urls(down), why: String::new() }
     }
 
-    fn head(method: Method, path: &str) -> Head {
-        Head { method, path: path.to_owned(), query: "".to_owned(), headers: vec![] }
+    fn head(method: Method, path: &str) -> RequestHead {
+        RequestHead { method, path: path.to_owned(), query: "".to_owned(), headers: vec![] }
     }
 
-    fn answered(decision: Decision) -> (u16, String) {
-        let Decision::Answer(reply) = decision else { panic!("it is forwarded") };
+    fn status_and_body(decision: RouteDecision) -> (u16, String) {
+        let RouteDecision::Answer(reply) = decision else { panic!("it is forwarded") };
         (reply.status, String::from_utf8(reply.body.to_vec()).unwrap())
     }
 
     #[test]
-    fn requests_go_to_members_that_answer_before_those_that_did_not() {
+    fn available_endpoints_are_tried_before_failed_ones() {
         let put = head(Method::Put, "/v2/keys/a");
         let forward = |routes: Routes| match routes.decide(&put) {
-            Decision::Forward(urls) => urls.iter().map(|url| url.as_str().to_owned()).collect(),
-            Decision::Answer(reply) => panic!("{reply:?}"),
+            RouteDecision::Forward(urls) => {
+                urls.iter().map(|url| url.as_str().to_owned()).collect()
+            }
+            RouteDecision::Answer(reply) => panic!("{reply:?}"),
         };
         let (a, b) = ("http://a:1", "http://b:1");
         let urls: Vec<String> = forward(routes("on", &[a], &[b]));
         assert_eq!(urls, [a, b]);
         assert_eq!(forward(routes("on", &[], &[b])), [b]);
         assert_eq!(
-            answered(routes("on", &[], &[]).decide(&put)),
+            status_and_body(routes("on", &[], &[]).decide(&put)),
             (503, r#"{"message":"proxy: zero endpoints currently available"}"#.to_owned())
         );
         let why = "a \"reason\"".to_owned();
         assert_eq!(
-            answered(Routes { why, ..routes("on", &[], &[]) }.decide(&put)).1,
+            status_and_body(Routes { why, ..routes("on", &[], &[]) }.decide(&put)).1,
             r#"{"message":"proxy: zero endpoints currently available: a \"reason\""}"#
         );
-        let nobody = routes("on", &[], &[]).nobody_answered(2);
-        assert_eq!(nobody.status, 502);
-        assert_eq!(
-            nobody.body,
-            r#"{"message":"proxy: unable to get response from 2 endpoint(s)"}"#
-        );
+        let reply = routes("on", &[], &[]).bad_gateway(2);
+        assert_eq!(reply.status, 502);
+        assert_eq!(reply.body, r#"{"message":"proxy: unable to get response from 2 endpoint(s)"}"#);
     }
 
     #[test]
-    fn a_readonly_proxy_forwards_what_only_reads() {
+    fn readonly_proxy_forwards_only_reads() {
         let readonly = routes("readonly", &["http://a:1"], &[]);
         for (method, forwarded) in [
             (Method::Get, true),
@@ -138,20 +138,22 @@ mod tests {
             (Method::Other, false),
         ] {
             match readonly.decide(&head(method, "/v2/keys/a")) {
-                Decision::Forward(_) => assert!(forwarded, "{method:?}"),
-                answer => assert_eq!((answered(answer), forwarded), ((501, "".to_owned()), false)),
+                RouteDecision::Forward(_) => assert!(forwarded, "{method:?}"),
+                answer => {
+                    assert_eq!((status_and_body(answer), forwarded), ((501, "".to_owned()), false))
+                }
             }
         }
     }
 
     #[test]
-    fn it_says_where_it_forwards_to() {
+    fn config_path_lists_available_endpoints() {
         let routes = routes("on", &["http://a:1", "http://b:1"], &["http://c:1"]);
         let path = "/v2/config/local/proxy";
         assert_eq!(
-            answered(routes.decide(&head(Method::Get, path))),
+            status_and_body(routes.decide(&head(Method::Get, path))),
             (200, "{\"endpoints\":[\"http://a:1\",\"http://b:1\"]}\n".to_owned())
         );
-        assert_eq!(answered(routes.decide(&head(Method::Put, path))).0, 405);
+        assert_eq!(status_and_body(routes.decide(&head(Method::Put, path))).0, 405);
     }
 }

@@ -1,7 +1,7 @@
 //! The statistics of a member and its peers, as `/v2/stats` shows them.
 //!
 //! No decision depends on them, so they are kept outside the node: the driver reports notes and
-//! messages to [`Stats`]. They are not replicated, and a restart resets them.
+//! messages to [`MemberStats`]. They are not replicated, and a restart resets them.
 
 mod events;
 mod follower;
@@ -12,23 +12,24 @@ mod traffic;
 use alloc::collections::BTreeMap;
 use alloc::string::ToString as _;
 
-pub use follower::{Follower, Latency};
-pub use recent::Recent;
+pub use crate::compat::interface::stats::*;
+pub use follower::{FollowerStats, Latency};
+pub use recent::RecentStats;
 pub use traffic::Traffic;
 
 use crate::base::id::MemberId;
 use crate::base::note::Note;
 use crate::base::time::rfc3339::Rfc3339;
-use crate::base::time::{Now, Wall};
-use crate::interface::condition::{Condition, Surroundings};
+use crate::base::time::{Now, WallTime};
+use crate::interface::condition::{HostInfo, MemberCondition};
 use crate::raft::{Body, Message};
-use events::Events;
+use events::EventHistory;
 
 /// The statistics of one member since its start.
 #[derive(Clone, Debug)]
-pub struct Stats {
+pub struct MemberStats {
     /// When the member was started.
-    pub started: Wall,
+    pub started: WallTime,
     /// The leader, and since when this member knows it; `None` before the first leader.
     pub leader: Option<(MemberId, Now)>,
     /// How often the leader has changed, not counting the first one.
@@ -37,12 +38,12 @@ pub struct Stats {
     pub sent: Traffic,
     /// Appends received from leaders.
     pub received: Traffic,
-    followers: BTreeMap<MemberId, Follower>,
+    followers: BTreeMap<MemberId, FollowerStats>,
     member: Option<MemberId>,
-    events: Events,
+    events: EventHistory,
 }
 
-impl Stats {
+impl MemberStats {
     /// The statistics of a member that starts at `now`.
     pub fn new(now: Now) -> Self {
         Self {
@@ -53,14 +54,14 @@ impl Stats {
             received: Traffic::default(),
             followers: BTreeMap::new(),
             member: None,
-            events: Events::default(),
+            events: EventHistory::default(),
         }
     }
 
     /// The condition of this member.
-    pub fn condition(&self, surroundings: Surroundings) -> Condition {
-        let Surroundings { disks, certificates } = surroundings;
-        Condition {
+    pub fn condition(&self, host: HostInfo) -> MemberCondition {
+        let HostInfo { disks, certificates } = host;
+        MemberCondition {
             version: env!("CARGO_PKG_VERSION").into(),
             started: Rfc3339(self.started.unix_nanos()).to_string(),
             disks,
@@ -70,7 +71,7 @@ impl Stats {
     }
 
     /// The followers that this member has sent appends to since it became the leader.
-    pub fn followers(&self) -> impl Iterator<Item = (MemberId, &Follower)> {
+    pub fn followers(&self) -> impl Iterator<Item = (MemberId, &FollowerStats)> {
         self.followers.iter().map(|(member, follower)| (*member, follower))
     }
 
@@ -81,19 +82,19 @@ impl Stats {
             Note::BootDecided { member, .. } => self.member = Some(*member),
             Note::BecameLeader { .. } => {
                 self.followers.clear();
-                self.follow(now, self.member);
+                self.set_leader(now, self.member);
             }
-            Note::BecameFollower { leader: leader @ Some(_), .. } => self.follow(now, *leader),
+            Note::BecameFollower { leader: leader @ Some(_), .. } => self.set_leader(now, *leader),
             _ => {}
         }
     }
 
-    fn follow(&mut self, now: Now, leader: Option<MemberId>) {
-        let known = self.leader.map(|(known, _)| known);
-        if known == leader {
+    fn set_leader(&mut self, now: Now, leader: Option<MemberId>) {
+        let current = self.leader.map(|(current, _)| current);
+        if current == leader {
             return;
         }
-        self.leader_changes += u64::from(known.is_some());
+        self.leader_changes += u64::from(current.is_some());
         self.leader = leader.map(|leader| (leader, now));
     }
 
@@ -101,7 +102,7 @@ impl Stats {
     pub fn sent(&mut self, now: Now, message: &Message) {
         if let Some(bytes) = append_bytes(message) {
             self.sent.count(now.mono, bytes);
-            self.followers.entry(message.to).or_default().asked(now.mono);
+            self.followers.entry(message.to).or_default().record_send(now.mono);
         }
     }
 
@@ -114,13 +115,13 @@ impl Stats {
             }
             Body::Appended { .. } | Body::Held { .. } | Body::AppendRejected { .. } => {
                 if let Some(follower) = self.followers.get_mut(&message.from) {
-                    follower.answered(now.mono);
-                    follower.heard(now);
+                    follower.record_response(now.mono);
+                    follower.record_contact(now);
                 }
             }
             Body::HeartbeatResponse { .. } => {
                 if let Some(follower) = self.followers.get_mut(&message.from) {
-                    follower.heard(now);
+                    follower.record_contact(now);
                 }
             }
             _ => {}
@@ -130,7 +131,7 @@ impl Stats {
     /// Counts the loss of something that was sent to a peer.
     pub fn lost(&mut self, peer: MemberId) {
         if let Some(follower) = self.followers.get_mut(&peer) {
-            follower.lost();
+            follower.record_loss();
         }
     }
 }

@@ -10,20 +10,21 @@ use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
 use crate::base::id::MemberId;
-use crate::keyspace::{self, Change};
-use crate::messages::auth::AuthenticateResponse;
-use crate::messages::kv::{DeleteRangeResponse, PutResponse, TxnResponse};
-use crate::messages::lease::LeaseGrantResponse;
-use crate::messages::log::{Proposal, RequestHeader};
-use crate::messages::maintenance::AlarmMember;
-use crate::users;
-use crate::users::header_of_member;
+pub use crate::compat::interface::v3::*;
+use crate::proto::auth::AuthenticateResponse;
+use crate::proto::kv::{DeleteRangeResponse, PutResponse, TxnResponse};
+use crate::proto::lease::LeaseGrantResponse;
+use crate::proto::log::{Proposal, RequestHeader};
+use crate::proto::maintenance::AlarmMember;
+use crate::state::v3::auth;
+use crate::state::v3::auth::internal_header;
+use crate::state::v3::keyspace::{self, KeyChange};
 
 /// A request to the node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Ask {
+pub enum NodeRequest {
     /// Carry out a request through the log. Its fields were checked.
-    Write(Write),
+    Write(WriteRequest),
     /// Answer once the published view shows everything that was acknowledged before. A read of that
     /// view is then linearizable.
     Latest,
@@ -40,9 +41,9 @@ pub enum Ask {
 
 /// A request that goes through the log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Write {
+pub struct WriteRequest {
     /// What to do.
-    #[serde(with = "crate::entry::request::as_bytes")]
+    #[serde(with = "crate::state::entry::request::as_bytes")]
     pub proposal: Proposal,
     /// The user who asks; empty if the client has shown no credentials.
     pub user: String,
@@ -50,37 +51,37 @@ pub struct Write {
     pub auth_revision: u64,
 }
 
-impl Write {
+impl WriteRequest {
     /// A request that this member makes for itself. No change of users and roles stops it.
     pub fn by_member(proposal: Proposal) -> Self {
-        let RequestHeader { username: user, auth_revision, .. } = header_of_member();
+        let RequestHeader { username: user, auth_revision, .. } = internal_header();
         Self { proposal, user, auth_revision }
     }
 }
 
-/// The answer to an [`Ask`], unless that is [`Response::Failed`](super::Response::Failed).
+/// The answer to an [`NodeRequest`], unless that is [`Response::Failed`](super::Response::Failed).
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Told {
+pub enum NodeResponse {
     /// The request was carried out.
     Written {
         /// What came of it. Its header is absent.
-        outcome: Outcome,
+        outcome: WriteOutcome,
         /// The revision of the keyspace after it.
         revision: i64,
     },
     /// The published view is new enough.
     Latest,
     /// A lease, in whole seconds. `None` if there is none with that ID.
-    Lease(Option<Remaining>),
+    Lease(Option<LeaseTtl>),
     /// The other member leads now.
     Moved,
     /// The request was refused. Nothing has changed.
-    Refused(Refused),
+    Refused(NodeError),
 }
 
 /// How long a lease still lives.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Remaining {
+pub struct LeaseTtl {
     /// What was granted, in seconds.
     pub granted: i64,
     /// What is left, in seconds.
@@ -89,7 +90,7 @@ pub struct Remaining {
 
 /// What came of a request that went through the log.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Outcome {
+pub enum WriteOutcome {
     /// Of a write.
     Put(PutResponse),
     /// Of a deletion.
@@ -108,7 +109,7 @@ pub enum Outcome {
 
 /// What a member has applied since its start.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Tally {
+pub struct ApplyCounters {
     /// Keys that were written.
     pub puts: u64,
     /// Keys that were deleted, also by the end of a lease.
@@ -121,9 +122,9 @@ pub struct Tally {
     pub revocations: u64,
 }
 
-impl Tally {
+impl ApplyCounters {
     /// Counts the changes of a request.
-    pub(crate) fn count(&mut self, changes: &[Change]) {
+    pub(crate) fn count(&mut self, changes: &[KeyChange]) {
         let deletions = changes.iter().filter(|change| change.is_deletion()).count();
         self.deletions += deletions as u64;
         self.puts += (changes.len() - deletions) as u64;
@@ -132,13 +133,13 @@ impl Tally {
 
 /// Why a request was refused.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Refused {
+pub enum NodeError {
     /// By the keyspace.
     #[error(transparent)]
-    Keys(#[from] keyspace::Error),
+    Keys(#[from] keyspace::KeyspaceError),
     /// By the rules for users and roles.
     #[error(transparent)]
-    Users(#[from] users::Error),
+    Users(#[from] auth::AuthError),
     /// The store has reached its quota, or a member has raised the alarm `NOSPACE`.
     #[error("mvcc: database space exceeded")]
     NoSpace,

@@ -6,24 +6,24 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 
-use super::Stamp;
-use super::v3::Tally;
-use crate::alarms::Alarms;
-use crate::auth::Auth;
+use super::IndexStamp;
+use super::v3::ApplyCounters;
 use crate::base::id::{ClusterId, MemberId};
 use crate::base::member::Member;
 use crate::base::time::ExpiryClock;
 use crate::base::transfer::Transfers;
-use crate::cluster::Cluster;
-use crate::cluster::boots::Known;
-use crate::cluster::identity::Introduction;
-use crate::cluster::version::Personality;
-use crate::database;
-use crate::keyspace::{self, Keyspace};
-use crate::storage::dump::{Dump, V3};
-use crate::store::{Image, Store};
-use crate::users::{self, Users};
-use crate::wire::headers::Local;
+use crate::peer::headers::LocalMember;
+use crate::state::cluster::Cluster;
+use crate::state::cluster::boots::KnownPeer;
+use crate::state::cluster::identity::Introduction;
+use crate::state::cluster::version::VersionProfile;
+use crate::state::v2::auth::Auth;
+use crate::state::v2::store::{Store, StoreImage};
+use crate::state::v3::alarms::Alarms;
+use crate::state::v3::auth::{self, Users};
+use crate::state::v3::keyspace::{self, Keyspace};
+use crate::storage::dump::{StateSnapshot, V3State};
+use crate::storage::etcd_db;
 
 /// The state of a member at one moment, as far as readers need it.
 #[derive(Clone, Debug)]
@@ -33,12 +33,12 @@ pub struct View {
     /// The cluster's ID; absent until the boot decision.
     pub cluster_id: Option<ClusterId>,
     /// The versions that this member reports to peers and clients.
-    pub personality: Personality,
+    pub personality: VersionProfile,
     /// This member's introduction to others: its incarnation once it is durable, and the nonce of
     /// the cluster once it is known.
     pub said: Introduction,
     /// The incarnations and the past of the peers, as this member has recorded them.
-    pub peers: Arc<BTreeMap<MemberId, Known>>,
+    pub peers: Arc<BTreeMap<MemberId, KnownPeer>>,
     /// Whether the cluster is formed, as far as this member knows, so that its log exists.
     pub formed: bool,
     /// Members that contact this one while it waits to form a cluster, and are not on its list.
@@ -51,21 +51,21 @@ pub struct View {
     /// Users, roles and permissions.
     pub auth: Arc<Auth>,
     /// The store.
-    pub store: Image,
+    pub store: StoreImage,
     /// The keyspace of the v3 API.
-    pub keys: keyspace::Image,
+    pub keys: keyspace::KeyspaceImage,
     /// The users and roles of the v3 API.
-    pub users: users::Image,
+    pub users: auth::UsersImage,
     /// The alarms of the v3 API.
     pub alarms: Arc<Alarms>,
     /// Whether the cluster has switched to the v3 API. Before, the three above are empty.
     pub has_v3: bool,
     /// What this member has applied of the v3 API since its start.
-    pub tally: Tally,
+    pub tally: ApplyCounters,
     /// The clock for times to live.
     pub clock: ExpiryClock,
     /// The indexes to send with a read.
-    pub stamp: Stamp,
+    pub stamp: IndexStamp,
     /// The index of the last applied entry.
     pub applied: u64,
     /// The current term.
@@ -76,7 +76,7 @@ pub struct View {
 
 impl View {
     /// This member's introduction to `peer`, with what it has recorded of that peer's past.
-    pub fn said_to(&self, peer: MemberId) -> Introduction {
+    pub fn intro_for(&self, peer: MemberId) -> Introduction {
         Introduction { evidence: self.peers.get(&peer).copied(), ..self.said }
     }
 
@@ -92,8 +92,8 @@ impl View {
     }
 
     /// This member as the peer protocol sees it. `None` before the boot decision.
-    pub fn local(&self) -> Option<Local<'_>> {
-        Some(Local {
+    pub fn local(&self) -> Option<LocalMember<'_>> {
+        Some(LocalMember {
             member: self.member?,
             cluster_id: self.cluster_id?,
             personality: self.personality,
@@ -109,18 +109,18 @@ impl View {
     }
 
     /// The replicated state, for a backup.
-    pub fn dump(&self) -> Dump {
-        let v3 = || V3 {
+    pub fn dump(&self) -> StateSnapshot {
+        let v3 = || V3State {
             keys: self.keys.clone(),
             users: self.users.clone(),
             alarms: (*self.alarms).clone(),
         };
-        Dump { store: self.store.clone(), v3: self.has_v3.then(v3) }
+        StateSnapshot { store: self.store.clone(), v3: self.has_v3.then(v3) }
     }
 
     /// The database that etcd would have in this state.
-    pub fn database(&self) -> database::Contents {
-        database::Contents {
+    pub fn database(&self) -> etcd_db::DatabaseContents {
+        etcd_db::DatabaseContents {
             keys: self.keys.clone(),
             users: self.users.clone(),
             alarms: self.alarms.clone(),
@@ -135,7 +135,7 @@ impl View {
         Self {
             member: None,
             cluster_id: None,
-            personality: Personality::UNDECIDED,
+            personality: VersionProfile::UNDECIDED,
             said: Introduction::default(),
             peers: Arc::default(),
             formed: false,
@@ -148,9 +148,9 @@ impl View {
             users: Users::new().image(),
             alarms: Arc::default(),
             has_v3: false,
-            tally: Tally::default(),
+            tally: ApplyCounters::default(),
             clock: ExpiryClock::default(),
-            stamp: Stamp::default(),
+            stamp: IndexStamp::default(),
             applied: 0,
             term: 0,
             leader: None,

@@ -6,12 +6,12 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Node, Phase};
-use crate::base::disk::Script;
-use crate::base::id::Owner;
-use crate::entry::veil::Veil;
-use crate::replica::Replica;
-use crate::storage::dump::Dump;
+use super::{Node, NodePhase};
+use crate::base::disk::DiskOps;
+use crate::base::id::LogOwner;
+use crate::node::replica::Replica;
+use crate::state::entry::redactor::Redactor;
+use crate::storage::dump::StateSnapshot;
 
 /// A running member as it was at one moment. To take a copy costs little: the keys are shared.
 ///
@@ -20,31 +20,31 @@ use crate::storage::dump::Dump;
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct MemberCopy {
     replica: Box<Replica>,
-    script: Script,
-    calls: u64,
+    ops: DiskOps,
+    last_call: u64,
     dirty: bool,
 }
 
 impl MemberCopy {
     /// The member and its cluster.
-    pub fn owner(&self) -> Owner {
+    pub fn owner(&self) -> LogOwner {
         self.replica.owner()
     }
 
     /// Replaces secrets and, if the veil hides them, the values of all keys. What waits for the disk
     /// becomes zeros. So the copy can be shown to others, and run again, but not in place of the member.
-    pub(crate) fn cover(&mut self, veil: &Veil) {
-        self.replica.cover(veil);
+    pub(crate) fn redact(&mut self, redactor: &Redactor) {
+        self.replica.redact(redactor);
     }
 
     /// Replaces what waits for the disk by zeros.
-    pub(crate) fn blank(&mut self) {
-        self.replica.blank();
+    pub(crate) fn zero(&mut self) {
+        self.replica.zero();
     }
 
     /// The replicated state of the member.
-    pub fn state(&self) -> Dump {
-        self.replica.state.dump()
+    pub fn state(&self) -> StateSnapshot {
+        self.replica.state.snapshot()
     }
 
     /// Everything else that the member knows, as bytes. Only the same release can read them.
@@ -63,7 +63,7 @@ impl MemberCopy {
     ///
     /// # Errors
     /// The bytes are damaged, or another release has written them.
-    pub fn decode(member: &[u8], state: Dump) -> Result<Self, String> {
+    pub fn decode(member: &[u8], state: StateSnapshot) -> Result<Self, String> {
         let mut copy: Self = postcard::from_bytes(member).map_err(|error| error.to_string())?;
         copy.replica.restore(state);
         Ok(copy)
@@ -76,12 +76,12 @@ impl Node {
     /// a snapshot from the leader is installed; between two pieces of its own snapshot; while it writes or
     /// offers segments; while writes wait for the switch to the v3 API.
     pub fn copy(&self) -> Option<MemberCopy> {
-        let Phase::Running(replica) = &self.phase else { return None };
-        let Self { script, calls, dirty, .. } = self;
-        replica.can_be_copied().then(|| MemberCopy {
+        let NodePhase::Running(replica) = &self.phase else { return None };
+        let Self { ops, last_call, dirty, .. } = self;
+        replica.is_copyable().then(|| MemberCopy {
             replica: replica.clone(),
-            script: script.clone(),
-            calls: *calls,
+            ops: ops.clone(),
+            last_call: *last_call,
             dirty: *dirty,
         })
     }
@@ -89,9 +89,9 @@ impl Node {
 
 impl From<MemberCopy> for Node {
     fn from(copy: MemberCopy) -> Self {
-        let MemberCopy { replica, script, calls, dirty } = copy;
+        let MemberCopy { replica, ops, last_call, dirty } = copy;
         // Only a start draws from the seed.
         let (config, seed) = (replica.config().clone(), [0; 32]);
-        Self { config, seed, phase: Phase::Running(replica), script, calls, dirty }
+        Self { config, seed, phase: NodePhase::Running(replica), ops, last_call, dirty }
     }
 }

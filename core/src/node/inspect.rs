@@ -1,12 +1,12 @@
 //! The state that tests may inspect.
 
-use super::{Node, Phase};
-use crate::cluster::Cluster;
-use crate::config::Reached;
+use super::{Node, NodePhase};
+use crate::config::BoundsReached;
 use crate::interface::progress::Progress;
-use crate::keyspace;
 use crate::raft::Raft;
-use crate::store::Image;
+use crate::state::cluster::Cluster;
+use crate::state::v2::store::StoreImage;
+use crate::state::v3::keyspace;
 
 /// The inner state of a running member, for oracles. Nothing in production depends on it.
 #[derive(Clone, Copy, Debug)]
@@ -14,15 +14,15 @@ pub struct Inspection<'a> {
     /// Term, log, commit index and configuration.
     pub raft: &'a Raft,
     /// The state as of the last applied entry.
-    pub store: &'a Image,
+    pub store: &'a StoreImage,
     /// The keyspace of the v3 API as of the last applied entry.
-    pub keys: &'a keyspace::Image,
+    pub keys: &'a keyspace::KeyspaceImage,
     /// The members as of the last applied entry.
     pub cluster: &'a Cluster,
     /// Whether plain reads are answered.
     pub ready: bool,
     /// The bounds that were reached since the start.
-    pub reached: Reached,
+    pub reached: BoundsReached,
 }
 
 impl Node {
@@ -30,22 +30,22 @@ impl Node {
     /// proxy.
     pub fn inspect(&self) -> Option<Inspection<'_>> {
         match &self.phase {
-            Phase::Running(running) | Phase::Over(Some(running)) => Some(Inspection {
-                raft: &running.raft,
-                store: running.state.store.as_image(),
-                keys: running.state.keys.as_image(),
-                cluster: &running.state.cluster,
-                ready: running.ready,
-                reached: running.reached(),
+            NodePhase::Running(replica) | NodePhase::Halted(Some(replica)) => Some(Inspection {
+                raft: &replica.raft,
+                store: replica.state.store.as_image(),
+                keys: replica.state.keys.as_image(),
+                cluster: &replica.state.cluster,
+                ready: replica.ready,
+                reached: replica.bounds_reached(),
             }),
-            Phase::Booting(..) | Phase::Proxying(_) | Phase::Over(None) => None,
+            NodePhase::Booting(..) | NodePhase::Proxying(_) | NodePhase::Halted(None) => None,
         }
     }
 
     /// The replication progress of the members, if this one leads.
     pub fn progress(&self) -> Option<Progress> {
         match &self.phase {
-            Phase::Running(running) => running.progress(),
+            NodePhase::Running(replica) => replica.progress(),
             _ => None,
         }
     }

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::leader::Leader;
 use super::progress::Progress;
-use super::{ConfState, Raft, Role};
+use super::{ConfState, Raft, RaftRole};
 use crate::base::id::MemberId;
 
 /// The members as Raft counts them.
@@ -20,7 +20,7 @@ pub struct Conf {
 
 /// A change of one member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Change {
+pub enum MemberChange {
     /// The member votes from now on; it may have been a learner before.
     AddVoter(MemberId),
     /// The member receives the log from now on.
@@ -46,21 +46,21 @@ impl Conf {
     }
 
     /// Applies a change.
-    pub fn apply(&mut self, change: Change) {
+    pub fn apply(&mut self, change: MemberChange) {
         match change {
-            Change::AddVoter(id) => {
+            MemberChange::AddVoter(id) => {
                 self.learners.remove(&id);
                 self.voters.insert(id);
             }
-            Change::AddLearner(id) if planted!(CountLearners) => {
+            MemberChange::AddLearner(id) if planted!(CountLearners) => {
                 self.voters.insert(id);
             }
-            Change::AddLearner(id) => {
+            MemberChange::AddLearner(id) => {
                 self.voters.remove(&id);
                 self.learners.insert(id);
             }
-            Change::Remove(_) if planted!(CountTheRemoved) => {}
-            Change::Remove(id) => {
+            MemberChange::Remove(_) if planted!(CountTheRemoved) => {}
+            MemberChange::Remove(id) => {
                 self.voters.remove(&id);
                 self.learners.remove(&id);
             }
@@ -88,11 +88,11 @@ impl From<&Conf> for ConfState {
 
 impl Raft {
     /// Puts a configuration change into effect, after its entry was applied and found valid.
-    pub fn change_conf(&mut self, change: Change) {
+    pub fn change_conf(&mut self, change: MemberChange) {
         self.conf.apply(change);
-        let Role::Leader(leader) = &mut self.role else { return };
+        let RaftRole::Leader(leader) = &mut self.role else { return };
         match change {
-            Change::AddVoter(id) | Change::AddLearner(id) if id != self.settings.id => {
+            MemberChange::AddVoter(id) | MemberChange::AddLearner(id) if id != self.settings.id => {
                 // As in etcd 3.4, start at the last entry and treat the member as heard from.
                 // Otherwise the quorum check could fail before the member had a chance to answer.
                 let next = self.log.last().index.max(1);
@@ -100,24 +100,24 @@ impl Raft {
                 let fresh = Progress { active: true, ..Progress::new(next, interval) };
                 leader.progress.entry(id).or_insert(fresh);
             }
-            Change::AddVoter(_) | Change::AddLearner(_) => {}
-            Change::Remove(id) => forget(leader, id),
+            MemberChange::AddVoter(_) | MemberChange::AddLearner(_) => {}
+            MemberChange::Remove(id) => remove_follower(leader, id),
         }
         self.advance_commit();
     }
 
     /// Whether a configuration change is committed but not applied. Until it is, it is not known
     /// who counts in an election.
-    pub(super) fn change_is_due(&self) -> bool {
+    pub(super) fn has_unapplied_conf_change(&self) -> bool {
         (self.applied + 1..=self.commit)
             .filter_map(|index| self.log.get(index))
             .any(|entry| entry.kind == super::EntryKind::ConfChange)
     }
 }
 
-fn forget(leader: &mut Leader, id: MemberId) {
+fn remove_follower(leader: &mut Leader, id: MemberId) {
     leader.progress.remove(&id);
-    leader.wanting.remove(&id);
+    leader.needs_snapshot.remove(&id);
     if leader.transfer.is_some_and(|t| t.to == id) {
         leader.transfer = None;
     }

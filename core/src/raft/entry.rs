@@ -1,12 +1,10 @@
 //! Log entries and positions in the log.
 
-#[doc(hidden)]
-pub use crate::compat::raft::entry::*;
-
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::base::id;
+pub use crate::compat::raft::entry::*;
 
 /// What an entry holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]

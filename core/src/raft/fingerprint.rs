@@ -7,9 +7,9 @@
 use core::hash::{Hash, Hasher};
 
 use super::Raft;
+use super::backoff::ResendBackoff;
 use super::election::Candidate;
-use super::leader::{Leader, Transfer};
-use super::retry::Retry;
+use super::leader::{Leader, LeaderTransfer};
 
 impl Hash for Raft {
     fn hash<H: Hasher>(&self, state: &mut H) {
@@ -22,39 +22,39 @@ impl Hash for Raft {
             rng: _,
             term,
             vote,
-            handed,
+            last_written,
             role,
             leader,
             log,
-            early,
+            reordered,
             conf,
             commit,
-            searched,
-            unsure,
+            conf_scan_index,
+            pending_conf_index,
             applied,
-            election_due: _,
-            leader_heard: _,
-            leader_is_gone,
-            summoned,
+            election_at: _,
+            leader_contact: _,
+            leader_closed,
+            timeout_now_pending,
             installing,
-            full,
-            standing,
-            incoming,
-            reads,
+            disk_full,
+            integrity,
+            pending_snapshot,
+            read_states,
             outbox,
             notes: _,
         } = self;
-        (settings.id, release, term, vote, handed, role, leader, log).hash(state);
-        (early, conf, commit, searched, unsure, applied).hash(state);
-        (leader_is_gone, summoned, installing, full, standing).hash(state);
-        (incoming, reads, outbox).hash(state);
+        (settings.id, release, term, vote, last_written, role, leader, log).hash(state);
+        (reordered, conf, commit, conf_scan_index, pending_conf_index, applied).hash(state);
+        (leader_closed, timeout_now_pending, installing, disk_full, integrity).hash(state);
+        (pending_snapshot, read_states, outbox).hash(state);
     }
 }
 
 impl Hash for Candidate {
     fn hash<H: Hasher>(&self, state: &mut H) {
-        let Self { pre, transfer, answers, ask_due: _ } = self;
-        (pre, transfer, answers).hash(state);
+        let Self { pre, transfer, votes, retry_at: _ } = self;
+        (pre, transfer, votes).hash(state);
     }
 }
 
@@ -62,30 +62,30 @@ impl Hash for Leader {
     fn hash<H: Hasher>(&self, state: &mut H) {
         let Self {
             progress,
-            heartbeat_due: _,
-            check_due: _,
+            heartbeat_at: _,
+            check_quorum_at: _,
             pending_change,
             queued_changes,
             uncommitted,
             commit_moved,
             transfer,
-            wanting,
+            needs_snapshot,
             reads,
         } = self;
         (progress, pending_change, queued_changes, uncommitted).hash(state);
-        (commit_moved, transfer, wanting, reads).hash(state);
+        (commit_moved, transfer, needs_snapshot, reads).hash(state);
     }
 }
 
-impl Hash for Transfer {
+impl Hash for LeaderTransfer {
     fn hash<H: Hasher>(&self, state: &mut H) {
-        let Self { to, until: _, told } = self;
-        (to, told).hash(state);
+        let Self { to, expires_at: _, timeout_now_sent } = self;
+        (to, timeout_now_sent).hash(state);
     }
 }
 
-impl Hash for Retry {
+impl Hash for ResendBackoff {
     fn hash<H: Hasher>(&self, _: &mut H) {
-        let Self { heartbeat_interval: _, pause: _, due: _ } = self;
+        let Self { heartbeat_interval: _, delay: _, deadline: _ } = self;
     }
 }

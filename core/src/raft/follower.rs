@@ -6,8 +6,8 @@ use core::mem;
 
 use bytes::Bytes;
 
-use super::log::Offer;
-use super::{Body, Conf, Entry, Gate, Integrity, Raft, Role, Snapshot};
+use super::log::AppendResult;
+use super::{Body, Conf, Entry, Gate, Integrity, Raft, RaftRole, Snapshot};
 use crate::base::id::{LogId, MemberId};
 use crate::base::note::Note;
 use crate::base::time::Instant;
@@ -15,24 +15,24 @@ use crate::base::time::Instant;
 impl Raft {
     /// Follows the sender as the leader of the current term. Returns false if this member leads
     /// that term itself.
-    fn follow(&mut self, now: Instant, leader: MemberId) -> bool {
+    fn accept_leader(&mut self, now: Instant, leader: MemberId) -> bool {
         if self.leads() {
             let cause = format!("{leader} also claims to lead term {}", self.term);
             self.notes.push(Note::PeerRefused { peer: Some(leader), cause });
             return false;
         }
-        if self.leader != Some(leader) || !matches!(self.role, Role::Follower) {
+        if self.leader != Some(leader) || !matches!(self.role, RaftRole::Follower) {
             self.become_follower(now, self.term, Some(leader));
         }
-        self.leader_heard = now;
-        self.leader_is_gone = false;
+        self.leader_contact = now;
+        self.leader_closed = false;
         self.reset_election_timer(now);
-        self.settle_vote(leader);
+        self.restore_lost_vote(leader);
         true
     }
 
     /// Handles entries from the leader.
-    pub(super) fn take_append(
+    pub(super) fn handle_append(
         &mut self,
         now: Instant,
         from: MemberId,
@@ -42,38 +42,41 @@ impl Raft {
     ) {
         // Without an answer, the leader tries again later: once the snapshot is installed, or the
         // disk has space.
-        if !self.follow(now, from) || self.installing || self.full && !entries.is_empty() {
+        if !self.accept_leader(now, from)
+            || self.installing
+            || self.disk_full && !entries.is_empty()
+        {
             return;
         }
         if prev.index < self.commit {
-            self.acknowledge(from, self.agreement(self.commit));
+            self.acknowledge(from, self.match_index(self.commit));
             return;
         }
         match self.log.term_at(prev.index) {
-            Some(term) if term == prev.term => self.early.follow(&mut entries),
+            Some(term) if term == prev.term => self.reordered.drain_into(&mut entries),
             None => {
                 // A leader sends no more than this without an answer.
-                self.early.keep(mem::take(&mut entries), self.limits.inflight_bytes);
+                self.reordered.insert(mem::take(&mut entries), self.limits.inflight_bytes);
             }
             _ => {}
         }
         match self.log.offer(prev, entries, self.commit) {
-            Offer::Taken(last) => {
-                let last = self.agreement(last);
+            AppendResult::Taken(last) => {
+                let last = self.match_index(last);
                 self.commit_to(commit.min(last));
                 self.acknowledge(from, last);
             }
-            Offer::Gap => {
+            AppendResult::Gap => {
                 // The leader may believe that this member still has the entries that it lost, and
                 // would never go back beyond them.
-                if self.standing == Integrity::Behind {
+                if self.integrity == Integrity::Behind {
                     self.acknowledge(from, self.commit);
                 }
                 let hint = self.log.agreement(prev.index, prev.term);
-                let refusal = Body::AppendRejected { index: prev.index, hint };
-                self.send(from, Gate::HardState, refusal);
+                let rejection = Body::AppendRejected { index: prev.index, hint };
+                self.send(from, Gate::HardState, rejection);
             }
-            Offer::Contradiction(index) => {
+            AppendResult::Contradiction(index) => {
                 let cause = format!("its entry {index} contradicts a committed entry here");
                 self.notes.push(Note::PeerRefused { peer: Some(from), cause });
             }
@@ -82,38 +85,38 @@ impl Raft {
 
     /// How far the log agrees with the leader's, if it does up to `index`. An entry of this term is
     /// from this leader, and so is everything before it.
-    pub(super) fn agreement(&self, index: u64) -> u64 {
+    pub(super) fn match_index(&self, index: u64) -> u64 {
         let last = self.log.last();
         if last.term == self.term { last.index } else { index }
     }
 
     /// Handles a heartbeat.
-    pub(super) fn take_heartbeat(
+    pub(super) fn handle_heartbeat(
         &mut self,
         now: Instant,
         from: MemberId,
         commit: u64,
         context: Bytes,
     ) {
-        if !self.follow(now, from) {
+        if !self.accept_leader(now, from) {
             return;
         }
-        let beyond = commit > self.log.last().index;
-        let sound = self.standing != Integrity::Behind;
-        if !self.installing && sound && beyond && !planted!(CommitOutOfRange) {
+        let out_of_range = commit > self.log.last().index;
+        let has_data = self.integrity != Integrity::Behind;
+        if !self.installing && has_data && out_of_range && !planted!(CommitOutOfRange) {
             let cause = format!("its commit index {commit} is beyond the end of the log here");
             self.notes.push(Note::PeerRefused { peer: Some(from), cause });
             return;
         }
-        if !sound {
+        if !has_data {
             self.acknowledge(from, self.commit);
         } else if !self.installing {
             self.commit_to(commit);
         }
         // The context would confirm that this member follows no later leader. A member that may have
         // lost a vote does not know that.
-        let sure = self.standing == Integrity::Sound;
-        let context = if sure { context } else { Bytes::new() };
+        let intact = self.integrity == Integrity::Sound;
+        let context = if intact { context } else { Bytes::new() };
         self.send(from, Gate::HardState, Body::HeartbeatResponse { context });
     }
 
@@ -130,8 +133,8 @@ impl Raft {
     }
 
     /// Handles a snapshot from the leader.
-    pub(super) fn take_snapshot(&mut self, now: Instant, from: MemberId, snapshot: Snapshot) {
-        if !self.follow(now, from) || self.installing {
+    pub(super) fn handle_snapshot(&mut self, now: Instant, from: MemberId, snapshot: Snapshot) {
+        if !self.accept_leader(now, from) || self.installing {
             return;
         }
         let LogId { term, index } = snapshot.last;
@@ -139,19 +142,19 @@ impl Raft {
             // The log has that entry already, so only the commit index is news.
             self.commit_to(index);
         }
-        let stranger = !Conf::from(&snapshot.conf).contains(self.settings.id);
-        if index <= self.commit || stranger {
+        let not_member = !Conf::from(&snapshot.conf).contains(self.settings.id);
+        if index <= self.commit || not_member {
             self.acknowledge(from, self.commit);
             return;
         }
         self.installing = true;
-        self.incoming = Some(snapshot);
+        self.pending_snapshot = Some(snapshot);
     }
 
     /// Returns a snapshot that must be installed, if any. Once it is durable, [`Raft::installed`]
     /// must be called, or [`Raft::not_installed`] if it cannot be used.
     pub fn take_incoming(&mut self) -> Option<Snapshot> {
-        self.incoming.take()
+        self.pending_snapshot.take()
     }
 
     /// Restarts the log after a snapshot that is durable and loaded into the state machine. The
@@ -163,8 +166,8 @@ impl Raft {
         self.installing = false;
         self.log.reset(snapshot.last);
         self.commit = snapshot.last.index;
-        self.searched = snapshot.last.index;
-        self.unsure = None;
+        self.conf_scan_index = snapshot.last.index;
+        self.pending_conf_index = None;
         self.applied = snapshot.last.index;
         self.conf = Conf::from(&snapshot.conf);
         self.reset_election_timer(now);

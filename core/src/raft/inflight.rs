@@ -4,7 +4,7 @@ use alloc::collections::VecDeque;
 
 use serde::{Deserialize, Serialize};
 
-use super::Limits;
+use super::RaftLimits;
 
 /// The appends on their way to a follower. They cover everything between what the follower holds
 /// and what is sent next.
@@ -23,21 +23,21 @@ struct Gap {
     end: u64,
     /// The next entry that is sent again, and the last one. The last one is 0 until the entries count
     /// as lost.
-    again: (u64, u64),
+    resend: (u64, u64),
     /// Whether the follower has said since that it still lacks some of them.
-    refused: bool,
+    rejected: bool,
     /// How many appends are sent again at once.
     burst: usize,
 }
 
 impl Inflight {
     /// Whether new entries may be sent. While some are missing, more of them would not help.
-    pub(super) fn is_open(&self, limits: &Limits) -> bool {
+    pub(super) fn can_send(&self, limits: &RaftLimits) -> bool {
         self.gap.is_none() && !self.is_full(limits)
     }
 
     /// Whether as much is on its way as the limits allow.
-    pub(super) fn is_full(&self, limits: &Limits) -> bool {
+    pub(super) fn is_full(&self, limits: &RaftLimits) -> bool {
         self.appends.len() >= limits.inflight || self.bytes >= limits.inflight_bytes
     }
 
@@ -48,61 +48,61 @@ impl Inflight {
     }
 
     /// The first and the last index of the entries that must be sent again now.
-    pub(super) fn again(&self) -> Option<(u64, u64)> {
-        self.gap.as_ref().map(|gap| gap.again).filter(|(next, last)| next <= last)
+    pub(super) fn resend(&self) -> Option<(u64, u64)> {
+        self.gap.as_ref().map(|gap| gap.resend).filter(|(next, last)| next <= last)
     }
 
     /// Records that entries were sent again, up to `last`.
-    pub(super) fn sent_again(&mut self, last: u64) {
+    pub(super) fn record_resent(&mut self, last: u64) {
         if let Some(gap) = &mut self.gap {
-            gap.again.0 = last + 1;
+            gap.resend.0 = last + 1;
         }
     }
 
     /// The follower lacks some entry up to `index`. Returns whether that is the first sign of a gap.
-    pub(super) fn misses(&mut self, index: u64) -> bool {
+    pub(super) fn record_gap(&mut self, index: u64) -> bool {
         let first = self.gap.is_none();
         let gap =
-            self.gap.get_or_insert(Gap { end: index, again: (1, 0), refused: false, burst: 1 });
-        if gap.again.1 == 0 {
+            self.gap.get_or_insert(Gap { end: index, resend: (1, 0), rejected: false, burst: 1 });
+        if gap.resend.1 == 0 {
             gap.end = gap.end.max(index);
         } else {
-            gap.refused = true;
+            gap.rejected = true;
         }
         first
     }
 
     /// Whether missing entries may be sent once more. If that was done already, it is not enough that
     /// the follower is silent: it may hold them, but be unable to say so.
-    pub(super) fn may_lose(&self) -> bool {
-        self.gap.as_ref().is_some_and(|gap| gap.again.1 == 0 || gap.refused)
+    pub(super) fn may_resend(&self) -> bool {
+        self.gap.as_ref().is_some_and(|gap| gap.resend.1 == 0 || gap.rejected)
     }
 
     /// Treats missing entries as lost. The follower holds everything up to `matched`. Returns whether
     /// there are any.
-    pub(super) fn lose(&mut self, matched: u64) -> bool {
+    pub(super) fn mark_lost(&mut self, matched: u64) -> bool {
         let Some(gap) = &mut self.gap else { return false };
         let lasts = self.appends.iter().map(|(last, _)| *last);
         let lost = lasts.take_while(|last| *last <= gap.end).take(gap.burst).last();
-        gap.again = (matched + 1, lost.unwrap_or(gap.end));
-        gap.refused = false;
+        gap.resend = (matched + 1, lost.unwrap_or(gap.end));
+        gap.rejected = false;
         true
     }
 
     /// The follower has come to hold everything up to `matched`. Returns whether entries are still
     /// missing.
-    pub(super) fn arrived(&mut self, matched: u64) -> bool {
+    pub(super) fn free_to(&mut self, matched: u64) -> bool {
         while let Some(&(_, bytes)) = self.appends.front().filter(|(last, _)| *last <= matched) {
             self.appends.pop_front();
             self.bytes -= bytes;
         }
         self.gap.take_if(|gap| matched >= gap.end);
         let Some(gap) = &mut self.gap else { return false };
-        let last = gap.again.1;
+        let last = gap.resend.1;
         if last > 0 && matched >= last {
             // The follower had kept what came after a lost append, unless that was lost too.
             gap.burst = if matched == last { gap.burst * 2 } else { 1 };
-            self.lose(matched);
+            self.mark_lost(matched);
         }
         true
     }
@@ -113,66 +113,66 @@ mod tests {
     use super::*;
 
     /// Ten appends of ten entries each, after the entry 100.
-    fn ten() -> Inflight {
+    fn ten_appends() -> Inflight {
         let mut inflight = Inflight::default();
         (11..=20).for_each(|n| inflight.push(n * 10, 10));
         inflight
     }
 
     #[test]
-    fn only_the_lost_append_is_sent_again() {
-        let mut inflight = ten();
-        assert!(inflight.misses(130) && !inflight.misses(190));
-        assert_eq!(inflight.again(), None, "it may only be late");
-        assert!(!inflight.is_open(&Limits::DEFAULT));
-        assert!(inflight.arrived(120));
-        assert!(inflight.lose(120));
-        assert_eq!(inflight.again(), Some((121, 130)));
-        inflight.sent_again(130);
-        assert_eq!(inflight.again(), None);
-        assert!(!inflight.arrived(200));
-        assert!(inflight.is_open(&Limits::DEFAULT));
+    fn only_the_lost_append_is_resent() {
+        let mut inflight = ten_appends();
+        assert!(inflight.record_gap(130) && !inflight.record_gap(190));
+        assert_eq!(inflight.resend(), None, "it may only be late");
+        assert!(!inflight.can_send(&RaftLimits::DEFAULT));
+        assert!(inflight.free_to(120));
+        assert!(inflight.mark_lost(120));
+        assert_eq!(inflight.resend(), Some((121, 130)));
+        inflight.record_resent(130);
+        assert_eq!(inflight.resend(), None);
+        assert!(!inflight.free_to(200));
+        assert!(inflight.can_send(&RaftLimits::DEFAULT));
     }
 
     #[test]
-    fn a_silent_follower_gets_nothing_a_third_time() {
-        let mut inflight = ten();
-        inflight.misses(190);
-        assert!(inflight.may_lose() && inflight.lose(100));
-        inflight.sent_again(110);
-        assert!(!inflight.may_lose());
-        inflight.misses(200);
-        assert!(inflight.may_lose() && inflight.lose(100));
-        assert_eq!(inflight.again(), Some((101, 110)));
-        assert!(!inflight.may_lose());
+    fn append_is_resent_again_only_after_a_new_rejection() {
+        let mut inflight = ten_appends();
+        inflight.record_gap(190);
+        assert!(inflight.may_resend() && inflight.mark_lost(100));
+        inflight.record_resent(110);
+        assert!(!inflight.may_resend());
+        inflight.record_gap(200);
+        assert!(inflight.may_resend() && inflight.mark_lost(100));
+        assert_eq!(inflight.resend(), Some((101, 110)));
+        assert!(!inflight.may_resend());
     }
 
     #[test]
-    fn a_follower_that_keeps_nothing_gets_ever_more_at_once() {
-        let mut inflight = ten();
-        inflight.misses(190);
-        inflight.lose(100);
+    fn resend_burst_doubles_if_follower_buffers_nothing() {
+        let mut inflight = ten_appends();
+        inflight.record_gap(190);
+        inflight.mark_lost(100);
         let mut sent = alloc::vec::Vec::new();
-        while let Some((first, last)) = inflight.again() {
+        while let Some((first, last)) = inflight.resend() {
             sent.push((first, last));
-            inflight.sent_again(last);
-            inflight.arrived(last);
+            inflight.record_resent(last);
+            inflight.free_to(last);
         }
         assert_eq!(sent, [(101, 110), (111, 130), (131, 170), (171, 190)]);
     }
 
     #[test]
-    fn there_is_a_limit() {
-        let limits = Limits { inflight: 5, inflight_bytes: 100, ..Limits::DEFAULT };
+    fn inflight_appends_are_limited_by_count_and_bytes() {
+        let limits = RaftLimits { inflight: 5, inflight_bytes: 100, ..RaftLimits::DEFAULT };
         let mut inflight = Inflight::default();
         (1..5).for_each(|n| inflight.push(n, 1));
-        assert!(inflight.is_open(&limits));
+        assert!(inflight.can_send(&limits));
         inflight.push(5, 1);
-        assert!(!inflight.is_open(&limits));
-        inflight.arrived(1);
-        assert!(inflight.is_open(&limits));
+        assert!(!inflight.can_send(&limits));
+        inflight.free_to(1);
+        assert!(inflight.can_send(&limits));
         inflight.push(6, 100);
-        inflight.arrived(5);
-        assert!(!inflight.is_open(&limits));
+        inflight.free_to(5);
+        assert!(!inflight.can_send(&limits));
     }
 }

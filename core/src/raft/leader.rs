@@ -6,9 +6,9 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::progress::{Pace, Progress};
-use super::read_index::Reads;
-use super::{Body, Entry, EntryKind, Gate, Message, Outgoing, Raft, Role, no_op, quorum};
+use super::progress::{Progress, ProgressState};
+use super::read_index::ReadIndexQueue;
+use super::{Body, Entry, EntryKind, Gate, Message, Outgoing, Raft, RaftRole, no_op, quorum};
 use crate::base::id::{LogId, MemberId};
 use crate::base::note::Note;
 use crate::base::time::Instant;
@@ -22,8 +22,8 @@ const MAX_QUEUED_CHANGES: usize = 64;
 pub(super) struct Leader {
     /// The other members.
     pub(super) progress: BTreeMap<MemberId, Progress>,
-    pub(super) heartbeat_due: Instant,
-    pub(super) check_due: Instant,
+    pub(super) heartbeat_at: Instant,
+    pub(super) check_quorum_at: Instant,
     /// The last configuration change that was appended. No other is appended until it is applied.
     pub(super) pending_change: u64,
     /// Configuration changes that were proposed meanwhile, in order.
@@ -32,27 +32,27 @@ pub(super) struct Leader {
     pub(super) uncommitted: usize,
     /// The commit index has moved. Followers must be told even if there are no new entries.
     pub(super) commit_moved: bool,
-    pub(super) transfer: Option<Transfer>,
+    pub(super) transfer: Option<LeaderTransfer>,
     /// Followers that need a snapshot.
-    pub(super) wanting: BTreeSet<MemberId>,
+    pub(super) needs_snapshot: BTreeSet<MemberId>,
     /// Requests for a read index, from members of etcd.
-    pub(super) reads: Reads,
+    pub(super) reads: ReadIndexQueue,
 }
 
 /// A leadership transfer under way.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub(super) struct Transfer {
+pub(super) struct LeaderTransfer {
     /// The member that takes over.
     pub(super) to: MemberId,
     /// When the transfer is given up.
-    pub(super) until: Instant,
+    pub(super) expires_at: Instant,
     /// Whether the member was told to campaign.
-    pub(super) told: bool,
+    pub(super) timeout_now_sent: bool,
 }
 
 /// What became of a proposal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Proposed {
+pub enum ProposeResult {
     /// It is in the log, or will be once the configuration change before it is applied.
     Appended,
     /// It was sent to the leader.
@@ -65,12 +65,12 @@ pub enum Proposed {
 
 impl Leader {
     pub(super) fn deadline(&self) -> (Instant, Timer) {
-        let mut next = (self.heartbeat_due, Timer::Heartbeat);
-        if self.check_due < next.0 {
-            next = (self.check_due, Timer::CheckQuorum);
+        let mut next = (self.heartbeat_at, Timer::Heartbeat);
+        if self.check_quorum_at < next.0 {
+            next = (self.check_quorum_at, Timer::CheckQuorum);
         }
         match self.transfer {
-            Some(transfer) if transfer.until < next.0 => (transfer.until, Timer::Stop),
+            Some(transfer) if transfer.expires_at < next.0 => (transfer.expires_at, Timer::Stop),
             _ => next,
         }
     }
@@ -81,18 +81,18 @@ impl Raft {
         let last = self.log.last();
         self.notes.push(Note::BecameLeader { term: self.term, last });
         let fresh = Progress::new(last.index + 1, self.settings.heartbeat_interval);
-        self.role = Role::Leader(Leader {
-            progress: self.others().map(|id| (id, fresh.clone())).collect(),
-            heartbeat_due: now,
-            check_due: now + self.settings.election_timeout,
+        self.role = RaftRole::Leader(Leader {
+            progress: self.peers().map(|id| (id, fresh.clone())).collect(),
+            heartbeat_at: now,
+            check_quorum_at: now + self.settings.election_timeout,
             // The uncommitted tail may hold a configuration change.
             pending_change: last.index,
             queued_changes: VecDeque::new(),
             uncommitted: 0,
             commit_moved: false,
             transfer: None,
-            wanting: BTreeSet::new(),
-            reads: Reads::default(),
+            needs_snapshot: BTreeSet::new(),
+            reads: ReadIndexQueue::default(),
         });
         self.leader = Some(self.settings.id);
         if planted!(SkipNoOp) {
@@ -103,47 +103,49 @@ impl Raft {
     }
 
     /// Proposes an entry. The leader appends it; another member sends it to the leader.
-    pub fn propose(&mut self, kind: EntryKind, data: Bytes) -> Proposed {
+    pub fn propose(&mut self, kind: EntryKind, data: Bytes) -> ProposeResult {
         let entry = Entry { term: 0, index: 0, kind, data };
-        let room = self.has_room();
+        let can_append = self.can_append();
         match (&self.role, self.leader) {
-            (Role::Leader(leader), _) if leader.transfer.is_some() => Proposed::NoLeader,
-            (Role::Leader(_), _) if !room => Proposed::Full,
-            (Role::Leader(_), _) => {
+            (RaftRole::Leader(leader), _) if leader.transfer.is_some() => ProposeResult::NoLeader,
+            (RaftRole::Leader(_), _) if !can_append => ProposeResult::Full,
+            (RaftRole::Leader(_), _) => {
                 self.append(entry);
-                Proposed::Appended
+                ProposeResult::Appended
             }
             (_, Some(to)) => {
                 let body = Body::Propose { entries: alloc::vec![entry] };
                 let message = Message { from: self.settings.id, to, term: 0, body };
                 self.outbox.push(Outgoing { message, gate: Gate::HardState });
-                Proposed::Forwarded
+                ProposeResult::Forwarded
             }
-            (_, None) => Proposed::NoLeader,
+            (_, None) => ProposeResult::NoLeader,
         }
     }
 
     /// Appends entries that a follower has forwarded. Entries that cannot be appended are lost, as
     /// any message may be, and the follower's client times out.
-    pub(super) fn take_forwarded(&mut self, entries: Vec<Entry>) {
+    pub(super) fn handle_propose(&mut self, entries: Vec<Entry>) {
         for entry in entries {
-            let Role::Leader(leader) = &self.role else { return };
-            if leader.transfer.is_some() || entry.data.is_empty() || !self.has_room() {
+            let RaftRole::Leader(leader) = &self.role else { return };
+            if leader.transfer.is_some() || entry.data.is_empty() || !self.can_append() {
                 return;
             }
             self.append(entry);
         }
     }
 
-    fn has_room(&mut self) -> bool {
-        let Role::Leader(leader) = &self.role else { return false };
-        let much = leader.uncommitted >= self.limits.uncommitted_bytes;
-        self.reached.uncommitted |= much;
-        !self.full && !much
+    fn can_append(&mut self) -> bool {
+        let RaftRole::Leader(leader) = &self.role else { return false };
+        let over_limit = leader.uncommitted >= self.limits.uncommitted_bytes;
+        self.reached.uncommitted |= over_limit;
+        !self.disk_full && !over_limit
     }
 
     fn append(&mut self, proposal: Entry) {
-        let Role::Leader(leader) = &mut self.role else { unreachable!("only a leader appends") };
+        let RaftRole::Leader(leader) = &mut self.role else {
+            unreachable!("only a leader appends")
+        };
         let mut entry = Entry { kind: proposal.kind, ..no_op(&self.log, self.term) };
         let pending = leader.pending_change > self.applied && !planted!(TwoChangesAtOnce);
         if entry.kind == EntryKind::ConfChange && pending {
@@ -166,8 +168,8 @@ impl Raft {
 
     /// Appends the next queued configuration change, once the previous one is applied.
     pub(super) fn append_queued_change(&mut self) {
-        let Role::Leader(leader) = &mut self.role else { return };
-        if leader.pending_change > self.applied || leader.transfer.is_some() || self.full {
+        let RaftRole::Leader(leader) = &mut self.role else { return };
+        if leader.pending_change > self.applied || leader.transfer.is_some() || self.disk_full {
             return;
         }
         if let Some(data) = leader.queued_changes.pop_front() {
@@ -178,15 +180,16 @@ impl Raft {
     /// Commits the entries that a majority holds, once the last of them is of the current term. An
     /// older entry is never committed by counting alone.
     pub(super) fn advance_commit(&mut self) {
-        let Role::Leader(leader) = &mut self.role else { return };
-        let (own, durable) = (self.settings.id, self.log.durable());
-        let index = quorum::committed(&self.conf.voters, |id| match leader.progress.get(&id) {
-            Some(progress) if progress.counts => progress.matched,
-            Some(_) => 0,
-            None if id == own && planted!(CountUnsynced) => self.log.last().index,
-            None if id == own => durable,
-            None => 0,
-        });
+        let RaftRole::Leader(leader) = &mut self.role else { return };
+        let (self_id, durable) = (self.settings.id, self.log.durable());
+        let index =
+            quorum::committed_index(&self.conf.voters, |id| match leader.progress.get(&id) {
+                Some(progress) if progress.in_quorum => progress.matched,
+                Some(_) => 0,
+                None if id == self_id && planted!(CountUnsynced) => self.log.last().index,
+                None if id == self_id => durable,
+                None => 0,
+            });
         if index > self.commit
             && let Some(term) = self.log.term_at(index)
             && (term == self.term || planted!(CommitOlderTerm))
@@ -197,24 +200,24 @@ impl Raft {
             leader.commit_moved = true;
             self.commit = index;
             self.notes.push(Note::Committed { last: LogId { term, index } });
-            self.ask_for_reads();
+            self.start_read_round();
         }
     }
 
     pub(super) fn tick_leader(&mut self, now: Instant) {
-        let Role::Leader(leader) = &mut self.role else { return };
-        if leader.transfer.is_some_and(|transfer| now >= transfer.until) {
+        let RaftRole::Leader(leader) = &mut self.role else { return };
+        if leader.transfer.is_some_and(|transfer| now >= transfer.expires_at) {
             leader.transfer = None;
         }
-        if now >= leader.heartbeat_due {
-            leader.heartbeat_due = now + self.settings.heartbeat_interval;
+        if now >= leader.heartbeat_at {
+            leader.heartbeat_at = now + self.settings.heartbeat_interval;
             self.send_heartbeats();
         }
         self.check_quorum(now);
     }
 
     pub(super) fn send_heartbeats(&mut self) {
-        let Role::Leader(leader) = &self.role else { return };
+        let RaftRole::Leader(leader) = &self.role else { return };
         let beyond = planted!(HeartbeatBeyondMatch | CommitOutOfRange);
         let known = |p: &Progress| if beyond { self.commit } else { p.matched.min(self.commit) };
         let followers: Vec<(MemberId, u64)> =
@@ -229,28 +232,28 @@ impl Raft {
     /// Steps down if the leader has not heard from a quorum for an election timeout. There may be
     /// another leader already, and clients must not wait for a leader that cannot commit.
     fn check_quorum(&mut self, now: Instant) {
-        let own = self.settings.id;
-        let Role::Leader(leader) = &mut self.role else { return };
-        if now < leader.check_due {
+        let self_id = self.settings.id;
+        let RaftRole::Leader(leader) = &mut self.role else { return };
+        if now < leader.check_quorum_at {
             return;
         }
-        leader.check_due = now + self.settings.election_timeout;
-        let heard = |id: &&MemberId| {
-            **id == own || leader.progress.get(*id).is_some_and(|p| p.active && p.counts)
+        leader.check_quorum_at = now + self.settings.election_timeout;
+        let is_active = |id: &&MemberId| {
+            **id == self_id || leader.progress.get(*id).is_some_and(|p| p.active && p.in_quorum)
         };
-        let count = self.conf.voters.iter().filter(heard).count();
+        let count = self.conf.voters.iter().filter(is_active).count();
         let quorum = count >= quorum::majority(self.conf.voters.len());
         for (id, progress) in &mut leader.progress {
-            let silent = !core::mem::take(&mut progress.active);
-            if let Pace::Snapshot { checks, .. } = &mut progress.pace {
+            let inactive = !core::mem::take(&mut progress.active);
+            if let ProgressState::Snapshot { checks, .. } = &mut progress.state {
                 *checks += 1;
                 if *checks > self.limits.snapshot_checks {
                     self.reached.snapshot_checks = true;
-                    leader.wanting.remove(id);
-                    progress.probe(progress.matched + 1);
+                    leader.needs_snapshot.remove(id);
+                    progress.become_probe(progress.matched + 1);
                 }
-            } else if silent {
-                progress.restored = 0;
+            } else if inactive {
+                progress.snapshot_index = 0;
             }
         }
         if !quorum && !planted!(LeadWithoutQuorum) {
@@ -262,17 +265,19 @@ impl Raft {
     /// Starts a transfer of leadership to the voter whose log is most complete, if one is active.
     /// Returns whether a transfer is under way.
     pub fn transfer(&mut self, now: Instant) -> bool {
-        let Role::Leader(leader) = &self.role else { return false };
+        let RaftRole::Leader(leader) = &self.role else { return false };
         if leader.transfer.is_some() {
             return true;
         }
-        if !self.release.hands_over() {
+        if !self.release.has_leader_transfer() {
             return false;
         }
         let best = leader
             .progress
             .iter()
-            .filter(|(id, progress)| self.conf.is_voter(**id) && progress.active && progress.counts)
+            .filter(|(id, progress)| {
+                self.conf.is_voter(**id) && progress.active && progress.in_quorum
+            })
             .max_by_key(|(_, progress)| progress.matched);
         let Some((&to, _)) = best else { return false };
         self.transfer_to(now, to);
@@ -282,31 +287,31 @@ impl Raft {
     /// Starts a transfer of leadership to `to`. Returns whether one is under way to that member.
     pub fn hand_to(&mut self, now: Instant, to: MemberId) -> bool {
         self.transfer_to(now, to);
-        matches!(&self.role, Role::Leader(leader) if leader.transfer.is_some_and(|it| it.to == to))
+        matches!(&self.role, RaftRole::Leader(leader) if leader.transfer.is_some_and(|it| it.to == to))
     }
 
     /// Starts a transfer of leadership to `to`, which that member or this one has requested.
     pub(super) fn transfer_to(&mut self, now: Instant, to: MemberId) {
-        let until = now + self.settings.election_timeout;
+        let expires_at = now + self.settings.election_timeout;
         let voter = self.conf.is_voter(to);
-        let Role::Leader(leader) = &mut self.role else { return };
+        let RaftRole::Leader(leader) = &mut self.role else { return };
         if !voter || !leader.progress.contains_key(&to) || leader.transfer.is_some() {
             return;
         }
-        leader.transfer = Some(Transfer { to, until, told: false });
+        leader.transfer = Some(LeaderTransfer { to, expires_at, timeout_now_sent: false });
         self.notes.push(Note::Transferring { to });
-        self.hand_over();
+        self.maybe_send_timeout_now();
     }
 
     /// Tells the member that takes over to campaign, once it has the whole log.
-    pub(super) fn hand_over(&mut self) {
+    pub(super) fn maybe_send_timeout_now(&mut self) {
         let last = self.log.last().index;
-        let Role::Leader(leader) = &mut self.role else { return };
+        let RaftRole::Leader(leader) = &mut self.role else { return };
         let Some(transfer) = &mut leader.transfer else { return };
         let to = transfer.to;
-        let ready = leader.progress.get(&to).is_some_and(|p| p.is_level(last));
-        if ready && !transfer.told {
-            transfer.told = true;
+        let ready = leader.progress.get(&to).is_some_and(|p| p.is_caught_up(last));
+        if ready && !transfer.timeout_now_sent {
+            transfer.timeout_now_sent = true;
             self.send(to, Gate::HardState, Body::TimeoutNow);
         }
     }

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 /// The limits of a member. No flag sets them. The simulator lowers them, so that short runs reach
 /// them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Limits {
+pub struct RaftLimits {
     /// The most bytes of entries in one append. A longer entry is sent alone.
     pub append_bytes: usize,
     /// The most appends that may be on their way to a follower without an answer.
@@ -21,7 +21,7 @@ pub struct Limits {
     pub learner_lag: u64,
 }
 
-impl Limits {
+impl RaftLimits {
     /// The limits in production.
     pub const DEFAULT: Self = Self {
         append_bytes: 1 << 20,
@@ -33,7 +33,7 @@ impl Limits {
     };
 }
 
-impl Default for Limits {
+impl Default for RaftLimits {
     fn default() -> Self {
         Self::DEFAULT
     }
@@ -41,11 +41,11 @@ impl Default for Limits {
 
 /// The limits that a member has reached since its start.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Reached {
-    /// [`Limits::inflight`] or [`Limits::inflight_bytes`] has held back entries.
+pub struct LimitsReached {
+    /// [`RaftLimits::inflight`] or [`RaftLimits::inflight_bytes`] has held back entries.
     pub inflight: bool,
-    /// A proposal was refused because of [`Limits::uncommitted_bytes`].
+    /// A proposal was refused because of [`RaftLimits::uncommitted_bytes`].
     pub uncommitted: bool,
-    /// A snapshot counted as lost because of [`Limits::snapshot_checks`].
+    /// A snapshot counted as lost because of [`RaftLimits::snapshot_checks`].
     pub snapshot_checks: bool,
 }

@@ -21,8 +21,8 @@ pub struct Log {
     /// Bytes of data of all entries.
     bytes: usize,
     /// The last entry that [`Log::take_unwritten`] has returned.
-    handed: u64,
-    /// Bytes of data of the entries after `handed`.
+    submitted: u64,
+    /// Bytes of data of the entries after `submitted`.
     unwritten: usize,
     /// The last durable entry.
     durable: u64,
@@ -33,7 +33,7 @@ pub struct Log {
 
 /// What became of entries offered by a leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Offer {
+pub enum AppendResult {
     /// The log agrees with the leader's up to this index.
     Taken(u64),
     /// The log lacks the entry before those offered.
@@ -44,7 +44,7 @@ pub enum Offer {
 
 /// Identifies a write of entries, and with it what is durable once the write has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Written {
+pub struct WriteId {
     epoch: u64,
     last: u64,
 }
@@ -61,7 +61,7 @@ impl Log {
         }
         let last = base.index + entries.len() as u64;
         let bytes = data_len(entries.iter());
-        Self { base, entries, bytes, handed: last, unwritten: 0, durable: last, epoch: 0 }
+        Self { base, entries, bytes, submitted: last, unwritten: 0, durable: last, epoch: 0 }
     }
 
     /// The last entry that is no longer in the log.
@@ -104,15 +104,15 @@ impl Log {
     pub fn slice(&self, from: u64, to: u64, bytes: usize) -> Vec<Entry> {
         let Some(first) = from.checked_sub(self.base.index + 1) else { return Vec::new() };
         let first = usize::try_from(first).unwrap_or(usize::MAX).min(self.entries.len());
-        let most = usize::try_from((to + 1).saturating_sub(from)).unwrap_or(usize::MAX);
+        let max_count = usize::try_from((to + 1).saturating_sub(from)).unwrap_or(usize::MAX);
         let mut size = 0_usize;
         let fits = |entry: &&Entry| {
-            let only = size == 0;
+            let is_first = size == 0;
             // What etcd's encoding adds to the data of an entry, roughly.
             size = size.saturating_add(entry.data.len() + 24);
-            only || size <= bytes
+            is_first || size <= bytes
         };
-        let count = self.entries.range(first..).take(most).take_while(fits).count();
+        let count = self.entries.range(first..).take(max_count).take_while(fits).count();
         self.entries.range(first..first + count).cloned().collect()
     }
 
@@ -131,43 +131,45 @@ impl Log {
 
     /// Takes entries from a leader. From the first difference on, drops the log's own entries and
     /// appends the leader's.
-    pub fn offer(&mut self, prev: LogId, entries: Vec<Entry>, commit: u64) -> Offer {
+    pub fn offer(&mut self, prev: LogId, entries: Vec<Entry>, commit: u64) -> AppendResult {
         if self.term_at(prev.index) != Some(prev.term) {
-            return Offer::Gap;
+            return AppendResult::Gap;
         }
         let mut last = prev.index;
         for entry in entries {
             if entry.index != last + 1 {
-                return Offer::Contradiction(entry.index);
+                return AppendResult::Contradiction(entry.index);
             }
             last = entry.index;
             match self.term_at(entry.index) {
                 Some(term) if term == entry.term => continue,
-                Some(_) if entry.index <= commit => return Offer::Contradiction(entry.index),
-                Some(_) => self.cut(entry.index),
+                Some(_) if entry.index <= commit => {
+                    return AppendResult::Contradiction(entry.index);
+                }
+                Some(_) => self.truncate(entry.index),
                 None => {}
             }
             if entry.term < self.last().term {
-                return Offer::Contradiction(entry.index);
+                return AppendResult::Contradiction(entry.index);
             }
             self.push(entry);
         }
         if planted!(TruncateOnOldAppend) && last < self.last().index {
-            self.cut(last + 1);
+            self.truncate(last + 1);
         }
-        Offer::Taken(last)
+        AppendResult::Taken(last)
     }
 
     /// Drops the entries from `index` on.
-    fn cut(&mut self, index: u64) {
+    fn truncate(&mut self, index: u64) {
         assert!(index > self.base.index, "what is compacted cannot be cut");
-        let unwritten = index.max(self.handed + 1)..=self.last().index;
+        let unwritten = index.max(self.submitted + 1)..=self.last().index;
         let bytes: usize = unwritten.filter_map(|i| self.get(i)).map(|e| e.data.len()).sum();
         self.unwritten -= bytes;
-        let kept = usize::try_from(index - self.base.index - 1).unwrap_or(usize::MAX);
-        self.bytes -= data_len(self.entries.iter().skip(kept));
-        self.entries.truncate(kept);
-        self.handed = self.handed.min(index - 1);
+        let retained = usize::try_from(index - self.base.index - 1).unwrap_or(usize::MAX);
+        self.bytes -= data_len(self.entries.iter().skip(retained));
+        self.entries.truncate(retained);
+        self.submitted = self.submitted.min(index - 1);
         self.durable = self.durable.min(index - 1);
         self.epoch += 1;
     }
@@ -176,9 +178,9 @@ impl Log {
     /// `index` has that term cannot agree with this one beyond that position.
     pub fn agreement(&self, index: u64, term: u64) -> LogId {
         let mut at = index.min(self.last().index);
-        while let Some(here) = self.term_at(at) {
-            if here <= term || at == 0 {
-                return LogId { term: here, index: at };
+        while let Some(local_term) = self.term_at(at) {
+            if local_term <= term || at == 0 {
+                return LogId { term: local_term, index: at };
             }
             at -= 1;
         }
@@ -187,35 +189,35 @@ impl Log {
     }
 
     /// Shows the data of each entry to `change`, which must keep its length.
-    pub(super) fn each_data(&mut self, change: &mut dyn FnMut(&mut Bytes)) {
+    pub(super) fn for_each_data(&mut self, change: &mut dyn FnMut(&mut Bytes)) {
         self.entries.iter_mut().for_each(|entry| change(&mut entry.data));
     }
 
     /// The number of entries that were not handed to the disk yet, and the bytes of their data.
     pub fn unwritten(&self) -> (usize, usize) {
-        let count = usize::try_from(self.last().index - self.handed).unwrap_or(usize::MAX);
+        let count = usize::try_from(self.last().index - self.submitted).unwrap_or(usize::MAX);
         (count, self.unwritten)
     }
 
     /// Returns the entries that were not handed to the disk yet, if any, and what identifies their
     /// write.
-    pub fn take_unwritten(&mut self) -> Option<(Vec<Entry>, Written)> {
+    pub fn take_unwritten(&mut self) -> Option<(Vec<Entry>, WriteId)> {
         let last = self.last().index;
-        if self.handed == last {
+        if self.submitted == last {
             return None;
         }
-        let entries = self.slice(self.handed + 1, last, usize::MAX);
-        self.handed = last;
+        let entries = self.slice(self.submitted + 1, last, usize::MAX);
+        self.submitted = last;
         self.unwritten = 0;
-        Some((entries, Written { epoch: self.epoch, last }))
+        Some((entries, WriteId { epoch: self.epoch, last }))
     }
 
     /// Records that a write is durable. Returns whether [`Log::durable`] has moved.
-    pub fn written(&mut self, write: Written) -> bool {
+    pub fn written(&mut self, write: WriteId) -> bool {
         // If entries were cut since, only a later write counts.
         let moved = write.epoch == self.epoch && write.last > self.durable;
         if moved {
-            assert!(write.last <= self.handed, "only what was handed out becomes durable");
+            assert!(write.last <= self.submitted, "only what was handed out becomes durable");
             self.durable = write.last;
         }
         moved

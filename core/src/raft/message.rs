@@ -113,7 +113,7 @@ pub enum Body {
 impl Message {
     /// Shows the data of each entry to `change`, which must keep its length. A snapshot becomes
     /// zeros.
-    pub(crate) fn each_data(&mut self, change: &mut dyn FnMut(&mut Bytes)) {
+    pub(crate) fn for_each_data(&mut self, change: &mut dyn FnMut(&mut Bytes)) {
         match &mut self.body {
             Body::Append { entries, .. } | Body::Propose { entries } => {
                 entries.iter_mut().for_each(|entry| change(&mut entry.data));

@@ -11,51 +11,51 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::quorum::majority;
-use super::{Body, Gate, Message, Outgoing, Raft, Role};
+use super::{Body, Gate, Message, Outgoing, Raft, RaftRole};
 use crate::base::id::MemberId;
 
 /// Requests that may wait for an answer. Any more are lost, as any message may be, and are repeated
 /// by their senders.
-const MAX_WAITING: usize = 1024;
+const MAX_PENDING_READS: usize = 1024;
 
 /// The requests that a leader has not answered.
 #[derive(Clone, Debug, Default, Hash, Serialize, Deserialize)]
-pub(super) struct Reads {
+pub(super) struct ReadIndexQueue {
     /// Requests that came before any entry of this term was committed. Until then, the leader does
     /// not know how far the log is committed.
-    early: Vec<(MemberId, Bytes)>,
+    deferred: Vec<(MemberId, Bytes)>,
     /// Requests that wait for heartbeat responses, oldest first.
-    asked: VecDeque<Read>,
+    pending: VecDeque<ReadIndexStatus>,
     /// Whether heartbeats for the newest request must be sent.
-    due: bool,
+    heartbeat_due: bool,
 }
 
 /// A request that waits for a majority.
 #[derive(Clone, Debug, Hash, Serialize, Deserialize)]
-struct Read {
+struct ReadIndexStatus {
     from: MemberId,
     context: Bytes,
     /// The commit index with which it is answered.
     index: u64,
     /// The members that have heard a heartbeat with its context.
-    heard: BTreeSet<MemberId>,
+    acks: BTreeSet<MemberId>,
 }
 
-impl Reads {
+impl ReadIndexQueue {
     /// The context that heartbeats carry: that of the newest request. Responses to it count for all
     /// older requests too.
     pub(super) fn context(&self) -> Bytes {
-        self.asked.back().map(|read| read.context.clone()).unwrap_or_default()
+        self.pending.back().map(|read| read.context.clone()).unwrap_or_default()
     }
 
     /// Returns whether heartbeats must be sent before they are due.
-    pub(super) fn take_due(&mut self) -> bool {
-        core::mem::take(&mut self.due)
+    pub(super) fn take_heartbeat_due(&mut self) -> bool {
+        core::mem::take(&mut self.heartbeat_due)
     }
 
-    fn knows(&self, context: &Bytes) -> bool {
-        self.early.iter().any(|(_, known)| known == context)
-            || self.asked.iter().any(|read| read.context == *context)
+    fn contains(&self, context: &Bytes) -> bool {
+        self.deferred.iter().any(|(_, known)| known == context)
+            || self.pending.iter().any(|read| read.context == *context)
     }
 }
 
@@ -64,7 +64,7 @@ impl Raft {
     /// comes with [`Raft::take_reads`], unless it is lost: a request can be repeated.
     pub fn read(&mut self, context: Bytes) {
         match self.leader {
-            Some(leader) if leader == self.settings.id => self.take_read(leader, context),
+            Some(leader) if leader == self.settings.id => self.handle_read_index(leader, context),
             Some(to) => {
                 let from = self.settings.id;
                 let message = Message { from, to, term: 0, body: Body::ReadIndex { context } };
@@ -77,67 +77,69 @@ impl Raft {
     /// Returns the answers to this member's requests that came since the last call: the read index
     /// and the context of each.
     pub fn take_reads(&mut self) -> Vec<(u64, Bytes)> {
-        core::mem::take(&mut self.reads)
+        core::mem::take(&mut self.read_states)
     }
 
     /// Handles a request for the index from which a read is linearizable.
-    pub(super) fn take_read(&mut self, from: MemberId, context: Bytes) {
-        let Role::Leader(leader) = &mut self.role else { return };
-        let waiting = leader.reads.early.len() + leader.reads.asked.len();
+    pub(super) fn handle_read_index(&mut self, from: MemberId, context: Bytes) {
+        let RaftRole::Leader(leader) = &mut self.role else { return };
+        let waiting = leader.reads.deferred.len() + leader.reads.pending.len();
         let is_member = from == self.settings.id || leader.progress.contains_key(&from);
         if !is_member
             || context.is_empty()
-            || waiting >= MAX_WAITING
-            || leader.reads.knows(&context)
+            || waiting >= MAX_PENDING_READS
+            || leader.reads.contains(&context)
         {
             return;
         }
-        leader.reads.early.push((from, context));
-        self.ask_for_reads();
+        leader.reads.deferred.push((from, context));
+        self.start_read_round();
     }
 
     /// Starts the round of heartbeats for early requests, once the leader knows how far the log is
     /// committed.
-    pub(super) fn ask_for_reads(&mut self) {
+    pub(super) fn start_read_round(&mut self) {
         let current = self.log.term_at(self.commit) == Some(self.term);
-        let Role::Leader(leader) = &mut self.role else { return };
-        if !current || leader.reads.early.is_empty() {
+        let RaftRole::Leader(leader) = &mut self.role else { return };
+        if !current || leader.reads.deferred.is_empty() {
             return;
         }
         let index = self.commit;
-        let early = core::mem::take(&mut leader.reads.early);
-        leader.reads.asked.extend(early.into_iter().map(|(from, context)| {
-            let heard = BTreeSet::from([self.settings.id]);
-            Read { from, context, index, heard }
+        let deferred = core::mem::take(&mut leader.reads.deferred);
+        leader.reads.pending.extend(deferred.into_iter().map(|(from, context)| {
+            let acks = BTreeSet::from([self.settings.id]);
+            ReadIndexStatus { from, context, index, acks }
         }));
-        leader.reads.due = true;
-        self.answer_reads();
+        leader.reads.heartbeat_due = true;
+        self.release_reads();
     }
 
     /// Records that a member has heard the heartbeat with this context.
-    pub(super) fn count_for_reads(&mut self, from: MemberId, context: &Bytes) {
-        let Role::Leader(leader) = &mut self.role else { return };
-        if let Some(read) = leader.reads.asked.iter_mut().find(|read| read.context == *context) {
-            read.heard.insert(from);
-            self.answer_reads();
+    pub(super) fn record_read_ack(&mut self, from: MemberId, context: &Bytes) {
+        let RaftRole::Leader(leader) = &mut self.role else { return };
+        if let Some(read) = leader.reads.pending.iter_mut().find(|read| read.context == *context) {
+            read.acks.insert(from);
+            self.release_reads();
         }
     }
 
     /// Answers the newest request that a majority has confirmed, and all older ones: the majority
     /// still followed this leader after they came in.
-    fn answer_reads(&mut self) {
-        let Role::Leader(leader) = &mut self.role else { return };
+    fn release_reads(&mut self) {
+        let RaftRole::Leader(leader) = &mut self.role else { return };
         let voters = &self.conf.voters;
-        let wanted = majority(voters.len());
-        let sure = |read: &Read| read.heard.iter().filter(|id| voters.contains(id)).count();
-        let Some(last) = leader.reads.asked.iter().rposition(|read| sure(read) >= wanted) else {
+        let quorum = majority(voters.len());
+        let count_acks =
+            |read: &ReadIndexStatus| read.acks.iter().filter(|id| voters.contains(id)).count();
+        let Some(last) = leader.reads.pending.iter().rposition(|read| count_acks(read) >= quorum)
+        else {
             return;
         };
-        for Read { from, context, index, .. } in
-            leader.reads.asked.drain(..=last).collect::<Vec<_>>()
+        for ReadIndexStatus { from, context, index, .. } in
+            leader.reads.pending.drain(..=last).collect::<Vec<_>>()
         {
             if from == self.settings.id {
-                self.reads.push((index, context));
+                self.read_states.push((index, context));
             } else {
                 self.send(from, Gate::HardState, Body::ReadIndexResponse { index, context });
             }

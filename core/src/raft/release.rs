@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 /// The release of etcd whose rules hold.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub enum Release {
+pub enum EtcdRelease {
     /// 2.3: no pre-votes, no leader leases, no leadership transfer.
     V2_3,
     /// 3.4. Its rules also hold if all members are Quorate.
@@ -15,7 +15,7 @@ pub enum Release {
     V3_4,
 }
 
-impl Release {
+impl EtcdRelease {
     /// Whether candidates ask for pre-votes first.
     pub(super) const fn has_pre_votes(self) -> bool {
         matches!(self, Self::V3_4)
@@ -29,7 +29,7 @@ impl Release {
     }
 
     /// Whether members support leadership transfer.
-    pub(super) const fn hands_over(self) -> bool {
+    pub(super) const fn has_leader_transfer(self) -> bool {
         matches!(self, Self::V3_4)
     }
 }

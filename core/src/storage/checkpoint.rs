@@ -18,18 +18,19 @@ mod verifier;
 mod work;
 mod writer;
 
+pub use crate::compat::storage::checkpoint::*;
 pub(crate) use catalog::Catalog;
-pub(crate) use files::{SegmentFiles, SegmentWriter, WriteEvent};
-pub(crate) use manifest::{Loaded, encode_manifest, listed_segments, load};
-pub(crate) use verifier::Verifier;
-pub use work::{Outcome, Work};
-pub(crate) use work::{OutcomeKind, WorkKind};
-pub(crate) use writer::{Sizes, Writer};
+pub(crate) use files::{SegmentEvent, SegmentFiles, SegmentWriter};
+pub(crate) use manifest::{LoadedSnapshot, encode_manifest, listed_segments, load};
+pub(crate) use verifier::SegmentVerifier;
+pub use work::{CheckpointResult, CheckpointTask};
+pub(crate) use work::{ResultKind, TaskKind};
+pub(crate) use writer::{CheckpointLimits, CheckpointWriter};
 
 use super::snap;
-use crate::base::disk::{DiskError, Done, Script};
+use crate::base::disk::{DiskError, DiskOps, OpResult};
 use crate::base::id::CallId;
-use crate::keyspace::segment::{self, SegmentId};
+use crate::state::v3::keyspace::segment::{self, SegmentId};
 
 /// Where the segments are, relative to the data directory.
 pub const SEGMENT_DIR: &str = segment::DIR;
@@ -43,19 +44,19 @@ pub fn is_immutable(path: &str) -> bool {
 }
 
 /// The disk, and the threads for long computations.
-pub(crate) trait Io {
+pub(crate) trait CheckpointIo {
     /// The disk operations of this turn.
-    fn script(&mut self) -> &mut Script;
+    fn disk_ops(&mut self) -> &mut DiskOps;
 
     /// Starts a computation. Its [`Completion`] has the returned ID.
-    fn compute(&mut self, work: WorkKind) -> CallId;
+    fn compute(&mut self, work: TaskKind) -> CallId;
 }
 
-/// The end of something that was started through [`Io`]. It may belong to another part of the member.
+/// The end of something that was started through [`CheckpointIo`]. It may belong to another part of the member.
 #[derive(Clone, Copy)]
 pub(crate) enum Completion<'a> {
-    Disk(&'a Done),
-    Work(CallId, &'a OutcomeKind),
+    Disk(&'a OpResult),
+    Work(CallId, &'a ResultKind),
 }
 
 /// Why segments cannot be written or read.

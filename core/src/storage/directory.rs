@@ -11,27 +11,28 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::disk_state::ROOT;
-use super::dump::Dump;
+use super::dump::StateSnapshot;
 use super::provenance::Provenance;
-use super::snap::{self, Pieces, SaveEvent, Saver};
-use super::wal::{self, Batch, Wal, place};
-use crate::base::disk::{DiskError, Done, Op, Replace, Script, Ticket};
+use super::snap::{self, SaveEvent, SnapshotEncoder, SnapshotWriter};
+use super::wal::{self, Wal, WalBatch, location};
+use crate::base::disk::{AtomicWrite, DiskError, DiskOps, Op, OpResult, Ticket};
 use crate::base::error::Refusal;
-use crate::base::id::{LogId, Owner};
-use crate::cluster::identity::Identity;
+use crate::base::id::{LogId, LogOwner};
+pub use crate::compat::storage::directory::*;
 use crate::raft::{Entry, HardState, Snapshot};
+use crate::state::cluster::identity::Identity;
 
 /// Entries go into batches of about this many bytes.
-const BATCH: usize = 4 << 20;
+const BATCH_BYTES: usize = 4 << 20;
 
 /// A state is encoded, written and synced in chunks of about this many bytes.
-const CHUNK: usize = 8 << 20;
+const CHUNK_BYTES: usize = 8 << 20;
 
 /// The content of a data directory, except its identity, which every directory gets for itself.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Content {
+pub struct DataDirContent {
     /// The member and the cluster that it belongs to.
-    pub owner: Owner,
+    pub owner: LogOwner,
     /// The term, the vote and the commit index.
     pub hard_state: HardState,
     /// The snapshot before the log; `None` if the log begins with the first entry.
@@ -42,42 +43,50 @@ pub struct Content {
 
 /// A data directory that is being written. It must be told the result of every disk operation.
 #[derive(Debug)]
-pub struct Making {
-    content: Content,
+pub struct DataDirWriter {
+    content: DataDirContent,
     entropy: [u8; 32],
     segment_bytes: u64,
     /// Where the log will be, if not in the directory.
     wal_dir: Option<String>,
     /// The state of the snapshot, if that has no data.
-    state: Option<Dump>,
+    state: Option<StateSnapshot>,
     provenance: Option<Provenance>,
-    step: Step,
+    stage: DataDirStage,
 }
 
 #[derive(Debug)]
-enum Step {
+enum DataDirStage {
     Locking(Ticket),
-    Identity(Replace),
-    LogPlace(Replace),
-    Snapshot(Saver, Option<Pieces>),
+    Identity(AtomicWrite),
+    WalLocation(AtomicWrite),
+    Snapshot(SnapshotWriter, Option<SnapshotEncoder>),
     Log(Box<Wal>, Ticket),
     Directories(BTreeSet<Ticket>),
-    Over,
+    Finished,
 }
 
-impl Making {
+impl DataDirWriter {
     /// Begins to write. The incarnation of the new directory and the salt of its log are made from
     /// `entropy`, which comes from the platform. The segments of the log are `segment_bytes` long.
     pub fn begin(
-        content: Content,
+        content: DataDirContent,
         entropy: [u8; 32],
         segment_bytes: u64,
-        script: &mut Script,
+        ops: &mut DiskOps,
     ) -> Self {
-        let ticket = script.ticket();
-        script.push(Op::Lock { ticket });
-        let step = Step::Locking(ticket);
-        Self { content, entropy, segment_bytes, wal_dir: None, state: None, provenance: None, step }
+        let ticket = ops.ticket();
+        ops.push(Op::Lock { ticket });
+        let stage = DataDirStage::Locking(ticket);
+        Self {
+            content,
+            entropy,
+            segment_bytes,
+            wal_dir: None,
+            state: None,
+            provenance: None,
+            stage,
+        }
     }
 
     /// Records that the log is in `wal_dir`. The platform must write it there.
@@ -90,7 +99,7 @@ impl Making {
     /// Has the snapshot written with `state`, if there is one, in place of its data. The state is encoded
     /// in chunks, so it may be larger than the memory.
     #[must_use]
-    pub fn with_state(mut self, state: Option<Dump>) -> Self {
+    pub fn with_state(mut self, state: Option<StateSnapshot>) -> Self {
         self.state = state;
         self
     }
@@ -106,83 +115,86 @@ impl Making {
     ///
     /// # Errors
     /// The disk failed.
-    pub fn handle(&mut self, done: &Done, script: &mut Script) -> Result<bool, Refusal> {
-        let step = core::mem::replace(&mut self.step, Step::Over);
-        self.step = match step {
-            Step::Locking(ticket) if ticket == done.ticket => {
-                succeeded(done)?;
+    pub fn handle(&mut self, done: &OpResult, ops: &mut DiskOps) -> Result<bool, Refusal> {
+        let stage = core::mem::replace(&mut self.stage, DataDirStage::Finished);
+        self.stage = match stage {
+            DataDirStage::Locking(ticket) if ticket == done.ticket => {
+                check_result(done)?;
                 if let Some(provenance) = self.provenance {
-                    provenance.record(script);
+                    provenance.record(ops);
                 }
-                Step::Identity(Identity::next(None, &self.entropy)?.write(script))
+                DataDirStage::Identity(Identity::next(None, &self.entropy)?.write(ops))
             }
-            Step::Identity(mut file) => {
-                succeeded(done)?;
-                match (file.done(done.ticket, script), &self.wal_dir) {
-                    (false, _) => Step::Identity(file),
-                    (true, Some(wal_dir)) => Step::LogPlace(place::record(wal_dir, script)),
-                    (true, None) => self.snapshot(script),
+            DataDirStage::Identity(mut file) => {
+                check_result(done)?;
+                match (file.done(done.ticket, ops), &self.wal_dir) {
+                    (false, _) => DataDirStage::Identity(file),
+                    (true, Some(wal_dir)) => {
+                        DataDirStage::WalLocation(location::record(wal_dir, ops))
+                    }
+                    (true, None) => self.write_snapshot(ops),
                 }
             }
-            Step::LogPlace(mut file) => {
-                succeeded(done)?;
-                if file.done(done.ticket, script) {
-                    self.snapshot(script)
+            DataDirStage::WalLocation(mut file) => {
+                check_result(done)?;
+                if file.done(done.ticket, ops) {
+                    self.write_snapshot(ops)
                 } else {
-                    Step::LogPlace(file)
+                    DataDirStage::WalLocation(file)
                 }
             }
-            Step::Snapshot(mut saver, rest) => match saver.handle(done, script) {
-                SaveEvent::Saved(id) => self.log(id, script),
-                SaveEvent::Failed(error) => return Err(failed(&error)),
-                SaveEvent::Progress | SaveEvent::Unrelated => write_chunk(saver, rest, script),
+            DataDirStage::Snapshot(mut saver, rest) => match saver.handle(done, ops) {
+                SaveEvent::Saved(id) => self.write_log(id, ops),
+                SaveEvent::Failed(error) => return Err(write_error(&error)),
+                SaveEvent::Progress | SaveEvent::Unrelated => write_chunk(saver, rest, ops),
             },
-            Step::Log(mut wal, last) => match wal.handle(done, script) {
-                wal::Event::Durable(ticket) if ticket == last => directories(script),
-                wal::Event::Fault(error) => return Err(failed(&error)),
+            DataDirStage::Log(mut wal, last) => match wal.handle(done, ops) {
+                wal::WalEvent::Durable(ticket) if ticket == last => sync_dirs(ops),
+                wal::WalEvent::Fault(error) => return Err(write_error(&error)),
                 _ => match wal.full() {
-                    Some(error) => return Err(failed(error)),
-                    None => Step::Log(wal, last),
+                    Some(error) => return Err(write_error(error)),
+                    None => DataDirStage::Log(wal, last),
                 },
             },
-            Step::Directories(mut waiting) => {
-                succeeded(done)?;
-                waiting.remove(&done.ticket);
-                if waiting.is_empty() {
+            DataDirStage::Directories(mut pending) => {
+                check_result(done)?;
+                pending.remove(&done.ticket);
+                if pending.is_empty() {
                     return Ok(true);
                 }
-                Step::Directories(waiting)
+                DataDirStage::Directories(pending)
             }
-            step => step,
+            stage => stage,
         };
         Ok(false)
     }
 
-    fn snapshot(&mut self, script: &mut Script) -> Step {
-        let Content { owner, snapshot: Some(snapshot), .. } = &self.content else {
-            return self.log(LogId::default(), script);
+    fn write_snapshot(&mut self, ops: &mut DiskOps) -> DataDirStage {
+        let DataDirContent { owner, snapshot: Some(snapshot), .. } = &self.content else {
+            return self.write_log(LogId::default(), ops);
         };
-        script.push(Op::MakeDir { path: snap::DIR.into() });
+        ops.push(Op::MakeDir { path: snap::DIR.into() });
         let Some(state) = self.state.take() else {
-            return Step::Snapshot(Saver::start(*owner, snapshot, script), None);
+            return DataDirStage::Snapshot(SnapshotWriter::start(*owner, snapshot, ops), None);
         };
-        let pieces = Pieces::new(*owner, snapshot.last, snapshot.conf.clone(), state, None);
-        write_chunk(Saver::create(snapshot.last, script), Some(pieces), script)
+        let encoder =
+            SnapshotEncoder::new(*owner, snapshot.last, snapshot.conf.clone(), state, None);
+        write_chunk(SnapshotWriter::create(snapshot.last, ops), Some(encoder), ops)
     }
 
-    fn log(&self, base: LogId, script: &mut Script) -> Step {
-        let Content { owner, hard_state, entries, .. } = &self.content;
+    fn write_log(&self, base: LogId, ops: &mut DiskOps) -> DataDirStage {
+        let DataDirContent { owner, hard_state, entries, .. } = &self.content;
         let start = crate::raft::HardState { commit: base.index, ..wal::HardState::default() };
         let mut wal =
-            Wal::create(*owner, wal::salt(&self.entropy), self.segment_bytes, start, base, script);
+            Wal::create(*owner, wal::salt(&self.entropy), self.segment_bytes, start, base, ops);
         let mut rest = entries.as_slice();
         loop {
-            let (now, later) = rest.split_at(batch_of(rest));
+            let (batch_entries, later) = rest.split_at(batch_len(rest));
             let hard_state = later.is_empty().then_some(*hard_state);
-            let batch = Batch { hard_state, entries: now, mark: None };
-            let ticket = wal.append(&batch, script);
+            let batch = WalBatch { hard_state, entries: batch_entries, mark: None };
+            let ticket = wal.append(&batch, ops);
             if later.is_empty() {
-                return Step::Log(Box::new(wal), ticket);
+                return DataDirStage::Log(Box::new(wal), ticket);
             }
             rest = later;
         }
@@ -190,40 +202,44 @@ impl Making {
 }
 
 /// Writes the next chunk of a snapshot, once the one before it is durable.
-fn write_chunk(mut saver: Saver, mut rest: Option<Pieces>, script: &mut Script) -> Step {
-    if let Some(pieces) = rest.take_if(|_| saver.wants_piece()) {
-        let piece = pieces.encode(CHUNK);
-        saver.write(&piece, script);
-        rest = piece.rest;
+fn write_chunk(
+    mut saver: SnapshotWriter,
+    mut rest: Option<SnapshotEncoder>,
+    ops: &mut DiskOps,
+) -> DataDirStage {
+    if let Some(encoder) = rest.take_if(|_| saver.wants_chunk()) {
+        let chunk = encoder.encode(CHUNK_BYTES);
+        saver.write(&chunk, ops);
+        rest = chunk.rest;
     }
-    Step::Snapshot(saver, rest)
+    DataDirStage::Snapshot(saver, rest)
 }
 
 /// How many entries go into one batch: at least one, if there is one.
-fn batch_of(entries: &[Entry]) -> usize {
+fn batch_len(entries: &[Entry]) -> usize {
     let mut bytes = 0;
     let fits = entries.iter().take_while(|entry| {
         let before = bytes;
         bytes += entry.data.len() + 64;
-        before < BATCH
+        before < BATCH_BYTES
     });
     fits.count()
 }
 
-fn directories(script: &mut Script) -> Step {
+fn sync_dirs(ops: &mut DiskOps) -> DataDirStage {
     let sync = |path: &str| {
-        let ticket = script.ticket();
-        script.push(Op::SyncDir { path: path.into(), ticket });
+        let ticket = ops.ticket();
+        ops.push(Op::SyncDir { path: path.into(), ticket });
         ticket
     };
-    Step::Directories([snap::DIR, wal::DIR, ROOT, ""].map(sync).into())
+    DataDirStage::Directories([snap::DIR, wal::DIR, ROOT, ""].map(sync).into())
 }
 
-fn succeeded(done: &Done) -> Result<(), Refusal> {
-    done.result.as_ref().map(|_| ()).map_err(failed)
+fn check_result(done: &OpResult) -> Result<(), Refusal> {
+    done.result.as_ref().map(|_| ()).map_err(write_error)
 }
 
-fn failed(error: &DiskError) -> Refusal {
+fn write_error(error: &DiskError) -> Refusal {
     Refusal::new(format!("cannot write the new data directory: {}", error.message))
         .hint("the directory was not created; free space or use another -data-dir, and try again")
 }

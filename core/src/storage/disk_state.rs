@@ -4,6 +4,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use crate::base::disk::DirEntry;
+pub use crate::compat::storage::disk_state::*;
 
 /// The directory of everything that Quorate writes, within the data directory.
 pub const ROOT: &str = "quorate";
@@ -20,9 +21,9 @@ pub const PROXY: &str = "quorate.proxy";
 /// What this member knows about the data directories of its peers.
 pub const PEERS: &str = "quorate/peers";
 /// The members that this one was told about when it joined, until its log has them.
-pub const TOLD: &str = "quorate/told";
+pub const JOIN_MEMBERS: &str = "quorate/told";
 /// A new password for root, left by the owner of the directory.
-pub const NEW_ROOT: &str = "quorate/new-root";
+pub const NEW_ROOT: &str = crate::state::v2::auth::new_root::PATH;
 /// The lock file. It is beside [`ROOT`], not within it, so that taking the lock creates no member.
 pub const LOCK: &str = "quorate.lock";
 /// The lock file in the directory of `-wal-dir`.
@@ -44,18 +45,18 @@ pub enum DiskState {
 }
 
 /// Judges a data directory by its entries and, if there is one, those of its log directory.
-pub fn judge(root: &[DirEntry], wal: &[DirEntry]) -> DiskState {
+pub fn classify(root: &[DirEntry], wal: &[DirEntry]) -> DiskState {
     if wal.iter().any(|entry| is_segment(&entry.name)) {
         return DiskState::Member;
     }
     if root.iter().any(|entry| entry.name == PROXY) {
         return DiskState::Proxy;
     }
-    let named = |known: fn(&str) -> bool| -> Vec<String> {
-        root.iter().map(|e| e.name.clone()).filter(|name| known(name)).collect()
+    let named = |filter: fn(&str) -> bool| -> Vec<String> {
+        root.iter().map(|e| e.name.clone()).filter(|name| filter(name)).collect()
     };
-    let etcd = named(is_etcds);
-    let unknown = named(|name| !is_ours(name) && !is_the_systems(name));
+    let etcd = named(is_etcd_file);
+    let unknown = named(|name| !is_quorate_file(name) && !is_system_file(name));
     match (root.iter().any(|e| e.name == ROOT), etcd.is_empty(), unknown.is_empty()) {
         (true, _, _) | (_, true, true) => DiskState::Empty,
         (false, false, _) => DiskState::Etcd(etcd),
@@ -66,22 +67,22 @@ pub fn judge(root: &[DirEntry], wal: &[DirEntry]) -> DiskState {
 /// Whether a directory holds only lock files and what the system leaves there. A complete data
 /// directory can be created in it.
 pub fn is_vacant(listing: &[DirEntry]) -> bool {
-    let ours = |name: &str| name == LOCK || name == LOG_LOCK;
-    listing.iter().all(|entry| ours(&entry.name) || is_the_systems(&entry.name))
+    let is_lock = |name: &str| name == LOCK || name == LOG_LOCK;
+    listing.iter().all(|entry| is_lock(&entry.name) || is_system_file(&entry.name))
 }
 
 fn is_segment(name: &str) -> bool {
     name.strip_suffix(".wal").is_some_and(|stem| !stem.is_empty())
 }
 
-fn is_ours(name: &str) -> bool {
+fn is_quorate_file(name: &str) -> bool {
     let locks = name == LOCK || name == LOG_LOCK;
     locks || name == ROOT || name == PROXY || name.strip_suffix(".tmp") == Some(PROXY)
 }
 
 /// What etcd creates at the top of a data directory: 0.4 makes `conf`, `log`, `snapshot` and
 /// `standby_info`, 2.0.0 makes `wal` and `snap`, later releases make `member` and `proxy`.
-fn is_etcds(name: &str) -> bool {
+fn is_etcd_file(name: &str) -> bool {
     matches!(
         name,
         "member" | "proxy" | "wal" | "snap" | "conf" | "log" | "snapshot" | "standby_info"
@@ -89,7 +90,7 @@ fn is_etcds(name: &str) -> bool {
 }
 
 /// What a file system or a desktop leaves in any directory.
-fn is_the_systems(name: &str) -> bool {
+fn is_system_file(name: &str) -> bool {
     name == "lost+found" || name.starts_with('.')
 }
 
@@ -106,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn every_kind_of_directory() {
+    fn directories_are_classified_by_their_entries() {
         let etcd = |names: &[&str]| DiskState::Etcd(names.iter().map(|n| n.to_string()).collect());
         let segment = "0000000000000000-0000000000000001.wal";
         let table: [(&[&str], &[&str], DiskState); 13] = [
@@ -125,7 +126,7 @@ mod tests {
             (&["notes.txt"], &[], DiskState::Foreign(vec!["notes.txt".to_string()])),
         ];
         for (root, wal, expected) in table {
-            assert_eq!(judge(&entries(root), &entries(wal)), expected, "{root:?} {wal:?}");
+            assert_eq!(classify(&entries(root), &entries(wal)), expected, "{root:?} {wal:?}");
         }
     }
 }

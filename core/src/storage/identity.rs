@@ -7,14 +7,14 @@
 use alloc::vec::Vec;
 
 use super::disk_state::IDENTITY;
-use crate::base::disk::{Replace, Script, SmallFile};
+use crate::base::disk::{AtomicWrite, DiskOps, SmallFile};
 use crate::base::error::Refusal;
-use crate::cluster::boots::Boots;
-use crate::cluster::identity::{Identity, Incarnation};
+use crate::state::cluster::boots::BootHistory;
+use crate::state::cluster::identity::{Identity, Incarnation};
 
 const FILE: SmallFile = SmallFile { path: IDENTITY, magic: b"QUORIDNT", version: 2 };
 
-const INCARNATION: usize = 16;
+const INCARNATION_LEN: usize = 16;
 
 impl Identity {
     /// The identity for the next start of a directory. `before` is the content of its file, which
@@ -23,26 +23,26 @@ impl Identity {
     /// # Errors
     /// The file has a newer format, or is damaged.
     pub fn next(before: Option<&[u8]>, entropy: &[u8; 32]) -> Result<Self, Refusal> {
-        let first = || Boots::first(entropy);
+        let first = || BootHistory::first(entropy);
         let Some(file) = before else {
             let incarnation = Incarnation::new(entropy);
             return Ok(Self { incarnation, boots: first(), behind: false });
         };
         let content = FILE.decode(file)?;
         let (incarnation, rest) =
-            content.split_first_chunk::<INCARNATION>().ok_or_else(|| FILE.damaged())?;
+            content.split_first_chunk::<INCARNATION_LEN>().ok_or_else(|| FILE.damaged())?;
         let incarnation = Incarnation::from_bytes(*incarnation);
         // The first format had nothing else.
-        let Some((behind, boots)) = rest.split_first() else {
+        let Some((data_lost, boots)) = rest.split_first() else {
             return Ok(Self { incarnation, boots: first(), behind: false });
         };
-        let boots = boots.try_into().map(Boots::from_bytes).map_err(|_| FILE.damaged())?;
-        Ok(Self { incarnation, boots: boots.next(entropy), behind: *behind != 0 })
+        let boots = boots.try_into().map(BootHistory::from_bytes).map_err(|_| FILE.damaged())?;
+        Ok(Self { incarnation, boots: boots.next(entropy), behind: *data_lost != 0 })
     }
 
     /// Writes the identity file.
-    pub fn write(self, script: &mut Script) -> Replace {
-        FILE.write(&self.content(), script)
+    pub fn write(self, ops: &mut DiskOps) -> AtomicWrite {
+        FILE.write(&self.content(), ops)
     }
 
     fn content(self) -> Vec<u8> {
@@ -58,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_start_follows_the_one_before() {
+    fn restart_keeps_incarnation_and_adds_boot_id() {
         let first = Identity::next(None, &[1; 32]).unwrap();
         assert_eq!((first.incarnation, first.behind), (Incarnation::new(&[1; 32]), false));
         assert_eq!(first.boots.last().number, 1);
@@ -69,7 +69,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_format_is_read() {
+    fn version_1_is_read() {
         let old = SmallFile { version: 1, ..FILE };
         let identity = Identity::next(Some(&old.encode(&[7; 16])), &[1; 32]).unwrap();
         assert_eq!(identity.incarnation.bytes(), [7; 16]);
@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn damage_is_refused() {
+    fn truncated_file_is_refused() {
         let content = Identity::next(None, &[1; 32]).unwrap().content();
         for len in [0, 15, 17, content.len() - 1] {
             assert!(

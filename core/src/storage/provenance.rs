@@ -8,10 +8,10 @@ use alloc::format;
 use alloc::string::String;
 
 use super::disk_state::{IDENTITY, ROOT};
-use crate::base::disk::{DirEntry, Op, Script};
+use crate::base::disk::{DirEntry, DiskOps, Op};
 
-const CURRENT: &str = "strict-defaults";
-const ETCD_3: &str = "from-etcd3";
+const CURRENT_MARKER: &str = "strict-defaults";
+const ETCD3_MARKER: &str = "from-etcd3";
 
 /// What created a data directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,9 +29,10 @@ impl Provenance {
     /// Reads the record from the entries of [`ROOT`].
     pub fn of(entries: &[DirEntry]) -> Self {
         let has = |name: &str| entries.iter().any(|entry| entry.name == name);
-        if has(ETCD_3) {
+        if has(ETCD3_MARKER) {
             Self::Etcd3
-        } else if has(CURRENT) || !entries.iter().any(|entry| IDENTITY == path(&entry.name)) {
+        } else if has(CURRENT_MARKER) || !entries.iter().any(|entry| IDENTITY == path(&entry.name))
+        {
             Self::Current
         } else {
             Self::EarlierRelease
@@ -39,18 +40,18 @@ impl Provenance {
     }
 
     /// Writes the record. The identity file must be written next: its directory sync makes both durable.
-    pub(crate) fn record(self, script: &mut Script) {
+    pub(crate) fn record(self, ops: &mut DiskOps) {
         let name = match self {
             Self::EarlierRelease => return,
-            Self::Current => CURRENT,
-            Self::Etcd3 => ETCD_3,
+            Self::Current => CURRENT_MARKER,
+            Self::Etcd3 => ETCD3_MARKER,
         };
-        let file = script.file();
-        script.push(Op::MakeDir { path: ROOT.into() });
+        let file = ops.file();
+        ops.push(Op::MakeDir { path: ROOT.into() });
         // An interrupted first start may have left it.
-        script.push(Op::Remove { path: path(name).into() });
-        script.push(Op::Create { file, path: path(name).into() });
-        script.push(Op::Close { file });
+        ops.push(Op::Remove { path: path(name).into() });
+        ops.push(Op::Create { file, path: path(name).into() });
+        ops.push(Op::Close { file });
     }
 }
 
@@ -65,13 +66,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn directory_with_an_identity_and_no_record_is_of_an_earlier_release() {
+    fn identity_without_marker_means_earlier_release() {
         for (names, expected) in [
             (&[][..], Provenance::Current),
             (&["identity.tmp"], Provenance::Current),
             (&["identity", "wal"], Provenance::EarlierRelease),
-            (&["identity", "wal", CURRENT], Provenance::Current),
-            (&["identity", "wal", ETCD_3], Provenance::Etcd3),
+            (&["identity", "wal", CURRENT_MARKER], Provenance::Current),
+            (&["identity", "wal", ETCD3_MARKER], Provenance::Etcd3),
         ] {
             let entry = |name: &&str| DirEntry { name: (*name).into(), is_dir: false, len: 0 };
             let entries: Vec<_> = names.iter().map(entry).collect();

@@ -13,9 +13,9 @@
 
 mod choose;
 mod copy;
-mod pieces;
+mod dir;
+mod encoder;
 mod saver;
-mod shelf;
 
 #[cfg(test)]
 mod tests;
@@ -29,20 +29,21 @@ use bytes::{BufMut as _, Bytes};
 use super::dump;
 use super::wal::cursor::Cursor;
 use super::wal::name;
-use crate::base::id::{ClusterId, LogId, MemberId, Owner};
+use crate::base::id::{ClusterId, LogId, LogOwner, MemberId};
 use crate::raft::{ConfState, Snapshot};
 
-pub use choose::{Choice, choose};
-pub(crate) use copy::{Copier, DataInfo, data_of};
-pub use pieces::{Piece, Pieces};
-pub use saver::{SaveEvent, Saver};
-pub use shelf::{Candidate, Shelf, candidates, oldest_needed};
+pub use crate::compat::storage::snap::*;
+pub use choose::{SnapshotChoice, choose};
+pub(crate) use copy::{SnapshotCopier, SnapshotDataInfo, data_of};
+pub use dir::{SnapshotCandidate, SnapshotDir, candidates, oldest_needed};
+pub use encoder::{SnapshotChunk, SnapshotEncoder};
+pub use saver::{SaveEvent, SnapshotWriter};
 
 /// Where the snapshot files are, relative to the data directory.
 pub const DIR: &str = "quorate/snap";
 
 pub(crate) const MAGIC: [u8; 8] = *b"QUORSNP\n";
-const CRC: usize = 4;
+const CRC_LEN: usize = 4;
 
 /// Why a snapshot file cannot be used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -59,10 +60,10 @@ pub enum SnapError {
 }
 
 /// The content of a snapshot file.
-pub fn encode(owner: Owner, snapshot: &Snapshot) -> Bytes {
-    let (head, crc) = frame(owner, snapshot);
-    let mut out = Vec::with_capacity(head.len() + snapshot.data.len() + CRC);
-    out.put_slice(&head);
+pub fn encode(owner: LogOwner, snapshot: &Snapshot) -> Bytes {
+    let (header, crc) = frame(owner, snapshot);
+    let mut out = Vec::with_capacity(header.len() + snapshot.data.len() + CRC_LEN);
+    out.put_slice(&header);
     out.put_slice(&snapshot.data);
     out.put_slice(&crc);
     out.into()
@@ -72,7 +73,7 @@ pub fn encode(owner: Owner, snapshot: &Snapshot) -> Bytes {
 ///
 /// # Errors
 /// If the file is damaged or of a later format.
-pub fn decode(file: &Bytes) -> Result<(Owner, Snapshot), SnapError> {
+pub fn decode(file: &Bytes) -> Result<(LogOwner, Snapshot), SnapError> {
     let mut cursor = Cursor::new(file);
     match cursor.array() {
         None => return Err(SnapError::Damaged),
@@ -93,14 +94,14 @@ pub fn decode(file: &Bytes) -> Result<(Owner, Snapshot), SnapError> {
         }
         Some(version) => return Err(SnapError::Version(version)),
     }
-    let (content, _) = file.split_last_chunk::<CRC>().ok_or(SnapError::Damaged)?;
-    fields(file, content).ok_or(SnapError::Damaged)
+    let (content, _) = file.split_last_chunk::<CRC_LEN>().ok_or(SnapError::Damaged)?;
+    decode_fields(file, content).ok_or(SnapError::Damaged)
 }
 
 /// Whether the CRC is right for a file of a format version, whatever version the file names.
 fn is_intact(file: &[u8], version: u32) -> bool {
     let versioned = MAGIC.len() + 4;
-    let Some((content, crc)) = file.split_last_chunk::<CRC>() else { return false };
+    let Some((content, crc)) = file.split_last_chunk::<CRC_LEN>() else { return false };
     let Some(rest) = content.get(versioned..) else { return false };
     let mut hasher = crc32fast::Hasher::new();
     hasher.update(&MAGIC);
@@ -110,22 +111,28 @@ fn is_intact(file: &[u8], version: u32) -> bool {
 }
 
 /// The bytes before the data, and the CRC after it.
-fn frame(owner: Owner, snapshot: &Snapshot) -> (Bytes, [u8; CRC]) {
+fn frame(owner: LogOwner, snapshot: &Snapshot) -> (Bytes, [u8; CRC_LEN]) {
     let Snapshot { last, conf, data } = snapshot;
-    let head = head(owner, *last, conf, dump::version(data), data.len() as u64);
+    let header = encode_header(owner, *last, conf, dump::version(data), data.len() as u64);
     let mut hasher = crc32fast::Hasher::new();
-    hasher.update(&head);
+    hasher.update(&header);
     hasher.update(data);
-    (head.into(), hasher.finalize().to_le_bytes())
+    (header.into(), hasher.finalize().to_le_bytes())
 }
 
 /// The bytes before data of `len` bytes.
-fn head(owner: Owner, last: LogId, conf: &ConfState, version: u32, len: u64) -> Vec<u8> {
+fn encode_header(
+    owner: LogOwner,
+    last: LogId,
+    conf: &ConfState,
+    version: u32,
+    len: u64,
+) -> Vec<u8> {
     let ConfState { voters, learners } = conf;
-    let mut head = Vec::with_capacity(72 + (voters.len() + learners.len()) * 8);
-    head.put_slice(&MAGIC);
-    head.put_u32_le(version);
-    head.put_u32_le(0);
+    let mut header = Vec::with_capacity(72 + (voters.len() + learners.len()) * 8);
+    header.put_slice(&MAGIC);
+    header.put_u32_le(version);
+    header.put_u32_le(0);
     for number in [
         owner.member.0,
         owner.cluster.0,
@@ -135,21 +142,21 @@ fn head(owner: Owner, last: LogId, conf: &ConfState, version: u32, len: u64) -> 
         learners.len() as u64,
         len,
     ] {
-        head.put_u64_le(number);
+        header.put_u64_le(number);
     }
     for member in voters.iter().chain(learners) {
-        head.put_u64_le(member.0);
+        header.put_u64_le(member.0);
     }
-    head
+    header
 }
 
-fn fields(file: &Bytes, content: &[u8]) -> Option<(Owner, Snapshot)> {
+fn decode_fields(file: &Bytes, content: &[u8]) -> Option<(LogOwner, Snapshot)> {
     let mut cursor = Cursor::new(content.get(16..)?);
-    let owner = Owner { member: MemberId(cursor.u64()?), cluster: ClusterId(cursor.u64()?) };
+    let owner = LogOwner { member: MemberId(cursor.u64()?), cluster: ClusterId(cursor.u64()?) };
     let last = LogId { term: cursor.u64()?, index: cursor.u64()? };
     let (voters, learners, data) = (cursor.u64()?, cursor.u64()?, cursor.u64()?);
-    let voters = members(&mut cursor, voters)?;
-    let learners = members(&mut cursor, learners)?;
+    let voters = decode_members(&mut cursor, voters)?;
+    let learners = decode_members(&mut cursor, learners)?;
     if cursor.rest().len() as u64 != data {
         return None;
     }
@@ -157,7 +164,7 @@ fn fields(file: &Bytes, content: &[u8]) -> Option<(Owner, Snapshot)> {
     Some((owner, Snapshot { last, conf: ConfState { voters, learners }, data }))
 }
 
-fn members(cursor: &mut Cursor<'_>, count: u64) -> Option<Vec<MemberId>> {
+fn decode_members(cursor: &mut Cursor<'_>, count: u64) -> Option<Vec<MemberId>> {
     let bytes = cursor.take(usize::try_from(count).ok()?.checked_mul(8)?)?;
     let mut numbers = Cursor::new(bytes);
     Some(core::iter::from_fn(|| numbers.u64().map(MemberId)).collect())

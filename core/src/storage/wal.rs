@@ -6,7 +6,7 @@
 //! still room to record a vote.
 //!
 //! Nothing here touches a disk. [`Wal`] emits [`Op`](crate::base::disk::Op)s and receives their
-//! results as [`Done`](crate::base::disk::Done)s. [`Replay`] names the files to read and is fed
+//! results as [`Done`](crate::base::disk::Done)s. [`WalReader`] names the files to read and is fed
 //! their bytes.
 //!
 //! Every batch carries a durable mark: the offset up to which the segment was known to be durable
@@ -15,10 +15,10 @@
 
 mod batch;
 pub(crate) mod cursor;
-mod head;
 mod header;
+pub mod location;
+mod log_state;
 pub(crate) mod name;
-pub mod place;
 mod recovered;
 mod repair;
 mod replay;
@@ -36,9 +36,10 @@ use crate::base::id::LogId;
 use crate::raft::Entry;
 pub(crate) use crate::raft::hard_state::HardState;
 
+pub use crate::compat::storage::wal::*;
 pub use batch::ENTRY_OVERHEAD;
-pub use recovered::{Recovered, TornTail};
-pub use replay::Replay;
+pub use recovered::{RecoveredWal, TornTail};
+pub use replay::WalReader;
 pub use writer::Wal;
 
 /// The directory of the segments, relative to the data directory. With `-wal-dir`, the platform
@@ -52,7 +53,7 @@ pub const MIN_SEGMENT_BYTES: u64 = 16 * 1024;
 pub const SEGMENT_BYTES: u64 = 64 * 1024 * 1024;
 
 /// How many snapshot marks the log remembers, and so how many snapshot files are kept.
-pub const KEPT_MARKS: usize = 3;
+pub const MAX_MARKS: usize = 3;
 
 /// The number that salts the segments of one process, from the platform's entropy.
 pub fn salt(entropy: &[u8; 32]) -> u64 {
@@ -62,7 +63,7 @@ pub fn salt(entropy: &[u8; 32]) -> u64 {
 
 /// Records that a snapshot file is durable. The snapshot counts from here on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Mark {
+pub enum SnapshotMark {
     /// This member saved its own state. The log goes on unchanged.
     Saved(LogId),
     /// The leader's state replaced this member's. The log before it is void, and the next entry
@@ -70,7 +71,7 @@ pub enum Mark {
     Installed(LogId),
 }
 
-impl Mark {
+impl SnapshotMark {
     /// The last entry that the snapshot covers.
     pub const fn id(self) -> LogId {
         match self {
@@ -82,7 +83,7 @@ impl Mark {
 /// Records that are appended together. They are recovered as a whole or not at all, in the order
 /// mark, entries, hard state.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Batch<'a> {
+pub struct WalBatch<'a> {
     /// The new hard state, if it changed. A change of `commit` alone needs no batch of its own: it
     /// can wait for the next one.
     pub hard_state: Option<HardState>,
@@ -90,12 +91,12 @@ pub struct Batch<'a> {
     /// index on.
     pub entries: &'a [Entry],
     /// A snapshot whose file is durable.
-    pub mark: Option<Mark>,
+    pub mark: Option<SnapshotMark>,
 }
 
 /// What a finished disk operation means for the log.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Event {
+pub enum WalEvent {
     /// The batch with this ticket is durable, and so are all batches before it.
     Durable(Ticket),
     /// The answers of [`Wal::has_room`] and [`Wal::full`] may have changed.

@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use quorate_core::base::disk::{DirEntry, DiskError, DiskErrorKind, Done, FileId, Found, Op};
+use quorate_core::base::disk::{
+    DirEntry, DiskError, DiskErrorKind, FileId, Op, OpOutput, OpResult,
+};
 
 /// Files that are there as soon as they are written.
 #[derive(Clone, Default)]
@@ -18,19 +20,19 @@ impl Disk {
     }
 
     /// Carries out an operation.
-    pub(crate) fn carry_out(&mut self, op: Op) -> Option<Done> {
+    pub(crate) fn execute(&mut self, op: Op) -> Option<OpResult> {
         let (ticket, result) = match op {
             Op::List { path, ticket } => {
-                let inside = |(name, content): (&Arc<str>, &Vec<u8>)| {
+                let entry_of = |(name, content): (&Arc<str>, &Vec<u8>)| {
                     let name = name.strip_prefix(&*path)?.strip_prefix('/')?.to_owned();
                     Some(DirEntry { name, is_dir: false, len: content.len() as u64 })
                 };
-                (ticket, Ok(Found::Entries(self.files.iter().filter_map(inside).collect())))
+                (ticket, Ok(OpOutput::Entries(self.files.iter().filter_map(entry_of).collect())))
             }
             Op::Read { path, ticket } => {
                 let absent =
                     DiskError { kind: DiskErrorKind::NotFound, message: "no such file".into() };
-                let found = self.files.get(&path).map(|file| Found::Bytes(file.clone().into()));
+                let found = self.files.get(&path).map(|file| OpOutput::Bytes(file.clone().into()));
                 (ticket, found.ok_or(absent))
             }
             Op::Create { file, path } | Op::Open { file, path } => {
@@ -39,18 +41,18 @@ impl Disk {
                 return None;
             }
             Op::Write { file, at, bytes } => {
-                let (file, at) = (self.file(file), length(at));
+                let (file, at) = (self.file(file), to_usize(at));
                 file.resize(file.len().max(at + bytes.len()), 0);
                 file[at..at + bytes.len()].copy_from_slice(&bytes);
                 return None;
             }
             Op::Truncate { file, len } => {
-                self.file(file).resize(length(len), 0);
+                self.file(file).resize(to_usize(len), 0);
                 return None;
             }
             Op::Preallocate { file, len, ticket } => {
-                self.file(file).resize(length(len), 0);
-                (ticket, Ok(Found::Nothing))
+                self.file(file).resize(to_usize(len), 0);
+                (ticket, Ok(OpOutput::Nothing))
             }
             Op::Rename { from, to } => {
                 let file = self.files.remove(&from).expect("what is renamed is there");
@@ -64,13 +66,13 @@ impl Disk {
             }
             Op::MakeDir { .. } | Op::Close { .. } => return None,
             Op::Lock { ticket } | Op::Sync { ticket, .. } | Op::SyncDir { ticket, .. } => {
-                (ticket, Ok(Found::Nothing))
+                (ticket, Ok(OpOutput::Nothing))
             }
         };
-        Some(Done { ticket, result })
+        Some(OpResult { ticket, result })
     }
 }
 
-fn length(bytes: u64) -> usize {
+fn to_usize(bytes: u64) -> usize {
     usize::try_from(bytes).expect("files are small")
 }

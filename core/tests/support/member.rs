@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use quorate_core::Node;
-use quorate_core::base::disk::{Done, Op};
-use quorate_core::base::time::{Instant, Now, Wall};
+use quorate_core::base::disk::{Op, OpResult};
+use quorate_core::base::time::{Instant, Now, WallTime};
 use quorate_core::config::{Config, Settings};
 use quorate_core::interface::{Input, Output, View};
 
@@ -21,20 +21,20 @@ pub(crate) struct Member {
 }
 
 impl Member {
-    /// Starts a process on `disk`. `change` may change its options.
-    pub(crate) fn start(disk: Disk, now: Now, change: impl FnOnce(&mut Config)) -> Self {
+    /// Starts a process on `disk`. `configure` may change its options.
+    pub(crate) fn start(disk: Disk, now: Now, configure: impl FnOnce(&mut Config)) -> Self {
         let settings = Settings::default().flag("name", "infra0");
         let mut config = Config::validate(settings, [7; 32]).expect("the defaults are valid");
-        change(&mut config);
+        configure(&mut config);
         Self { node: Node::new(config, [1; 32], now), disk, inputs: Vec::new(), view: None }
     }
 
-    /// Tells the process what waits, and does what it asks for. `carry_out` carries out what it
+    /// Tells the process what waits, and does what it asks for. `execute` carries out what it
     /// wants of its disk. Returns what only the test can judge.
     pub(crate) fn wake(
         &mut self,
         now: Now,
-        mut carry_out: impl FnMut(&mut Disk, Op) -> Option<Done>,
+        mut execute: impl FnMut(&mut Disk, Op) -> Option<OpResult>,
     ) -> Vec<Output> {
         let mut outputs = Vec::new();
         for input in self.inputs.drain(..).chain([Input::Wake]) {
@@ -44,7 +44,7 @@ impl Member {
         for output in outputs {
             match output {
                 Output::Disk(op) => {
-                    self.inputs.extend(carry_out(&mut self.disk, op).map(Input::Disk));
+                    self.inputs.extend(execute(&mut self.disk, op).map(Input::Disk));
                 }
                 Output::Compute { call, task } => {
                     self.inputs.push(Input::Computed { call, result: task.run() });
@@ -59,13 +59,13 @@ impl Member {
     }
 
     /// When the process wants to be woken, unless something waits for it already.
-    pub(crate) fn due(&self) -> Option<Instant> {
-        self.node.deadline().filter(|_| self.inputs.is_empty()).map(|(due, _)| due)
+    pub(crate) fn deadline(&self) -> Option<Instant> {
+        self.node.deadline().filter(|_| self.inputs.is_empty()).map(|(deadline, _)| deadline)
     }
 }
 
 /// The clocks at this time since the machine was switched on, and this Unix time, both in
 /// nanoseconds.
 pub(crate) const fn clocks(mono: u64, wall: i64) -> Now {
-    Now { mono: Instant::from_nanos(mono), wall: Wall::from_unix_nanos(wall) }
+    Now { mono: Instant::from_nanos(mono), wall: WallTime::from_unix_nanos(wall) }
 }

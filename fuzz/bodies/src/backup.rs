@@ -1,40 +1,40 @@
 //! The file of a backup, valid or not.
 
 use quorate_core::Config;
-use quorate_core::backup::{PIECE, Pieces, Reader, restore};
 use quorate_core::config::Settings;
+use quorate_core::tools::backup::{BackupReader, BackupWriter, CHUNK_BYTES, restore};
 
-use crate::explained;
-use crate::memory::bounded;
+use crate::assert_explained;
+use crate::memory::with_alloc_limit;
 
 /// The head without its checksum.
-const HEAD: usize = 88;
-const CRC: usize = 4;
+const HEADER_LEN: usize = 88;
+const CRC_LEN: usize = 4;
 
 /// Reads the input as it is, and again with correct checksums.
 pub fn run(input: &[u8]) {
-    read(input);
-    let mut sealed = input.to_vec();
-    reseal(&mut sealed);
-    read(&sealed);
+    check_file(input);
+    let mut fixed = input.to_vec();
+    fix_checksums(&mut fixed);
+    check_file(&fixed);
 }
 
-fn read(file: &[u8]) {
-    let read = bounded(file.len(), || {
-        let mut reader = Reader::keeping();
+fn check_file(file: &[u8]) {
+    let read = with_alloc_limit(file.len(), || {
+        let mut reader = BackupReader::keeping();
         reader.push(file)?;
         reader.finish()
     });
-    let (head, dump) = match read {
+    let (head, snapshot) = match read {
         Ok(read) => read,
-        Err(damage) => return explained(&damage.of("backup")),
+        Err(damage) => return assert_explained(&damage.of("backup")),
     };
-    let again: Vec<u8> = Pieces::new(head, dump.clone()).flatten().collect();
-    assert_eq!(again.len(), file.len(), "what is read can be written again");
+    let rewritten: Vec<u8> = BackupWriter::new(head, snapshot.clone()).flatten().collect();
+    assert_eq!(rewritten.len(), file.len(), "what is read can be written again");
     let settings = Settings::new().flag("initial-cluster", "default=http://a:1,b=http://b:1");
     let config = Config::validate(settings, [1; 32]).expect("the flags are in order");
-    match restore(&head, &dump, &config) {
-        Err(refusal) => explained(&refusal),
+    match restore(&head, &snapshot, &config) {
+        Err(refusal) => assert_explained(&refusal),
         Ok(restored) => {
             assert_ne!(restored.content.owner.cluster, head.cluster, "it is another one");
             assert!(restored.store_index >= head.store_index, "indexes go on");
@@ -44,14 +44,14 @@ fn read(file: &[u8]) {
 
 /// Corrects each checksum. One follows the head and each piece, and covers all that comes before
 /// it.
-fn reseal(file: &mut [u8]) {
+fn fix_checksums(file: &mut [u8]) {
     let mut start = 0;
-    let mut len = HEAD;
-    while start + CRC < file.len() {
-        let end = (start + len).min(file.len() - CRC);
+    let mut len = HEADER_LEN;
+    while start + CRC_LEN < file.len() {
+        let end = (start + len).min(file.len() - CRC_LEN);
         let crc = crc32fast::hash(&file[..end]);
-        file[end..end + CRC].copy_from_slice(&crc.to_le_bytes());
-        start = end + CRC;
-        len = PIECE;
+        file[end..end + CRC_LEN].copy_from_slice(&crc.to_le_bytes());
+        start = end + CRC_LEN;
+        len = CHUNK_BYTES;
     }
 }

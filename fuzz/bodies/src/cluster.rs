@@ -1,9 +1,9 @@
 //! A whole cluster in the simulator, in a scenario made from the input.
 
 use sim::options::Options;
-use sim::plan::{Plan, Planned};
+use sim::plan::{Plan, TimedFault};
 use sim::scenario::Scenario;
-use sim::worlds::World;
+use sim::worlds::WorldKind;
 
 /// How long faults last, in milliseconds: short, so that many scenarios are tried.
 const SAFETY_MS: u64 = 5000;
@@ -16,13 +16,13 @@ pub fn run(input: &[u8]) {
     let seed = u64::from_le_bytes(*seed);
     let (count, rest) = rest.split_first().unwrap_or((&0, &[]));
     let (changes, faults) = rest.split_at(usize::from(*count).saturating_mul(2).min(rest.len()));
-    let mut options = World::Lockstep.options(seed);
-    pairs(changes).for_each(|(which, donor)| borrow(&mut options, which, donor));
+    let mut options = WorldKind::Lockstep.options(seed);
+    pairs(changes).for_each(|(index, donor)| copy_option(&mut options, index, donor));
     options.safety_ms = SAFETY_MS;
     let mut scenario = Scenario::with(seed, options);
-    pairs(faults).for_each(|(which, how)| change(&mut scenario.plan, which, how));
+    pairs(faults).for_each(|(index, mutation)| mutate_fault(&mut scenario.plan, index, mutation));
     scenario.plan.faults.sort_by_key(|planned| planned.at_us);
-    let report = World::Lockstep.run(&scenario, false);
+    let report = WorldKind::Lockstep.run(&scenario, false);
     if let Some((_, violation)) = report.violation {
         panic!("{violation}\n{}", scenario.to_json());
     }
@@ -30,29 +30,29 @@ pub fn run(input: &[u8]) {
 
 fn pairs(bytes: &[u8]) -> impl Iterator<Item = (usize, u8)> {
     let (pairs, _) = bytes.as_chunks::<2>();
-    pairs.iter().map(|[which, how]| (usize::from(*which), *how))
+    pairs.iter().map(|[index, mutation]| (usize::from(*index), *mutation))
 }
 
 /// Sets one option to the value that another seed gives it.
-fn borrow(options: &mut Options, which: usize, donor: u8) {
-    let donor = World::Lockstep.options(u64::from(donor));
-    let borrowed = donor.values().nth(which % Options::NAMES.len());
+fn copy_option(options: &mut Options, index: usize, donor: u8) {
+    let donor = WorldKind::Lockstep.options(u64::from(donor));
+    let borrowed = donor.values().nth(index % Options::NAMES.len());
     if let Some((name, value)) = borrowed {
         options.set(name, &value.to_string()).expect("a value that was drawn can be set");
     }
 }
 
 /// Drops a fault, or moves it.
-fn change(plan: &mut Plan, which: usize, how: u8) {
+fn mutate_fault(plan: &mut Plan, index: usize, mutation: u8) {
     if plan.faults.is_empty() {
         return;
     }
-    let which = which % plan.faults.len();
-    match how.checked_sub(128) {
-        None => drop(plan.faults.remove(which)),
-        Some(part) => {
-            let Planned { at_us, .. } = &mut plan.faults[which];
-            *at_us = SAFETY_MS * 1000 * u64::from(part) / 128;
+    let index = index % plan.faults.len();
+    match mutation.checked_sub(128) {
+        None => drop(plan.faults.remove(index)),
+        Some(fraction) => {
+            let TimedFault { at_us, .. } = &mut plan.faults[index];
+            *at_us = SAFETY_MS * 1000 * u64::from(fraction) / 128;
         }
     }
 }

@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use quorate_core::bolt::page::{HEAD, Meta};
-use quorate_core::bolt::write::{Bucket, File, Row};
-use quorate_core::database::Contents;
-use quorate_core::storage::dump::{Dump, V3};
+use quorate_core::proto::bbolt::page::{HEADER_LEN, Meta};
+use quorate_core::proto::bbolt::write::{BucketRow, BucketSource, FileLayout};
+use quorate_core::state::v2::store::Store;
+use quorate_core::storage::dump::{StateSnapshot, V3State};
 use quorate_core::storage::etcd;
-use quorate_core::store::Store;
+use quorate_core::storage::etcd_db::DatabaseContents;
 
-use crate::memory::bounded;
+use crate::memory::with_alloc_limit;
 
 /// The buckets that an import reads, and `test`, which it ignores.
 const BUCKETS: [&str; 8] =
@@ -21,42 +21,42 @@ const BUCKETS: [&str; 8] =
 pub fn run(input: &[u8]) {
     let Some((kind, rest)) = input.split_first() else { return };
     if kind % 2 == 0 {
-        read(rest);
-        let mut sealed = rest.to_vec();
-        reseal(&mut sealed);
-        read(&sealed);
+        check_file(rest);
+        let mut fixed = rest.to_vec();
+        fix_checksums(&mut fixed);
+        check_file(&fixed);
     } else {
-        read(&file(rest));
+        check_file(&build_file(rest));
     }
 }
 
 /// What was read must read the same once etcd could start from it.
-fn read(file: &[u8]) {
+fn check_file(file: &[u8]) {
     let file = Bytes::copy_from_slice(file);
-    let found = match bounded(file.len(), || etcd::read(&file)) {
+    let found = match with_alloc_limit(file.len(), || etcd::read(&file)) {
         Ok(found) => found,
         Err(cause) => return assert!(!cause.is_empty()),
     };
-    let V3 { keys, users, alarms } = found.v3.clone();
+    let V3State { keys, users, alarms } = found.v3.clone();
     let (alarms, cluster) = (Arc::new(alarms), Arc::default());
-    let contents = Contents { keys, users, alarms, cluster, index: found.index };
+    let contents = DatabaseContents { keys, users, alarms, cluster, index: found.index };
     let written: Vec<Bytes> = contents.lay_out().write().collect();
-    let again = etcd::read(&written.concat().into()).expect("what is written can be read");
-    assert_eq!(again.index, found.index);
-    assert_eq!(dump(again.v3), dump(found.v3));
+    let reparsed = etcd::read(&written.concat().into()).expect("what is written can be read");
+    assert_eq!(reparsed.index, found.index);
+    assert_eq!(encode_state(reparsed.v3), encode_state(found.v3));
 }
 
-fn dump(v3: V3) -> Bytes {
-    let dump = Dump { store: Store::new().image(), v3: Some(v3) }.encode();
-    Dump::decode(&dump).expect("what is printed can be read");
+fn encode_state(v3: V3State) -> Bytes {
+    let dump = StateSnapshot { store: Store::new().image(), v3: Some(v3) }.encode();
+    StateSnapshot::decode(&dump).expect("what is printed can be read");
     dump
 }
 
 /// Corrects the checksums of both meta pages.
-fn reseal(file: &mut [u8]) {
-    let Some(size) = number(file, HEAD + 8, 4) else { return };
-    for start in [HEAD, HEAD + size] {
-        let field = |at, len| number(file, start + at, len);
+fn fix_checksums(file: &mut [u8]) {
+    let Some(size) = read_le(file, HEADER_LEN + 8, 4) else { return };
+    for start in [HEADER_LEN, HEADER_LEN + size] {
+        let field = |at, len| read_le(file, start + at, len);
         let meta = || {
             Some(Meta {
                 page_size: u32::try_from(field(8, 4)?).ok()?,
@@ -67,22 +67,22 @@ fn reseal(file: &mut [u8]) {
             })
         };
         let Some(meta) = meta() else { return };
-        let mut sealed = Vec::new();
-        meta.write(&mut sealed);
-        if let Some(place) = file.get_mut(start..start + sealed.len()) {
-            place.copy_from_slice(&sealed);
+        let mut fixed = Vec::new();
+        meta.write(&mut fixed);
+        if let Some(target) = file.get_mut(start..start + fixed.len()) {
+            target.copy_from_slice(&fixed);
         }
     }
 }
 
-fn number(bytes: &[u8], at: usize, len: usize) -> Option<usize> {
+fn read_le(bytes: &[u8], at: usize, len: usize) -> Option<usize> {
     let bytes = bytes.get(at..at.checked_add(len)?)?;
-    Some(bytes.iter().rev().fold(0, |number, byte| number << 8 | usize::from(*byte)))
+    Some(bytes.iter().rev().fold(0, |read_le, byte| read_le << 8 | usize::from(*byte)))
 }
 
 /// A file with these rows. Each is a byte that selects the bucket, the lengths of the key and of the
 /// value, a byte each, and both.
-fn file(mut rows: &[u8]) -> Vec<u8> {
+fn build_file(mut rows: &[u8]) -> Vec<u8> {
     let mut buckets = BUCKETS.map(|_| BTreeMap::new());
     while let Some((&[bucket, key, value], rest)) = rows.split_first_chunk() {
         let Some((key, rest)) = rest.split_at_checked(key.into()) else { break };
@@ -90,16 +90,18 @@ fn file(mut rows: &[u8]) -> Vec<u8> {
         buckets[usize::from(bucket) % BUCKETS.len()].insert(key.to_vec(), value.to_vec());
         rows = rest;
     }
-    let rows = buckets.into_iter().map(|rows| Vec::from_iter(rows.into_iter().map(Pair)));
-    let buckets =
-        BUCKETS.into_iter().zip(rows).map(|(name, rows)| Bucket { name, rows: rows.into_iter() });
-    File::new(buckets.collect()).write().collect::<Vec<_>>().concat()
+    let rows = buckets.into_iter().map(|rows| Vec::from_iter(rows.into_iter().map(KeyValue)));
+    let buckets = BUCKETS
+        .into_iter()
+        .zip(rows)
+        .map(|(name, rows)| BucketSource { name, rows: rows.into_iter() });
+    FileLayout::new(buckets.collect()).write().collect::<Vec<_>>().concat()
 }
 
 #[derive(Clone)]
-struct Pair((Vec<u8>, Vec<u8>));
+struct KeyValue((Vec<u8>, Vec<u8>));
 
-impl Row for Pair {
+impl BucketRow for KeyValue {
     fn key(&self) -> &[u8] {
         &self.0.0
     }

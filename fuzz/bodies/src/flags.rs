@@ -1,14 +1,14 @@
 //! Command lines and environments, up to the decision how to start.
 
 use quorate_core::base::error::Refusal;
-use quorate_core::boot::table::{Plan, decide};
-use quorate_core::cluster::list::InitialCluster;
 use quorate_core::config::arguments::{self, Arguments};
-use quorate_core::config::{Config, Given, Members, Settings, Source, flags};
+use quorate_core::config::{Config, GivenValue, MemberSource, Settings, ValueSource, flags};
+use quorate_core::node::boot::table::{BootPlan, decide};
+use quorate_core::state::cluster::list::InitialCluster;
 use quorate_core::storage::disk_state::DiskState;
 
-use crate::explained;
-use crate::memory::bounded;
+use crate::assert_explained;
+use crate::memory::with_alloc_limit;
 
 /// Each line is an argument, or a variable if it looks like `ETCD_…=…`.
 pub fn run(input: &[u8]) {
@@ -19,42 +19,42 @@ pub fn run(input: &[u8]) {
     let variables = variables.iter().filter_map(|line| line.split_once('='));
     let variables: Vec<_> = variables.map(|(n, v)| (n.to_owned(), v.to_owned())).collect();
 
-    let given = match bounded(input.len(), || arguments::read(&args, flags::all())) {
-        Err(refusal) => return explained(&refusal),
+    let given = match with_alloc_limit(input.len(), || arguments::read(&args, flags::all())) {
+        Err(refusal) => return assert_explained(&refusal),
         Ok(Arguments::Help) => return,
         Ok(Arguments::Flags(given)) => given,
     };
-    printed_reads_the_same(&given);
+    assert_round_trip(&given);
     let mut settings = Settings::new();
     for (name, text) in given {
-        settings.set(name, Given { text, source: Source::Flag });
+        settings.set(name, GivenValue { text, source: ValueSource::Flag });
     }
-    let not_taken = settings.take_environment(variables, |_| true);
-    assert!(not_taken.shadowed.iter().all(|flag| settings.given(flag).is_some()));
+    let ignored = settings.take_environment(variables, |_| true);
+    assert!(ignored.shadowed.iter().all(|flag| settings.given(flag).is_some()));
 
-    let judged = bounded(input.len(), || judge(&settings));
-    if let Err(refusal) = &judged {
-        explained(refusal);
+    let checked = with_alloc_limit(input.len(), || check_first_start(&settings));
+    if let Err(refusal) = &checked {
+        assert_explained(refusal);
     }
     if let Ok(config) = Config::validate(settings.clone(), [0; 32]) {
         let start = decide(&DiskState::Member, &config);
-        assert!(config.force_new_cluster || start == Ok(Plan::Restart), "{settings:?}");
+        assert!(config.force_new_cluster || start == Ok(BootPlan::Restart), "{settings:?}");
     }
 }
 
-fn printed_reads_the_same(given: &[(&'static str, String)]) {
+fn assert_round_trip(given: &[(&'static str, String)]) {
     let printed: Vec<String> =
         given.iter().map(|(name, value)| format!("--{name}={value}")).collect();
-    let again = arguments::read(&printed, flags::all());
-    assert_eq!(again, Ok(Arguments::Flags(given.to_vec())));
+    let reparsed = arguments::read(&printed, flags::all());
+    assert_eq!(reparsed, Ok(Arguments::Flags(given.to_vec())));
 }
 
 /// Checks a first start, as far as it needs no other machine.
-fn judge(settings: &Settings) -> Result<(), Refusal> {
+fn check_first_start(settings: &Settings) -> Result<(), Refusal> {
     let config = Config::validate(settings.clone(), [0; 32])?;
     decide(&DiskState::Empty, &config)?;
     let bootstrap = config.bootstrap()?;
-    if let Members::New(list) = &bootstrap.members {
+    if let MemberSource::New(list) = &bootstrap.members {
         InitialCluster::parse(list)?.check(&config.name, &bootstrap.token)?;
     }
     Ok(())

@@ -2,11 +2,11 @@
 
 use quorate_core::api::v2::members::change;
 use quorate_core::api::v2::{auth, keys};
-use quorate_core::api::{Route, log_level, route, tokens as service};
-use quorate_core::base::http::{Head, Method};
+use quorate_core::api::{Route, discovery_service as service, log_level, route};
+use quorate_core::base::http::{Method, RequestHead};
 use quorate_core::interface::View;
 
-use crate::memory::bounded;
+use crate::memory::with_alloc_limit;
 
 const METHODS: [Method; 7] = [
     Method::Get,
@@ -18,7 +18,7 @@ const METHODS: [Method; 7] = [
     Method::Other,
 ];
 
-const TYPES: [&str; 4] = [
+const CONTENT_TYPES: [&str; 4] = [
     "application/x-www-form-urlencoded",
     "application/x-www-form-urlencoded; charset=utf-8",
     "application/json",
@@ -34,42 +34,46 @@ pub fn run(input: &[u8]) {
     let body = body.strip_prefix(b"\n").unwrap_or(body);
     let line = String::from_utf8_lossy(line);
     let (path, query) = line.split_once('?').unwrap_or((&line, ""));
-    let head = Head {
+    let head = RequestHead {
         method: METHODS[usize::from(*method) % METHODS.len()],
         path: path.to_owned(),
         query: query.to_owned(),
-        headers: TYPES
-            .get(usize::from(*kind) % (TYPES.len() + 1))
+        headers: CONTENT_TYPES
+            .get(usize::from(*kind) % (CONTENT_TYPES.len() + 1))
             .map(|kind| ("content-type".to_owned(), (*kind).to_owned()))
             .into_iter()
             .collect(),
     };
-    if let service::Ask::Answer(reply) = bounded(input.len(), || service::read(&head, body)) {
+    if let service::ServiceRequest::Answer(reply) =
+        with_alloc_limit(input.len(), || service::parse(&head, body))
+    {
         assert!((400..500).contains(&reply.status), "{head:?}: {reply:?}");
     }
-    match bounded(input.len(), || route(&head)) {
+    match with_alloc_limit(input.len(), || route(&head)) {
         Route::Keys(target) => {
-            let parsed = bounded(input.len(), || keys::parse(&head, &target, body, None));
+            let parsed = with_alloc_limit(input.len(), || keys::parse(&head, &target, body, None));
             if let Err(reply) = parsed {
                 assert!((400..500).contains(&reply.status), "{head:?}: {reply:?}");
             }
         }
         Route::Members(target) => {
-            let parsed = bounded(input.len(), || change::parse(&head, &target, body, None));
+            let parsed =
+                with_alloc_limit(input.len(), || change::parse(&head, &target, body, None));
             if let Err(reply) = parsed {
                 assert!((400..500).contains(&reply.status), "{head:?}: {reply:?}");
             }
         }
         Route::Reply(reply) => assert!((200..500).contains(&reply.status), "{head:?}: {reply:?}"),
         Route::LogLevel => {
-            if let Err(reply) = bounded(input.len(), || log_level::parse(body)) {
+            if let Err(reply) = with_alloc_limit(input.len(), || log_level::parse(body)) {
                 assert_eq!(reply.status, 400, "{head:?}: {reply:?}");
             }
         }
         Route::Auth(target) => {
             let view = View::new([]);
-            let parsed = bounded(input.len(), || auth::parse(&head, &target, body, &view, [0; 32]));
-            if let auth::Parsed::Read(reply) = parsed {
+            let parsed =
+                with_alloc_limit(input.len(), || auth::parse(&head, &target, body, &view, [0; 32]));
+            if let auth::AuthAction::Read(reply) = parsed {
                 assert!((200..=500).contains(&reply.status), "{head:?}: {reply:?}");
             }
         }

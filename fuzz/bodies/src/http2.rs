@@ -7,9 +7,9 @@ use std::sync::Once;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use quorate_core::api::v3::Method;
+use quorate_core::api::v3::RpcMethod;
 use quorate_core::config::Settings;
-use quorate_shell::fuzzing::Member;
+use quorate_shell::fuzzing::FuzzMember;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream};
 use tokio::time::{sleep, timeout};
 
@@ -33,7 +33,7 @@ const PATHS: [&str; 6] = [
 ];
 
 /// The most simulated time that a script may take, in milliseconds. The member has work at every heartbeat.
-const SLEEP_MAX: u64 = 8000;
+const MAX_SLEEP_MS: u64 = 8000;
 
 /// Whether any task has panicked. The runtime would hide that.
 static PANICKED: AtomicBool = AtomicBool::new(false);
@@ -43,18 +43,18 @@ static PANICKED: AtomicBool = AtomicBool::new(false);
 pub fn run(input: &[u8]) {
     static HOOK: Once = Once::new();
     HOOK.call_once(|| {
-        let earlier = std::panic::take_hook();
+        let previous = std::panic::take_hook();
         std::panic::set_hook(Box::new(move |panic| {
             PANICKED.store(true, Ordering::Relaxed);
-            earlier(panic);
+            previous(panic);
         }));
     });
     let mut runtime = tokio::runtime::Builder::new_current_thread();
     let runtime = runtime.enable_time().start_paused(true).build().expect("a runtime");
     runtime.block_on(async {
-        let member = Member::start(settings());
+        let member = FuzzMember::start(settings());
         sleep(Duration::from_millis(50)).await;
-        follow(member.connect().await, input).await;
+        run_script(member.connect().await, input).await;
         sleep(Duration::from_millis(50)).await;
         // Only the connection that asks is left.
         let metrics = metrics(&member).await;
@@ -79,9 +79,9 @@ fn settings() -> Settings {
     flags.into_iter().fold(Settings::new(), |settings, (flag, value)| settings.flag(flag, value))
 }
 
-async fn follow(mut connection: DuplexStream, mut script: &[u8]) {
+async fn run_script(mut connection: DuplexStream, mut script: &[u8]) {
     let mut pending = [PREFACE, &frame(SETTINGS, 0, 0, &[])].concat();
-    let mut time_left = SLEEP_MAX;
+    let mut time_left = MAX_SLEEP_MS;
     while let Some((&[step, stream, argument, len], rest)) = script.split_first_chunk() {
         let payload;
         (payload, script) = rest.split_at(rest.len().min(len.into()));
@@ -93,7 +93,7 @@ async fn follow(mut connection: DuplexStream, mut script: &[u8]) {
                 HEADERS,
                 END_HEADERS | end,
                 stream | 1,
-                &head(argument, payload),
+                &request_head(argument, payload),
             )),
             3 | 4 => pending.extend(frame(
                 DATA,
@@ -108,13 +108,12 @@ async fn follow(mut connection: DuplexStream, mut script: &[u8]) {
                 let message = [&[0][..], &(put.len() as u32).to_be_bytes(), &put].concat();
                 pending.extend(frame(DATA, end, stream | 1, &message));
             }
-            reads => {
+            op => {
                 let pause = (u64::from(argument) * 10).min(time_left);
                 time_left -= pause;
                 send(&mut connection, &mut pending).await;
                 let reading = async {
-                    while reads == 7
-                        && connection.read(&mut [0; 4096]).await.is_ok_and(|len| len > 0)
+                    while op == 7 && connection.read(&mut [0; 4096]).await.is_ok_and(|len| len > 0)
                     {
                     }
                     std::future::pending::<()>().await;
@@ -139,8 +138,8 @@ fn frame(kind: u8, flags: u8, stream: u8, payload: &[u8]) -> Vec<u8> {
 }
 
 /// The HPACK of a request for one of the paths, with `more` after it.
-fn head(path: u8, more: &[u8]) -> Vec<u8> {
-    let paths = Method::ALL.iter().map(|method| method.path()).chain(PATHS);
+fn request_head(path: u8, more: &[u8]) -> Vec<u8> {
+    let paths = RpcMethod::ALL.iter().map(|method| method.path()).chain(PATHS);
     let path = paths.cycle().nth(path.into()).unwrap_or_default();
     let method = if matches!(path, "/health" | "/quorate/backup") { 0x82 } else { 0x83 };
     let mut head =
@@ -151,7 +150,7 @@ fn head(path: u8, more: &[u8]) -> Vec<u8> {
     [&head, more].concat()
 }
 
-async fn metrics(member: &Member) -> String {
+async fn metrics(member: &FuzzMember) -> String {
     let (mut connection, mut text) = (member.connect().await, String::new());
     let request = b"GET /metrics HTTP/1.0\r\n\r\n";
     connection.write_all(request).await.expect("the member reads");

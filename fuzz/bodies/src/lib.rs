@@ -6,6 +6,7 @@
 //! cargo-fuzz only call `run`, and ordinary tests run it over the corpus in the tree.
 
 pub mod backup;
+mod checksums;
 pub mod cluster;
 pub mod database;
 pub mod discovery;
@@ -17,7 +18,6 @@ pub mod image;
 pub mod log;
 mod memory;
 pub mod peer;
-mod seal;
 pub mod tokens;
 pub mod urls;
 pub mod v3;
@@ -46,7 +46,7 @@ pub const TARGETS: [Target; 14] = [
 ];
 
 /// Every refusal names its cause and a remedy.
-fn explained(refusal: &Refusal) {
+fn assert_explained(refusal: &Refusal) {
     assert!(!refusal.message.is_empty() && !refusal.hints.is_empty(), "{refusal:?}");
     assert!(refusal.hints.iter().all(|hint| !hint.is_empty()), "{refusal:?}");
 }

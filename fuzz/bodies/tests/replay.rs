@@ -6,20 +6,21 @@ use std::path::Path;
 use fuzz_bodies::TARGETS;
 
 /// Changed copies of each input; more, if `FUZZ_COPIES` says so.
-const COPIES: u64 = 300;
+const MUTATIONS: u64 = 300;
 
 /// One test for all targets, because allocations are counted for the whole process.
 #[test]
-fn the_corpus_and_what_is_near_it() {
-    let copies = std::env::var("FUZZ_COPIES").map_or(COPIES, |n| n.parse().expect("a number"));
+fn targets_pass_on_the_corpus_and_its_mutations() {
+    let mutations =
+        std::env::var("FUZZ_COPIES").map_or(MUTATIONS, |n| n.parse().expect("a number"));
     for (name, run) in TARGETS {
         let inputs = corpus(name);
         assert!(!inputs.is_empty(), "{name} has no corpus");
         for (file, input) in inputs {
             eprintln!("{name}: {file}");
             run(&input);
-            for copy in 0..copies {
-                run(&changed(&input, copy));
+            for copy in 0..mutations {
+                run(&mutate(&input, copy));
             }
         }
     }
@@ -38,7 +39,7 @@ fn corpus(name: &str) -> Vec<(String, Vec<u8>)> {
 }
 
 /// A copy with a few bytes changed, cut off, repeated or moved, the same each time.
-fn changed(input: &[u8], copy: u64) -> Vec<u8> {
+fn mutate(input: &[u8], copy: u64) -> Vec<u8> {
     let mut state = copy.wrapping_mul(0x9e37_79b9_7f4a_7c15) ^ input.len() as u64;
     let mut below = |limit: usize| {
         state =

@@ -1,80 +1,92 @@
 //! All commands and flags. The parser, the help, the completions and the manual page use this table.
 
-use crate::grammar::Argument::{Directory, File, Key, Member, Role, Text, User};
-use crate::grammar::{Argument, Command, Flag, Kind};
+use crate::args::ArgKind::{Directory, File, Key, Member, Role, Text, User};
+use crate::args::{ArgKind, Command, Flag, FlagKind};
 
-const fn flag(names: &'static [&'static str], kind: Kind, help: &'static str) -> Flag {
+const fn flag(names: &'static [&'static str], kind: FlagKind, help: &'static str) -> Flag {
     Flag { names, kind, help }
 }
 
 /// The flags before the command.
-pub(crate) static GLOBAL: [Flag; 18] = [
+pub(crate) static GLOBAL_FLAGS: [Flag; 18] = [
     flag(
         &["debug"],
-        Kind::Switch,
+        FlagKind::Switch,
         "output cURL commands which can be used to reproduce the request",
     ),
     flag(
         &["no-sync"],
-        Kind::Switch,
+        FlagKind::Switch,
         "don't synchronize cluster information before sending request",
     ),
     flag(
         &["output", "o"],
-        Kind::Text("simple"),
+        FlagKind::Text("simple"),
         "output response in the given format (`simple`, `extended` or `json`)",
     ),
-    flag(&["api"], Kind::Text("2"), "reach the keys of this API: 2 or 3"),
+    flag(&["api"], FlagKind::Text("2"), "reach the keys of this API: 2 or 3"),
     flag(
         &["discovery-srv", "D"],
-        Kind::Text(""),
+        FlagKind::Text(""),
         "domain name to query for SRV records describing cluster endpoints",
     ),
     flag(
         &["discovery-srv-name"],
-        Kind::Text(""),
+        FlagKind::Text(""),
         "suffix of the service in the SRV records, if the domain has several clusters",
     ),
     flag(
         &["insecure-discovery"],
-        Kind::Switch,
+        FlagKind::Switch,
         "accept insecure SRV records describing cluster endpoints",
     ),
-    flag(&["peers", "C"], Kind::Text(""), "DEPRECATED - \"--endpoints\" should be used instead"),
-    flag(&["endpoint"], Kind::Text(""), "DEPRECATED - \"--endpoints\" should be used instead"),
+    flag(
+        &["peers", "C"],
+        FlagKind::Text(""),
+        "DEPRECATED - \"--endpoints\" should be used instead",
+    ),
+    flag(&["endpoint"], FlagKind::Text(""), "DEPRECATED - \"--endpoints\" should be used instead"),
     flag(
         &["endpoints"],
-        Kind::Text(""),
+        FlagKind::Text(""),
         "a comma-delimited list of machine addresses in the cluster (default: \
          \"http://127.0.0.1:2379,http://127.0.0.1:4001\")",
     ),
-    flag(&["cert-file"], Kind::Text(""), "identify HTTPS client using this SSL certificate file"),
-    flag(&["key-file"], Kind::Text(""), "identify HTTPS client using this SSL key file"),
+    flag(
+        &["cert-file"],
+        FlagKind::Text(""),
+        "identify HTTPS client using this SSL certificate file",
+    ),
+    flag(&["key-file"], FlagKind::Text(""), "identify HTTPS client using this SSL key file"),
     flag(
         &["ca-file"],
-        Kind::Text(""),
+        FlagKind::Text(""),
         "verify certificates of HTTPS-enabled servers using this CA bundle",
     ),
     flag(
         &["username", "u"],
-        Kind::Text(""),
+        FlagKind::Text(""),
         "provide username[:password] and prompt if password is not supplied.",
     ),
-    flag(&["timeout"], Kind::Time("2s"), "connection timeout per request"),
-    flag(&["total-timeout"], Kind::Time("5s"), "timeout for the command execution (except watch)"),
+    flag(&["timeout"], FlagKind::Duration("2s"), "connection timeout per request"),
+    flag(
+        &["total-timeout"],
+        FlagKind::Duration("5s"),
+        "timeout for the command execution (except watch)",
+    ),
     HELP,
-    flag(&["version", "v"], Kind::Switch, "print the version"),
+    flag(&["version", "v"], FlagKind::Switch, "print the version"),
 ];
 
-pub(crate) const HELP: Flag = flag(&["help", "h"], Kind::Switch, "show help");
+pub(crate) const HELP: Flag = flag(&["help", "h"], FlagKind::Switch, "show help");
 
-const TTL: Flag = flag(&["ttl"], Kind::Number, "key time-to-live in seconds");
-const SORT: Flag = flag(&["sort"], Kind::Switch, "returns result in sorted order");
-const QUORUM: Flag = flag(&["quorum", "q"], Kind::Switch, "require quorum for get request");
-const AFTER: Flag = flag(&["after-index"], Kind::Number, "watch after the given index");
-const ROLES: Flag = flag(&["roles"], Kind::Texts, "List of roles to grant or revoke");
+const TTL: Flag = flag(&["ttl"], FlagKind::Number, "key time-to-live in seconds");
+const SORT: Flag = flag(&["sort"], FlagKind::Switch, "returns result in sorted order");
+const QUORUM: Flag = flag(&["quorum", "q"], FlagKind::Switch, "require quorum for get request");
+const AFTER_INDEX: Flag = flag(&["after-index"], FlagKind::Number, "watch after the given index");
+const ROLES: Flag = flag(&["roles"], FlagKind::Texts, "List of roles to grant or revoke");
 
-const BASE: Command = Command {
+const DEFAULT_COMMAND: Command = Command {
     name: "",
     aliases: &[],
     usage: "",
@@ -82,7 +94,7 @@ const BASE: Command = Command {
     description: "",
     flags: &[],
     commands: &[],
-    takes: &[],
+    arg_kinds: &[],
     takes_command: false,
 };
 
@@ -90,14 +102,14 @@ const fn command(
     name: &'static str,
     usage: &'static str,
     arguments: &'static str,
-    takes: &'static [Argument],
+    arg_kinds: &'static [ArgKind],
     flags: &'static [Flag],
 ) -> Command {
-    Command { name, usage, arguments, takes, flags, ..BASE }
+    Command { name, usage, arguments, arg_kinds, flags, ..DEFAULT_COMMAND }
 }
 
 const fn group(name: &'static str, usage: &'static str, commands: &'static [Command]) -> Command {
-    Command { name, usage, arguments: "", commands, ..BASE }
+    Command { name, usage, arguments: "", commands, ..DEFAULT_COMMAND }
 }
 
 /// Every command, in the order of the help.
@@ -108,8 +120,8 @@ pub(crate) static COMMANDS: [Command; 23] = [
         " ",
         &[],
         &[
-            flag(&["watch", "w"], Kind::Switch, "show it again every 2 seconds until CTRL+C"),
-            flag(&["json"], Kind::Switch, "print all facts as JSON"),
+            flag(&["watch", "w"], FlagKind::Switch, "show it again every 2 seconds until CTRL+C"),
+            flag(&["json"], FlagKind::Switch, "print all facts as JSON"),
         ],
     ),
     command("backup", "tell how to back up the cluster", " ", &[], &[]),
@@ -122,7 +134,7 @@ pub(crate) static COMMANDS: [Command; 23] = [
             &[],
             &[flag(
                 &["forever", "f"],
-                Kind::Switch,
+                FlagKind::Switch,
                 "forever check the health every 10 second until CTRL+C",
             )],
         )
@@ -132,7 +144,7 @@ pub(crate) static COMMANDS: [Command; 23] = [
         "make a new key with a given value",
         "<key> <value>",
         &[Key, Text],
-        &[flag(&["in-order"], Kind::Switch, "create in-order key under directory <key>"), TTL],
+        &[flag(&["in-order"], FlagKind::Switch, "create in-order key under directory <key>"), TTL],
     ),
     command("mkdir", "make a new directory", "<key>", &[Directory], &[TTL]),
     Command {
@@ -145,16 +157,16 @@ pub(crate) static COMMANDS: [Command; 23] = [
             &[
                 flag(
                     &["dir"],
-                    Kind::Switch,
+                    FlagKind::Switch,
                     "removes the key if it is an empty directory or a key-value pair",
                 ),
                 flag(
                     &["recursive", "r"],
-                    Kind::Switch,
+                    FlagKind::Switch,
                     "removes the key and all child keys(if it is a directory)",
                 ),
-                flag(&["with-value"], Kind::Text(""), "previous value"),
-                flag(&["with-index"], Kind::Number, "previous index"),
+                flag(&["with-value"], FlagKind::Text(""), "previous value"),
+                flag(&["with-index"], FlagKind::Number, "previous index"),
             ],
         )
     },
@@ -175,10 +187,10 @@ pub(crate) static COMMANDS: [Command; 23] = [
             SORT,
             flag(
                 &["recursive", "r"],
-                Kind::Switch,
+                FlagKind::Switch,
                 "returns all key names recursively for the given path",
             ),
-            flag(&["p"], Kind::Switch, "append slash (/) to directories"),
+            flag(&["p"], FlagKind::Switch, "append slash (/) to directories"),
             QUORUM,
         ],
     ),
@@ -194,8 +206,8 @@ pub(crate) static COMMANDS: [Command; 23] = [
             &[Key, Text],
             &[
                 TTL,
-                flag(&["swap-with-value"], Kind::Text(""), "previous value"),
-                flag(&["swap-with-index"], Kind::Number, "previous index"),
+                flag(&["swap-with-value"], FlagKind::Text(""), "previous value"),
+                flag(&["swap-with-index"], FlagKind::Number, "previous index"),
             ],
         )
     },
@@ -220,9 +232,13 @@ pub(crate) static COMMANDS: [Command; 23] = [
         "<key>",
         &[Key],
         &[
-            flag(&["forever", "f"], Kind::Switch, "forever watch a key until CTRL+C"),
-            AFTER,
-            flag(&["recursive", "r"], Kind::Switch, "returns all values for key and child keys"),
+            flag(&["forever", "f"], FlagKind::Switch, "forever watch a key until CTRL+C"),
+            AFTER_INDEX,
+            flag(
+                &["recursive", "r"],
+                FlagKind::Switch,
+                "returns all values for key and child keys",
+            ),
         ],
     ),
     Command {
@@ -233,8 +249,12 @@ pub(crate) static COMMANDS: [Command; 23] = [
             "<key> <command> [args...]",
             &[Key],
             &[
-                AFTER,
-                flag(&["recursive", "r"], Kind::Switch, "watch all values for key and child keys"),
+                AFTER_INDEX,
+                flag(
+                    &["recursive", "r"],
+                    FlagKind::Switch,
+                    "watch all values for key and child keys",
+                ),
             ],
         )
     },
@@ -243,7 +263,7 @@ pub(crate) static COMMANDS: [Command; 23] = [
         "write a directory with all its keys as JSON",
         "[key]",
         &[Directory],
-        &[flag(&["to"], Kind::Text(""), "the file to write, instead of the standard output")],
+        &[flag(&["to"], FlagKind::Text(""), "the file to write, instead of the standard output")],
     ),
     command(
         "import",
@@ -251,8 +271,8 @@ pub(crate) static COMMANDS: [Command; 23] = [
         "<file>",
         &[File],
         &[
-            flag(&["into"], Kind::Text(""), "put the keys below this directory"),
-            flag(&["new"], Kind::Switch, "leave the keys alone that exist already"),
+            flag(&["into"], FlagKind::Text(""), "put the keys below this directory"),
+            flag(&["new"], FlagKind::Switch, "leave the keys alone that exist already"),
         ],
     ),
     group(
@@ -310,10 +330,10 @@ pub(crate) static COMMANDS: [Command; 23] = [
                 "<role>",
                 &[Role],
                 &[
-                    flag(&["path"], Kind::Text(""), "Path granted for the role to access"),
-                    flag(&["read"], Kind::Switch, "Grant read-only access"),
-                    flag(&["write"], Kind::Switch, "Grant write-only access"),
-                    flag(&["readwrite", "rw"], Kind::Switch, "Grant read-write access"),
+                    flag(&["path"], FlagKind::Text(""), "Path granted for the role to access"),
+                    flag(&["read"], FlagKind::Switch, "Grant read-only access"),
+                    flag(&["write"], FlagKind::Switch, "Grant write-only access"),
+                    flag(&["readwrite", "rw"], FlagKind::Switch, "Grant read-write access"),
                 ],
             ),
             command(
@@ -322,10 +342,10 @@ pub(crate) static COMMANDS: [Command; 23] = [
                 "<role>",
                 &[Role],
                 &[
-                    flag(&["path"], Kind::Text(""), "Path revoked for the role to access"),
-                    flag(&["read"], Kind::Switch, "Revoke read access"),
-                    flag(&["write"], Kind::Switch, "Revoke write access"),
-                    flag(&["readwrite", "rw"], Kind::Switch, "Revoke read-write access"),
+                    flag(&["path"], FlagKind::Text(""), "Path revoked for the role to access"),
+                    flag(&["read"], FlagKind::Switch, "Revoke read access"),
+                    flag(&["write"], FlagKind::Switch, "Revoke write access"),
+                    flag(&["readwrite", "rw"], FlagKind::Switch, "Revoke read-write access"),
                 ],
             ),
         ],
@@ -361,6 +381,6 @@ pub(crate) fn find(commands: &'static [Command], name: &str) -> Option<&'static 
 }
 
 /// The commands that the help shows.
-pub(crate) fn shown(commands: &'static [Command]) -> impl Iterator<Item = &'static Command> {
+pub(crate) fn visible(commands: &'static [Command]) -> impl Iterator<Item = &'static Command> {
     commands.iter().filter(|command| command.name != COMPLETE)
 }

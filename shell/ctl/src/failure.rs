@@ -13,7 +13,7 @@ pub(crate) const NOT_HEALTHY: u8 = 5;
 
 /// Why a command has failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Failure {
+pub(crate) struct CliError {
     pub(crate) status: u8,
     /// The text for the standard error, with its line feeds.
     pub(crate) text: String,
@@ -21,7 +21,7 @@ pub(crate) struct Failure {
 
 /// Why a request has failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Trouble {
+pub(crate) struct RequestError {
     /// The cause in words.
     pub(crate) text: String,
     /// The cause at each endpoint, if all have failed.
@@ -30,14 +30,14 @@ pub(crate) struct Trouble {
     pub(crate) unreachable: bool,
 }
 
-impl Trouble {
+impl RequestError {
     /// A single cause.
     pub(crate) fn new(text: impl Into<String>) -> Self {
         Self { text: text.into(), causes: Vec::new(), unreachable: false }
     }
 
     /// All endpoints have failed.
-    pub(crate) fn everywhere(causes: Vec<String>, unreachable: bool) -> Self {
+    pub(crate) fn all_endpoints(causes: Vec<String>, unreachable: bool) -> Self {
         let mut text = "client: etcd cluster is unavailable or misconfigured".to_owned();
         for (number, cause) in causes.iter().enumerate() {
             text.push_str(&format!("; error #{number}: {cause}\n"));
@@ -46,7 +46,7 @@ impl Trouble {
     }
 
     /// The failure of a command for keys.
-    pub(crate) fn with(&self, status: u8) -> Failure {
+    pub(crate) fn with_status(&self, status: u8) -> CliError {
         let mut text = format!("Error:  {}\n", self.text);
         if !self.causes.is_empty() {
             for (number, cause) in self.causes.iter().enumerate() {
@@ -54,23 +54,23 @@ impl Trouble {
             }
             text.push('\n');
         }
-        Failure { status, text }
+        CliError { status, text }
     }
 
     /// The failure of a command for members, users or roles.
-    pub(crate) fn plain(&self) -> Failure {
-        Failure::of(format!("{}\n", self.text))
+    pub(crate) fn to_plain(&self) -> CliError {
+        CliError::new(format!("{}\n", self.text))
     }
 }
 
-impl Failure {
+impl CliError {
     /// A failure with status 1.
-    pub(crate) fn of(text: impl Into<String>) -> Self {
+    pub(crate) fn new(text: impl Into<String>) -> Self {
         Self { status: BAD_ARGUMENTS, text: text.into() }
     }
 
     /// A command for keys lacks an argument.
-    pub(crate) fn required(what: &str) -> Self {
-        Self::of(format!("Error:  {what} required\n"))
+    pub(crate) fn missing_argument(name: &str) -> Self {
+        Self::new(format!("Error:  {name} required\n"))
     }
 }

@@ -2,8 +2,8 @@
 
 use std::fmt::Write as _;
 
-use crate::commands::{COMMANDS, GLOBAL, HELP, shown};
-use crate::grammar::{Command, Flag, Kind};
+use crate::args::{Command, Flag, FlagKind};
+use crate::commands::{COMMANDS, GLOBAL_FLAGS, HELP, visible};
 
 /// The name of the program in its texts.
 pub(crate) const PROGRAM: &str = "quorate ctl";
@@ -16,9 +16,9 @@ pub fn program() -> String {
          {}\n\nCOMMANDS:\n",
         env!("CARGO_PKG_VERSION")
     );
-    commands(&mut text, &COMMANDS);
+    push_commands(&mut text, &COMMANDS);
     text.push_str("\nGLOBAL OPTIONS:\n");
-    for line in options(GLOBAL.iter()) {
+    for line in option_lines(GLOBAL_FLAGS.iter()) {
         let _ = writeln!(text, "   {line}");
     }
     text
@@ -30,9 +30,10 @@ pub(crate) fn command(path: &str, command: &'static Command) -> String {
         return group(command);
     }
     let Command { usage, arguments, description, flags, .. } = command;
-    let options_of = if flags.is_empty() { "" } else { " [command options]" };
-    let mut text =
-        format!("NAME:\n   {PROGRAM} {path} - {usage}\n\nUSAGE:\n   {PROGRAM} {path}{options_of} ");
+    let options_hint = if flags.is_empty() { "" } else { " [command options]" };
+    let mut text = format!(
+        "NAME:\n   {PROGRAM} {path} - {usage}\n\nUSAGE:\n   {PROGRAM} {path}{options_hint} "
+    );
     let _ = writeln!(text, "{arguments}");
     if !description.is_empty() {
         let _ = write!(text, "\nDESCRIPTION:\n   {description}\n");
@@ -49,15 +50,15 @@ fn group(command: &'static Command) -> String {
         "NAME:\n   {PROGRAM} {name} - {usage}\n\nUSAGE:\n   {PROGRAM} {name} command [command \
          options] [arguments...]\n\nCOMMANDS:\n"
     );
-    commands(&mut text, command.commands);
+    push_commands(&mut text, command.commands);
     push_options(&mut text, [&HELP].into_iter());
     text
 }
 
-fn commands(text: &mut String, commands: &'static [Command]) {
+fn push_commands(text: &mut String, commands: &'static [Command]) {
     let names = |command: &Command| [&[command.name], command.aliases].concat().join(", ");
-    let width = shown(commands).map(|command| names(command).len()).max().unwrap_or_default();
-    for command in shown(commands) {
+    let width = visible(commands).map(|command| names(command).len()).max().unwrap_or_default();
+    for command in visible(commands) {
         let _ = writeln!(text, "   {:width$}  {}", names(command), command.usage);
     }
 }
@@ -65,34 +66,34 @@ fn commands(text: &mut String, commands: &'static [Command]) {
 /// The options of a command end with a line of blanks.
 fn push_options<'a>(text: &mut String, flags: impl Iterator<Item = &'a Flag>) {
     text.push_str("\nOPTIONS:\n   ");
-    for line in options(flags) {
+    for line in option_lines(flags) {
         let _ = write!(text, "{line}\n   ");
     }
     text.push('\n');
 }
 
 /// One line for each flag, in two columns.
-fn options<'a>(flags: impl Iterator<Item = &'a Flag>) -> Vec<String> {
-    let rows: Vec<(String, String)> = flags.map(row).collect();
+fn option_lines<'a>(flags: impl Iterator<Item = &'a Flag>) -> Vec<String> {
+    let rows: Vec<(String, String)> = flags.map(flag_row).collect();
     let width = rows.iter().map(|(names, _)| names.len()).max().unwrap_or_default();
     rows.iter().map(|(names, help)| format!("{names:width$}  {help}")).collect()
 }
 
-fn row(flag: &Flag) -> (String, String) {
+fn flag_row(flag: &Flag) -> (String, String) {
     // A word in backquotes names the value.
     let mut parts = flag.help.split('`');
     let named = parts.nth(1).filter(|_| parts.next().is_some());
     let value = match (flag.kind, named) {
-        (Kind::Switch, _) => String::new(),
+        (FlagKind::Switch, _) => String::new(),
         (_, Some(name)) => format!(" {name}"),
         (_, None) => " value".to_owned(),
     };
     let dashes = |name: &&str| if name.len() == 1 { "-" } else { "--" };
     let names = flag.names.iter().map(|name| format!("{}{name}{value}", dashes(name)));
     let default = match flag.kind {
-        Kind::Number => " (default: 0)".to_owned(),
-        Kind::Time(default) => format!(" (default: {default})"),
-        Kind::Text(default) if !default.is_empty() => format!(" (default: {default:?})"),
+        FlagKind::Number => " (default: 0)".to_owned(),
+        FlagKind::Duration(default) => format!(" (default: {default})"),
+        FlagKind::Text(default) if !default.is_empty() => format!(" (default: {default:?})"),
         _ => String::new(),
     };
     let help = match named {

@@ -7,13 +7,13 @@ mod tests;
 pub(crate) mod v2;
 pub(crate) mod v3;
 
-pub(crate) use print::{response, tree};
+pub(crate) use print::{format_response, format_tree};
 
 use serde::{Deserialize, Deserializer};
 
 /// What is asked of the keys.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Action {
+pub(crate) enum KeyAction {
     Get {
         key: String,
         sorted: bool,
@@ -34,10 +34,10 @@ pub(crate) enum Action {
         ttl: u64,
         /// Whether the key must exist already.
         exist: Option<bool>,
-        previous: Previous,
+        previous: Precondition,
     },
     /// Creates a key with the next number in a directory.
-    Add {
+    CreateInOrder {
         directory: String,
         value: Vec<u8>,
         ttl: u64,
@@ -46,13 +46,13 @@ pub(crate) enum Action {
         key: String,
         directory: bool,
         recursive: bool,
-        previous: Previous,
+        previous: Precondition,
     },
 }
 
 /// What a key must have for a change.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Previous {
+pub(crate) struct Precondition {
     /// Its value; any if empty.
     pub(crate) value: String,
     /// The index of its last change; any if 0.
@@ -61,7 +61,7 @@ pub(crate) struct Previous {
 
 /// What to wait for.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Wait {
+pub(crate) struct WatchOptions {
     pub(crate) key: String,
     pub(crate) recursive: bool,
     /// The first index that counts; 0 from now on.
@@ -71,7 +71,7 @@ pub(crate) struct Wait {
 /// An answer about keys.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-pub(crate) struct Response {
+pub(crate) struct KeysResponse {
     pub(crate) action: String,
     pub(crate) node: Node,
     pub(crate) prev_node: Option<Node>,
@@ -84,9 +84,9 @@ pub(crate) struct Response {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(crate) struct Node {
-    pub(crate) key: Text,
+    pub(crate) key: ByteString,
     pub(crate) dir: bool,
-    pub(crate) value: Text,
+    pub(crate) value: ByteString,
     pub(crate) nodes: Option<Vec<Self>>,
     pub(crate) created_index: u64,
     pub(crate) modified_index: u64,
@@ -96,21 +96,21 @@ pub(crate) struct Node {
 
 /// Text that may have any bytes, because the v3 API has no others.
 #[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Text(pub(crate) Vec<u8>);
+pub(crate) struct ByteString(pub(crate) Vec<u8>);
 
-impl std::fmt::Debug for Text {
+impl std::fmt::Debug for ByteString {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "{:?}", String::from_utf8_lossy(&self.0))
     }
 }
 
-impl From<&str> for Text {
+impl From<&str> for ByteString {
     fn from(text: &str) -> Self {
         Self(text.into())
     }
 }
 
-impl<'de> Deserialize<'de> for Text {
+impl<'de> Deserialize<'de> for ByteString {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         Option::<String>::deserialize(deserializer)
             .map(|text| Self(text.unwrap_or_default().into_bytes()))

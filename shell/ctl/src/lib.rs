@@ -3,14 +3,15 @@
 //! Old scripts run with only the program's name changed. The same words reach the keys of the v3
 //! API, and `status` tells whether the cluster is well.
 //!
-//! The grammar of the command line (`grammar`, `commands`), the outputs (`keys`) and the exit
+//! The grammar of the command line (`args`, `commands`), the outputs (`keys`) and the exit
 //! statuses (`failure`) need no server. Connections come from a [`Platform`], like those of the
 //! server.
 
+mod args;
 mod commands;
 mod complete;
+mod console;
 mod failure;
-mod grammar;
 mod health;
 mod help;
 mod keys;
@@ -19,7 +20,6 @@ mod net;
 mod password;
 pub mod progress;
 mod run;
-mod screen;
 mod settings;
 mod status;
 mod store;
@@ -27,15 +27,15 @@ mod transfer;
 mod users;
 mod watch;
 
-use quorate_shell::{Platform, together};
+use quorate_shell::{Platform, join};
 use tokio::signal::ctrl_c;
 
-use commands::{COMMANDS, COMPLETE, GLOBAL, find};
-use failure::{Failure, NO_COMMAND};
-use grammar::{Command, Given, read, read_global};
+use args::{Command, ParsedArgs, parse_command, parse_global};
+use commands::{COMMANDS, COMPLETE, GLOBAL_FLAGS, find};
+use console::Console;
+use failure::{CliError, NO_COMMAND};
 use help::PROGRAM;
-use run::Run;
-use screen::Screen;
+use run::CommandRun;
 use settings::{Environment, Settings};
 
 pub use complete::{command, script};
@@ -50,22 +50,22 @@ pub async fn run<P: Platform>(
     environment: Vec<(String, String)>,
     platform: impl FnOnce(&TlsFiles) -> Result<P, String>,
 ) -> u8 {
-    let screen = Screen::new();
-    match start(args, &Environment::new(environment), platform, screen).await {
+    let console = Console::new();
+    match start(args, &Environment::new(environment), platform, console).await {
         Ok(()) => 0,
-        Err(Failure { status, text }) => {
-            screen.error(text);
+        Err(CliError { status, text }) => {
+            console.eprint(text);
             status
         }
     }
 }
 
 /// What a command line asks for.
-enum Asked<'a> {
+enum Invocation<'a> {
     /// This text.
     Text(String),
     /// This command, of this group if it is in one.
-    Command(&'static str, &'static Command, Given),
+    Command(&'static str, &'static Command, ParsedArgs),
     /// Completions for this line.
     Completions(&'a str),
 }
@@ -74,127 +74,133 @@ async fn start<P: Platform>(
     args: &[String],
     environment: &Environment,
     platform: impl FnOnce(&TlsFiles) -> Result<P, String>,
-    screen: Screen,
-) -> Result<(), Failure> {
-    let (mut global, rest) = read_global(&GLOBAL, args)
-        .map_err(|cause| misuse(screen, ". ", &cause, &help::program()))?;
-    let (group, command, given) = match parse(rest, &mut global, screen)? {
-        Asked::Text(text) => {
-            screen.bytes(text);
+    console: Console,
+) -> Result<(), CliError> {
+    let (mut global, rest) = parse_global(&GLOBAL_FLAGS, args)
+        .map_err(|cause| usage_error(console, ". ", &cause, &help::program()))?;
+    let (group, command, parsed) = match parse(rest, &mut global, console)? {
+        Invocation::Text(text) => {
+            console.print(text);
             return Ok(());
         }
-        Asked::Completions(line) => {
-            complete::print(line, environment, platform, screen).await;
+        Invocation::Completions(line) => {
+            complete::print(line, environment, platform, console).await;
             return Ok(());
         }
-        Asked::Command(group, command, given) => (group, command, given),
+        Invocation::Command(group, command, parsed) => (group, command, parsed),
     };
     let settings = Settings::new(&global, environment)?;
-    let run = Run { group, command, given: &given, settings: &settings, screen };
+    let run = CommandRun { group, command, args: &parsed, settings: &settings, console };
     run.check()?;
-    let platform = platform(&settings.tls).map_err(|cause| Failure::of(format!("{cause}\n")))?;
-    let goes_on = matches!(command.name, "watch" | "exec-watch")
-        || given.is_set("forever")
-        || given.is_set("watch");
-    if !goes_on {
+    let platform = platform(&settings.tls).map_err(|cause| CliError::new(format!("{cause}\n")))?;
+    let runs_forever = matches!(command.name, "watch" | "exec-watch")
+        || parsed.is_set("forever")
+        || parsed.is_set("watch");
+    if !runs_forever {
         return run.run(platform).await;
     }
     tokio::select! {
         biased;
         _ = ctrl_c() => Ok(()),
-        ended = run.run(platform) => ended,
+        result = run.run(platform) => result,
     }
 }
 
 /// Prints what is wrong with the command line, and the help. The failure repeats the cause.
-fn misuse(screen: Screen, mark: &str, cause: &str, help: &str) -> Failure {
-    screen.bytes(format!("Incorrect Usage{mark}{cause}\n\n{help}"));
-    Failure::of(format!("{cause}\n"))
+fn usage_error(console: Console, separator: &str, cause: &str, help: &str) -> CliError {
+    console.print(format!("Incorrect Usage{separator}{cause}\n\n{help}"));
+    CliError::new(format!("{cause}\n"))
 }
 
-fn unknown(commands: &'static [Command], name: &str) -> Failure {
+fn unknown_command(commands: &'static [Command], name: &str) -> CliError {
     let mut text = format!("No help topic for '{name}'\n");
-    let names = commands::shown(commands).map(|command| command.name);
-    if let Some(meant) = quorate_core::config::closest(name, names) {
-        text.push_str(&format!("did you mean '{meant}'?\n"));
+    let names = commands::visible(commands).map(|command| command.name);
+    if let Some(suggestion) = quorate_core::config::closest(name, names) {
+        text.push_str(&format!("did you mean '{suggestion}'?\n"));
     }
-    Failure { status: NO_COMMAND, text }
+    CliError { status: NO_COMMAND, text }
 }
 
-fn parse<'a>(args: &'a [String], global: &mut Given, screen: Screen) -> Result<Asked<'a>, Failure> {
+fn parse<'a>(
+    args: &'a [String],
+    global: &mut ParsedArgs,
+    console: Console,
+) -> Result<Invocation<'a>, CliError> {
     if global.is_set("help") {
-        return Ok(Asked::Text(help::program()));
+        return Ok(Invocation::Text(help::program()));
     }
     if global.is_set("version") {
         let version = env!("CARGO_PKG_VERSION");
-        return Ok(Asked::Text(format!("{PROGRAM} version: {version}\nAPI version: 2\n")));
+        return Ok(Invocation::Text(format!("{PROGRAM} version: {version}\nAPI version: 2\n")));
     }
-    let Some((name, rest)) = args.split_first() else { return Ok(Asked::Text(help::program())) };
-    let command = find(&COMMANDS, name).ok_or_else(|| unknown(&COMMANDS, name))?;
+    let Some((name, rest)) = args.split_first() else {
+        return Ok(Invocation::Text(help::program()));
+    };
+    let command = find(&COMMANDS, name).ok_or_else(|| unknown_command(&COMMANDS, name))?;
     if command.name == COMPLETE {
-        return Ok(Asked::Completions(rest.last().map(String::as_str).unwrap_or_default()));
+        return Ok(Invocation::Completions(rest.last().map(String::as_str).unwrap_or_default()));
     }
     if command.name == "help" {
-        return help_of(&COMMANDS, rest, "");
+        return help_for(&COMMANDS, rest, "");
     }
     if command.commands.is_empty() {
-        return leaf(command, (command.name, command.name), rest, global, screen);
+        return parse_leaf(command, (command.name, command.name), rest, global, console);
     }
     match rest {
-        [] => Ok(Asked::Text(help::command(name, command))),
-        [ask, ..] if ["-h", "--h", "-help", "--help"].contains(&ask.as_str()) => {
-            Ok(Asked::Text(help::command(name, command)))
+        [] => Ok(Invocation::Text(help::command(name, command))),
+        [word, ..] if ["-h", "--h", "-help", "--help"].contains(&word.as_str()) => {
+            Ok(Invocation::Text(help::command(name, command)))
         }
-        [ask, rest @ ..] if ask == "help" || ask == "h" => {
-            help_of(command.commands, rest, command.name)
+        [word, rest @ ..] if word == "help" || word == "h" => {
+            help_for(command.commands, rest, command.name)
         }
         [flag, ..] if flag.starts_with('-') => {
             let name = flag.trim_start_matches('-');
             let cause = format!("flag provided but not defined: -{name}");
-            Err(misuse(screen, ". ", &cause, &help::command(command.name, command)))
+            Err(usage_error(console, ". ", &cause, &help::command(command.name, command)))
         }
         [name, rest @ ..] => {
-            let found =
-                find(command.commands, name).ok_or_else(|| unknown(command.commands, name))?;
+            let found = find(command.commands, name)
+                .ok_or_else(|| unknown_command(command.commands, name))?;
             let path = format!("{} {}", command.name, found.name);
-            leaf(found, (command.name, &path), rest, global, screen)
+            parse_leaf(found, (command.name, &path), rest, global, console)
         }
     }
 }
 
 /// `help`, maybe with the name of a command. `group` is the group in which it stands.
-fn help_of<'a>(
+fn help_for<'a>(
     commands: &'static [Command],
     args: &[String],
     group: &str,
-) -> Result<Asked<'a>, Failure> {
+) -> Result<Invocation<'a>, CliError> {
     let text = match args {
         [] if group.is_empty() => help::program(),
         [] => find(&COMMANDS, group).map(|it| help::command(group, it)).unwrap_or_default(),
         [name, rest @ ..] => {
-            let found = find(commands, name).ok_or_else(|| unknown(commands, name))?;
+            let found = find(commands, name).ok_or_else(|| unknown_command(commands, name))?;
             if !found.commands.is_empty() && !rest.is_empty() {
-                return help_of(found.commands, rest, found.name);
+                return help_for(found.commands, rest, found.name);
             }
             help::command(format!("{group} {}", found.name).trim_start(), found)
         }
     };
-    Ok(Asked::Text(text))
+    Ok(Invocation::Text(text))
 }
 
 /// A command that is no group. `path` names it in the help.
-fn leaf<'a>(
+fn parse_leaf<'a>(
     command: &'static Command,
     (group, path): (&'static str, &str),
     args: &[String],
-    global: &mut Given,
-    screen: Screen,
-) -> Result<Asked<'a>, Failure> {
+    global: &mut ParsedArgs,
+    console: Console,
+) -> Result<Invocation<'a>, CliError> {
     let help = || help::command(path, command);
-    let given = read(command, &GLOBAL, args, global)
-        .map_err(|cause| misuse(screen, ": ", &cause, &help()))?;
+    let parsed = parse_command(command, &GLOBAL_FLAGS, args, global)
+        .map_err(|cause| usage_error(console, ": ", &cause, &help()))?;
     if global.is_set("help") {
-        return Ok(Asked::Text(help()));
+        return Ok(Invocation::Text(help()));
     }
-    Ok(Asked::Command(group, command, given))
+    Ok(Invocation::Command(group, command, parsed))
 }

@@ -4,8 +4,8 @@ mod cluster;
 mod connection;
 mod discovery;
 
-pub(crate) use cluster::Cluster;
-pub(crate) use connection::Incoming;
+pub(crate) use cluster::ClusterClient;
+pub(crate) use connection::PendingResponse;
 
 use bytes::Bytes;
 
@@ -16,12 +16,12 @@ pub(crate) struct Request {
     /// The path, percent-encoded, with the query.
     pub(crate) path: String,
     /// The type of the body.
-    pub(crate) kind: Option<&'static str>,
+    pub(crate) content_type: Option<&'static str>,
     pub(crate) body: Bytes,
     /// Whether it may be sent to another member if nobody knows whether it had an effect.
-    pub(crate) repeatable: bool,
+    pub(crate) retryable: bool,
     /// Whether the answer takes as long as it takes.
-    pub(crate) waits: bool,
+    pub(crate) long_poll: bool,
     /// The value of the header `Authorization`, unless it is that of the user.
     pub(crate) token: Option<String>,
 }
@@ -31,17 +31,17 @@ impl Request {
         Self {
             method: "GET",
             path: path.into(),
-            kind: None,
+            content_type: None,
             body: Bytes::new(),
-            repeatable: true,
-            waits: false,
+            retryable: true,
+            long_poll: false,
             token: None,
         }
     }
 
     /// A request with a body in JSON.
     pub(crate) fn json(method: &'static str, path: impl Into<String>, body: String) -> Self {
-        let kind = Some("application/json");
-        Self { method, kind, body: body.into(), ..Self::get(path) }
+        let content_type = Some("application/json");
+        Self { method, content_type, body: body.into(), ..Self::get(path) }
     }
 }

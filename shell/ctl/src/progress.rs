@@ -8,9 +8,9 @@ use std::time::{Duration, Instant};
 use indicatif::{HumanBytes, ProgressBar, ProgressDrawTarget, ProgressStyle};
 
 /// How long nothing is shown.
-const SILENCE: Duration = Duration::from_secs(2);
+const INITIAL_DELAY: Duration = Duration::from_secs(2);
 /// The time between two lines.
-const PAUSE: Duration = Duration::from_secs(10);
+const LOG_INTERVAL: Duration = Duration::from_secs(10);
 
 /// What is counted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,7 +24,7 @@ pub enum Unit {
 /// The progress of one piece of work.
 #[derive(Debug)]
 pub struct Progress {
-    what: &'static str,
+    label: &'static str,
     unit: Unit,
     bar: ProgressBar,
     on_terminal: bool,
@@ -33,36 +33,36 @@ pub struct Progress {
 }
 
 impl Progress {
-    /// `what` names the work, such as `reading`. The total may be unknown at first, and 0.
+    /// `label` names the work, such as `reading`. The total may be unknown at first, and 0.
     ///
     /// # Panics
     /// Never: the templates are part of this file.
-    pub fn new(what: &'static str, unit: Unit, total: u64) -> Self {
+    pub fn new(label: &'static str, unit: Unit, total: u64) -> Self {
         let style = match unit {
             Unit::Bytes => "{prefix} {wide_bar} {bytes}/{total_bytes}, {eta} left",
             Unit::Keys => "{prefix} {wide_bar} {pos}/{len} keys, {eta} left",
         };
         let style = ProgressStyle::with_template(style).expect("the template is sound");
         let bar = ProgressBar::with_draw_target(Some(total), ProgressDrawTarget::hidden());
-        let bar = bar.with_style(style).with_prefix(what);
-        let due = Mutex::new(Instant::now() + SILENCE);
-        Self { what, unit, bar, on_terminal: stderr().is_terminal(), due }
+        let bar = bar.with_style(style).with_prefix(label);
+        let due = Mutex::new(Instant::now() + INITIAL_DELAY);
+        Self { label, unit, bar, on_terminal: stderr().is_terminal(), due }
     }
 
     /// More is to be done.
-    pub fn inc_length(&self, more: u64) {
-        self.bar.inc_length(more);
+    pub fn inc_length(&self, delta: u64) {
+        self.bar.inc_length(delta);
     }
 
     /// More has been done.
-    pub fn inc(&self, more: u64) {
-        self.bar.inc(more);
+    pub fn inc(&self, delta: u64) {
+        self.bar.inc(delta);
         let mut due = self.due.lock().unwrap_or_else(PoisonError::into_inner);
         let now = Instant::now();
         if now < *due {
             return;
         }
-        *due = now + PAUSE;
+        *due = now + LOG_INTERVAL;
         if !self.on_terminal {
             let _ = writeln!(stderr(), "{self}");
         } else if self.bar.is_hidden() {
@@ -81,7 +81,7 @@ impl Display for Progress {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let (done, total) = (self.bar.position(), self.bar.length().unwrap_or_default());
         let is_known = total > done;
-        write!(f, "{}: ", self.what)?;
+        write!(f, "{}: ", self.label)?;
         match self.unit {
             Unit::Bytes if is_known => write!(f, "{} of {}", HumanBytes(done), HumanBytes(total)),
             Unit::Bytes => write!(f, "{}", HumanBytes(done)),
@@ -96,7 +96,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_line_says_how_far_it_is() {
+    fn log_line_shows_position_and_total() {
         let progress = Progress::new("importing", Unit::Keys, 10);
         progress.inc(4);
         assert_eq!(progress.to_string(), "importing: 4 of 10 keys");

@@ -4,58 +4,64 @@ use std::io::{Read as _, stdin};
 
 use quorate_shell::Platform;
 
-use crate::failure::{BAD_ARGUMENTS, Failure, NO_COMMAND, SERVER_ERROR};
-use crate::grammar::{Command, Given};
-use crate::keys::{self, Action, Previous, Response};
-use crate::net::Cluster;
-use crate::screen::Screen;
+use crate::args::{Command, ParsedArgs};
+use crate::console::Console;
+use crate::failure::{BAD_ARGUMENTS, CliError, NO_COMMAND, SERVER_ERROR};
+use crate::keys::{self, KeyAction, KeysResponse, Precondition};
+use crate::net::ClusterClient;
 use crate::settings::{Api, Format, Settings};
-use crate::store::Store;
+use crate::store::KeysClient;
 use crate::{health, members, password, status, transfer, users, watch};
 
 /// A command with its arguments.
-pub(crate) struct Run<'a> {
+pub(crate) struct CommandRun<'a> {
     /// The group of the command, or the command itself.
     pub(crate) group: &'static str,
     pub(crate) command: &'static Command,
-    pub(crate) given: &'a Given,
+    pub(crate) args: &'a ParsedArgs,
     pub(crate) settings: &'a Settings,
-    pub(crate) screen: Screen,
+    pub(crate) console: Console,
 }
 
 /// What a command says if it gets arguments that it does not take.
 const NO_ARGUMENTS: &str = "No arguments accepted\n";
 
-impl Run<'_> {
+impl CommandRun<'_> {
     /// Checks the arguments that can be checked without a cluster. `etcdctl` does that for some
     /// commands only; others first connect.
-    pub(crate) fn check(&self) -> Result<(), Failure> {
-        let count = self.given.arguments.len();
-        let wrong = |text: &str| Err(Failure::of(text));
+    pub(crate) fn check(&self) -> Result<(), CliError> {
+        let count = self.args.arguments.len();
+        let usage_error = |text: &str| Err(CliError::new(text));
         match (self.group, self.command.name) {
-            ("member" | "user" | "role", "list") | ("auth", _) if count > 0 => wrong(NO_ARGUMENTS),
-            ("member", "add") if count != 2 => {
-                wrong("Provide a name and a single member peerURL\n")
+            ("member" | "user" | "role", "list") | ("auth", _) if count > 0 => {
+                usage_error(NO_ARGUMENTS)
             }
-            ("member", "remove") if count != 1 => wrong("Provide a single member ID\n"),
-            ("member", "update") if count != 2 => wrong(
+            ("member", "add") if count != 2 => {
+                usage_error("Provide a name and a single member peerURL\n")
+            }
+            ("member", "remove") if count != 1 => usage_error("Provide a single member ID\n"),
+            ("member", "update") if count != 2 => usage_error(
                 "Provide an ID and a list of comma separated peerURL (0xabcd \
                  http://example.com,http://example1.com)\n",
             ),
-            ("user", "grant" | "revoke") if self.given.text("roles").is_none() => {
-                wrong("No roles specified; please use `--roles`\n")
+            ("user", "grant" | "revoke") if self.args.value("roles").is_none() => {
+                usage_error("No roles specified; please use `--roles`\n")
             }
             ("role", "grant" | "revoke") => {
-                users::Right::new(self.given)?;
-                if count == 1 { Ok(()) } else { wrong("Please provide a role name\n") }
+                users::Permission::new(self.args)?;
+                if count == 1 { Ok(()) } else { usage_error("Please provide a role name\n") }
             }
-            ("user", name) if name != "list" && count != 1 => wrong("Please provide a username\n"),
-            ("role", name) if name != "list" && count != 1 => wrong("Please provide a role name\n"),
-            ("backup", _) => wrong(
+            ("user", name) if name != "list" && count != 1 => {
+                usage_error("Please provide a username\n")
+            }
+            ("role", name) if name != "list" && count != 1 => {
+                usage_error("Please provide a role name\n")
+            }
+            ("backup", _) => usage_error(
                 "'quorate ctl' does not copy data directories: back up the running cluster with \
                  'quorate backup -endpoints URLS -to FILE'\n",
             ),
-            ("user" | "role" | "auth", _) if self.settings.api == Api::V3 => wrong(
+            ("user" | "role" | "auth", _) if self.settings.api == Api::V3 => usage_error(
                 "the users of the v3 API are managed with etcdctl: ETCDCTL_API=3 etcdctl user\n",
             ),
             _ => Ok(()),
@@ -63,85 +69,90 @@ impl Run<'_> {
     }
 
     /// Carries the command out.
-    pub(crate) async fn run<P: Platform>(&self, platform: P) -> Result<(), Failure> {
-        let user = self.user().await?;
+    pub(crate) async fn run<P: Platform>(&self, platform: P) -> Result<(), CliError> {
+        let user = self.credentials().await?;
         let user = user.as_ref().map(|(name, password)| (name.as_str(), password.as_str()));
         // The v3 API wants a token instead.
-        let basic = user.filter(|_| self.settings.api == Api::V2).map(basic);
-        let cluster = Cluster::new(platform, self.settings, basic, self.screen).await?;
-        let screen = self.screen;
+        let basic = user.filter(|_| self.settings.api == Api::V2).map(basic_auth);
+        let cluster = ClusterClient::new(platform, self.settings, basic, self.console).await?;
+        let console = self.console;
         match self.group {
             "status" => return status::run(&cluster, self).await,
             "cluster-health" => {
-                cluster.explain_endpoints();
-                return health::print(&cluster, screen, self.given.is_set("forever")).await;
+                cluster.debug_endpoints();
+                return health::print(&cluster, console, self.args.is_set("forever")).await;
             }
             _ => {}
         }
         if self.settings.sync {
             cluster.sync().await?;
         }
-        cluster.explain_endpoints();
-        let first = self.given.arguments.first().map(String::as_str).unwrap_or_default();
-        let second = self.given.arguments.get(1).map(String::as_str).unwrap_or_default();
+        cluster.debug_endpoints();
+        let first = self.args.arguments.first().map(String::as_str).unwrap_or_default();
+        let second = self.args.arguments.get(1).map(String::as_str).unwrap_or_default();
         match (self.group, self.command.name) {
-            ("member", "list") => members::print(&cluster, screen).await,
-            ("member", "add") => members::add(&cluster, screen, (first, second)).await,
-            ("member", "remove") => members::remove(&cluster, screen, first).await,
-            ("member", _) => members::update(&cluster, screen, (first, second)).await,
-            ("auth", name) => users::auth(&cluster, screen, name == "enable").await,
-            (what @ ("user" | "role"), "list") => users::print(&cluster, screen, what).await,
+            ("member", "list") => members::print(&cluster, console).await,
+            ("member", "add") => members::add(&cluster, console, (first, second)).await,
+            ("member", "remove") => members::remove(&cluster, console, first).await,
+            ("member", _) => members::update(&cluster, console, (first, second)).await,
+            ("auth", name) => users::auth(&cluster, console, name == "enable").await,
+            (kind @ ("user" | "role"), "list") => users::print(&cluster, console, kind).await,
             ("user", name) => {
-                let asks = name == "passwd" || name == "add" && !first.contains(':');
-                let password = if asks {
-                    password::ask(screen, "New password: ").await?
+                let prompts = name == "passwd" || name == "add" && !first.contains(':');
+                let password = if prompts {
+                    password::prompt(console, "New password: ").await?
                 } else {
                     String::new()
                 };
-                users::user(&cluster, screen, (name, first), self.given, password).await
+                users::user(&cluster, console, (name, first), self.args, password).await
             }
             ("role", name) => {
                 let changes = matches!(name, "grant" | "revoke");
-                let right = changes.then(|| users::Right::new(self.given)).transpose()?;
-                users::role(&cluster, screen, (name, first), right).await
+                let permission = changes.then(|| users::Permission::new(self.args)).transpose()?;
+                users::role(&cluster, console, (name, first), permission).await
             }
             _ => {
-                let store = Store::new(self.settings.api, &cluster, user).await;
-                let store = store.map_err(|trouble| trouble.with(SERVER_ERROR))?;
-                self.keys(&store, first).await
+                let store = KeysClient::new(self.settings.api, &cluster, user).await;
+                let store = store.map_err(|error| error.with_status(SERVER_ERROR))?;
+                self.run_key_command(&store, first).await
             }
         }
     }
 
     /// The user and the password, which may have to be asked for.
-    async fn user(&self) -> Result<Option<(String, String)>, Failure> {
+    async fn credentials(&self) -> Result<Option<(String, String)>, CliError> {
         Ok(match self.settings.user.clone() {
             None => None,
             Some((name, Some(password))) => Some((name, password)),
-            Some((name, None)) => Some((name, password::ask(self.screen, "Password: ").await?)),
+            Some((name, None)) => Some((name, password::prompt(self.console, "Password: ").await?)),
         })
     }
 
     /// The commands for keys.
-    async fn keys<P: Platform>(&self, store: &Store<'_, P>, key: &str) -> Result<(), Failure> {
-        let given = self.given;
+    async fn run_key_command<P: Platform>(
+        &self,
+        store: &KeysClient<'_, P>,
+        key: &str,
+    ) -> Result<(), CliError> {
+        let args = self.args;
         match self.command.name {
             "export" => return transfer::export(store, self, key).await,
             "import" => return transfer::import(store, self, key).await,
             "ls" => return self.list(store, key).await,
             "watch" => return watch::print(store, self).await,
             "exec-watch" => return watch::execute(store, self).await,
-            _ if given.arguments.is_empty() => return Err(Failure::required("key")),
+            _ if args.arguments.is_empty() => return Err(CliError::missing_argument("key")),
             _ => {}
         }
         let action = self.action(key)?;
-        let response = store.act(&action).await.map_err(|trouble| trouble.with(SERVER_ERROR))?;
+        let response =
+            store.execute(&action).await.map_err(|error| error.with_status(SERVER_ERROR))?;
         let simple = self.settings.format == Format::Simple;
         match self.command.name {
             "get" if response.node.dir => {
                 let text =
                     format!("{}: is a directory\n", String::from_utf8_lossy(&response.node.key.0));
-                Err(Failure { status: BAD_ARGUMENTS, text })
+                Err(CliError { status: BAD_ARGUMENTS, text })
             }
             "mkdir" | "setdir" | "updatedir" if simple => Ok(()),
             "rm" | "rmdir" if simple && response.node.dir => Ok(()),
@@ -153,25 +164,25 @@ impl Run<'_> {
     }
 
     /// The action of a command that changes or reads one key.
-    fn action(&self, key: &str) -> Result<Action, Failure> {
-        let given = self.given;
+    fn action(&self, key: &str) -> Result<KeyAction, CliError> {
+        let args = self.args;
         let key = key.to_owned();
-        let ttl = u64::try_from(given.number("ttl")).unwrap_or_default();
-        let previous = |value: &str, index: &str| Previous {
-            value: given.text(value).unwrap_or_default().to_owned(),
-            index: given.number(index).cast_unsigned(),
+        let ttl = u64::try_from(args.number("ttl")).unwrap_or_default();
+        let previous = |value: &str, index: &str| Precondition {
+            value: args.value(value).unwrap_or_default().to_owned(),
+            index: args.number(index).cast_unsigned(),
         };
         let set = |value, exist| {
             let previous = previous("swap-with-value", "swap-with-index");
-            Action::Set { key: key.clone(), value, ttl, exist, previous }
+            KeyAction::Set { key: key.clone(), value, ttl, exist, previous }
         };
         Ok(match self.command.name {
             "get" => {
-                let (sorted, quorum) = (given.is_set("sort"), given.is_set("quorum"));
-                Action::Get { key, sorted, quorum }
+                let (sorted, quorum) = (args.is_set("sort"), args.is_set("quorum"));
+                KeyAction::Get { key, sorted, quorum }
             }
-            "mk" if given.is_set("in-order") => {
-                Action::Add { directory: key, value: self.value()?, ttl }
+            "mk" if args.is_set("in-order") => {
+                KeyAction::CreateInOrder { directory: key, value: self.value()?, ttl }
             }
             "mk" => set(Some(self.value()?), Some(false)),
             "set" => set(Some(self.value()?), None),
@@ -180,44 +191,49 @@ impl Run<'_> {
             "setdir" => set(None, None),
             "updatedir" => set(None, Some(true)),
             "rmdir" => {
-                let previous = Previous::default();
-                Action::Delete { key, directory: true, recursive: false, previous }
+                let previous = Precondition::default();
+                KeyAction::Delete { key, directory: true, recursive: false, previous }
             }
-            "rm" => Action::Delete {
+            "rm" => KeyAction::Delete {
                 key,
-                directory: given.is_set("dir"),
-                recursive: given.is_set("recursive"),
+                directory: args.is_set("dir"),
+                recursive: args.is_set("recursive"),
                 previous: previous("with-value", "with-index"),
             },
             name => {
-                return Err(Failure { status: NO_COMMAND, text: format!("no command {name}\n") });
+                return Err(CliError { status: NO_COMMAND, text: format!("no command {name}\n") });
             }
         })
     }
 
     /// The second argument, or the standard input.
-    fn value(&self) -> Result<Vec<u8>, Failure> {
-        if let Some(value) = self.given.arguments.get(1) {
+    fn value(&self) -> Result<Vec<u8>, CliError> {
+        if let Some(value) = self.args.arguments.get(1) {
             return Ok(value.clone().into_bytes());
         }
         let mut value = Vec::new();
         match stdin().read_to_end(&mut value) {
             Ok(1..) => Ok(value),
-            _ => Err(Failure::required("value")),
+            _ => Err(CliError::missing_argument("value")),
         }
     }
 
-    async fn list<P: Platform>(&self, store: &Store<'_, P>, key: &str) -> Result<(), Failure> {
-        let given = self.given;
-        let action = Action::List {
+    async fn list<P: Platform>(
+        &self,
+        store: &KeysClient<'_, P>,
+        key: &str,
+    ) -> Result<(), CliError> {
+        let args = self.args;
+        let action = KeyAction::List {
             directory: key.to_owned(),
-            recursive: given.is_set("recursive"),
-            sorted: given.is_set("sort"),
-            quorum: given.is_set("quorum"),
+            recursive: args.is_set("recursive"),
+            sorted: args.is_set("sort"),
+            quorum: args.is_set("quorum"),
         };
-        let response = store.act(&action).await.map_err(|trouble| trouble.with(SERVER_ERROR))?;
+        let response =
+            store.execute(&action).await.map_err(|error| error.with_status(SERVER_ERROR))?;
         if self.settings.format == Format::Simple {
-            self.screen.bytes(keys::tree(&response, given.is_set("p")));
+            self.console.print(keys::format_tree(&response, args.is_set("p")));
         } else {
             self.print(&response);
         }
@@ -225,15 +241,15 @@ impl Run<'_> {
     }
 
     /// Prints an answer about one key.
-    pub(crate) fn print(&self, response: &Response) {
-        match keys::response(response, &self.settings.format) {
-            Ok(text) => self.screen.bytes(text),
-            Err(text) => self.screen.error(text),
+    pub(crate) fn print(&self, response: &KeysResponse) {
+        match keys::format_response(response, &self.settings.format) {
+            Ok(text) => self.console.print(text),
+            Err(text) => self.console.eprint(text),
         }
     }
 }
 
-pub(crate) fn basic((name, password): (&str, &str)) -> String {
+pub(crate) fn basic_auth((name, password): (&str, &str)) -> String {
     use base64::Engine as _;
     use base64::engine::general_purpose::STANDARD;
     format!("Basic {}", STANDARD.encode(format!("{name}:{password}")))

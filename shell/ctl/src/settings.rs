@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use crate::failure::Failure;
-use crate::grammar::Given;
+use crate::args::ParsedArgs;
+use crate::failure::CliError;
 
-const ENDPOINTS: &str = "http://127.0.0.1:2379,http://127.0.0.1:4001";
+const DEFAULT_ENDPOINTS: &str = "http://127.0.0.1:2379,http://127.0.0.1:4001";
 
 /// The variables of the environment, by name.
 pub(crate) struct Environment(Vec<(String, String)>);
@@ -37,7 +37,7 @@ pub struct TlsFiles {
     /// Its key.
     pub key: String,
     /// The authorities that are trusted, instead of those of the system.
-    pub authorities: String,
+    pub ca: String,
 }
 
 /// How responses are printed.
@@ -74,38 +74,39 @@ pub(crate) struct Settings {
 impl Settings {
     /// # Errors
     /// There is no such API, or a certificate without its key.
-    pub(crate) fn new(given: &Given, environment: &Environment) -> Result<Self, Failure> {
-        let flag = |name: &str| given.text(name).filter(|text| !text.is_empty());
-        let either = |name: &str, variable: &str| {
+    pub(crate) fn new(parsed: &ParsedArgs, environment: &Environment) -> Result<Self, CliError> {
+        let flag = |name: &str| parsed.value(name).filter(|text| !text.is_empty());
+        let flag_or_env = |name: &str, variable: &str| {
             flag(name).or_else(|| environment.get(variable)).map(str::to_owned)
         };
-        let api = match either("api", "ETCDCTL_API").as_deref() {
+        let api = match flag_or_env("api", "ETCDCTL_API").as_deref() {
             None | Some("2") => Api::V2,
             Some("3") => Api::V3,
             Some(other) => {
-                return Err(Failure::of(format!("unsupported API version {other}\n")));
+                return Err(CliError::new(format!("unsupported API version {other}\n")));
             }
         };
         // The client of the v3 API has names of its own.
-        let named = |name: &str, variable: &str, of_v3: &str| {
-            let other = || environment.get(of_v3).filter(|_| api == Api::V3).map(str::to_owned);
-            either(name, variable).or_else(other).unwrap_or_default()
+        let with_v3_env = |name: &str, variable: &str, v3_variable: &str| {
+            let other =
+                || environment.get(v3_variable).filter(|_| api == Api::V3).map(str::to_owned);
+            flag_or_env(name, variable).or_else(other).unwrap_or_default()
         };
         let tls = TlsFiles {
-            certificate: named("cert-file", "ETCDCTL_CERT_FILE", "ETCDCTL_CERT"),
-            key: named("key-file", "ETCDCTL_KEY_FILE", "ETCDCTL_KEY"),
-            authorities: named("ca-file", "ETCDCTL_CA_FILE", "ETCDCTL_CACERT"),
+            certificate: with_v3_env("cert-file", "ETCDCTL_CERT_FILE", "ETCDCTL_CERT"),
+            key: with_v3_env("key-file", "ETCDCTL_KEY_FILE", "ETCDCTL_KEY"),
+            ca: with_v3_env("ca-file", "ETCDCTL_CA_FILE", "ETCDCTL_CACERT"),
         };
         if tls.certificate.is_empty() != tls.key.is_empty() {
-            return Err(Failure::of(format!(
+            return Err(CliError::new(format!(
                 "KeyFile and CertFile must both be present[key: {}, cert: {}]\n",
                 tls.key, tls.certificate
             )));
         }
-        let endpoints = either("endpoints", "ETCDCTL_ENDPOINTS")
-            .or_else(|| either("endpoint", "ETCDCTL_ENDPOINT"))
-            .or_else(|| either("peers", "ETCDCTL_PEERS"));
-        let user = Some(named("username", "ETCDCTL_USERNAME", "ETCDCTL_USER"));
+        let endpoints = flag_or_env("endpoints", "ETCDCTL_ENDPOINTS")
+            .or_else(|| flag_or_env("endpoint", "ETCDCTL_ENDPOINT"))
+            .or_else(|| flag_or_env("peers", "ETCDCTL_PEERS"));
+        let user = Some(with_v3_env("username", "ETCDCTL_USERNAME", "ETCDCTL_USER"));
         let user = user.filter(|user| !user.is_empty()).map(|user| match user.split_once(':') {
             Some((name, password)) => (name.to_owned(), Some(password.to_owned())),
             None => (user, None),
@@ -119,22 +120,23 @@ impl Settings {
                 "json" => Format::Json,
                 other => Format::Unknown(other.to_owned()),
             },
-            endpoints: read_endpoints(endpoints.as_deref().unwrap_or(ENDPOINTS)),
-            domain: either("discovery-srv", "ETCDCTL_DISCOVERY_SRV"),
-            service: either("discovery-srv-name", "ETCDCTL_DISCOVERY_SRV_NAME").unwrap_or_default(),
-            insecure_discovery: given.is_set("insecure-discovery") || insecure,
+            endpoints: parse_endpoints(endpoints.as_deref().unwrap_or(DEFAULT_ENDPOINTS)),
+            domain: flag_or_env("discovery-srv", "ETCDCTL_DISCOVERY_SRV"),
+            service: flag_or_env("discovery-srv-name", "ETCDCTL_DISCOVERY_SRV_NAME")
+                .unwrap_or_default(),
+            insecure_discovery: parsed.is_set("insecure-discovery") || insecure,
             tls,
             user,
-            timeout: given.time("timeout").unwrap_or(Duration::from_secs(2)),
-            total_timeout: given.time("total-timeout").unwrap_or(Duration::from_secs(5)),
-            sync: !given.is_set("no-sync"),
-            debug: given.is_set("debug"),
+            timeout: parsed.duration("timeout").unwrap_or(Duration::from_secs(2)),
+            total_timeout: parsed.duration("total-timeout").unwrap_or(Duration::from_secs(5)),
+            sync: !parsed.is_set("no-sync"),
+            debug: parsed.is_set("debug"),
         })
     }
 }
 
 /// Reads a list as people write it: with blanks, quotes, and without `http://`.
-fn read_endpoints(text: &str) -> Vec<String> {
+fn parse_endpoints(text: &str) -> Vec<String> {
     let trimmed = |text: &str| {
         let quotes = ['"', '\'', '“', '”', '‘', '’'];
         text.trim_matches(|c: char| c.is_whitespace() || quotes.contains(&c)).to_owned()
@@ -151,18 +153,18 @@ fn read_endpoints(text: &str) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::commands::GLOBAL;
-    use crate::grammar::read_global;
+    use crate::args::parse_global;
+    use crate::commands::GLOBAL_FLAGS;
 
-    fn settings(args: &[&str], variables: &[(&str, &str)]) -> Result<Settings, Failure> {
+    fn settings(args: &[&str], variables: &[(&str, &str)]) -> Result<Settings, CliError> {
         let args: Vec<String> = args.iter().map(ToString::to_string).collect();
-        let (given, _) = read_global(&GLOBAL, &args).unwrap();
+        let (parsed, _) = parse_global(&GLOBAL_FLAGS, &args).unwrap();
         let variables = variables.iter().map(|(name, value)| ((*name).into(), (*value).into()));
-        Settings::new(&given, &Environment::new(variables.collect()))
+        Settings::new(&parsed, &Environment::new(variables.collect()))
     }
 
     #[test]
-    fn flags_win_over_variables_and_new_names_over_old_ones() {
+    fn flags_override_variables_and_new_names_override_old() {
         let all = [
             ("ETCDCTL_PEERS", "http://d"),
             ("ETCDCTL_ENDPOINT", "http://b"),
@@ -178,20 +180,20 @@ mod tests {
     }
 
     #[test]
-    fn endpoints_are_read_as_people_write_them() {
+    fn endpoints_tolerate_blanks_quotes_and_a_missing_scheme() {
         assert_eq!(
-            read_endpoints(" \"http://a:1/, b:2 ,,'https://c' \" "),
+            parse_endpoints(" \"http://a:1/, b:2 ,,'https://c' \" "),
             ["http://a:1", "http://b:2", "https://c"]
         );
     }
 
     #[test]
-    fn the_variables_of_the_v3_client_count_for_its_api() {
+    fn v3_variables_apply_only_to_the_v3_api() {
         let variables = [("ETCDCTL_USER", "u:p:q"), ("ETCDCTL_CACERT", "ca.pem")];
         assert_eq!(settings(&[], &variables).unwrap().user, None);
         let v3 = settings(&["--api=3"], &variables).unwrap();
         assert_eq!(v3.user, Some(("u".into(), Some("p:q".into()))));
-        assert_eq!((v3.api, v3.tls.authorities.as_str()), (Api::V3, "ca.pem"));
+        assert_eq!((v3.api, v3.tls.ca.as_str()), (Api::V3, "ca.pem"));
         let refused = settings(&[], &[("ETCDCTL_API", "4")]).unwrap_err();
         assert_eq!(refused.text, "unsupported API version 4\n");
         assert!(settings(&["--cert-file", "c"], &[]).is_err());

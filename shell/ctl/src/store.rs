@@ -4,101 +4,105 @@ use std::collections::VecDeque;
 
 use quorate_shell::Platform;
 
-use crate::failure::Trouble;
-use crate::keys::{Action, Response, Wait, v2, v3};
-use crate::net::{Cluster, Incoming};
+use crate::failure::RequestError;
+use crate::keys::{KeyAction, KeysResponse, WatchOptions, v2, v3};
+use crate::net::{ClusterClient, PendingResponse};
 use crate::settings::Api;
 
 /// The keys that are meant.
-pub(crate) enum Store<'a, P> {
-    V2(&'a Cluster<P>),
-    V3(v3::Keys<'a, P>),
+pub(crate) enum KeysClient<'a, P> {
+    V2(&'a ClusterClient<P>),
+    V3(v3::V3Client<'a, P>),
 }
 
-impl<'a, P: Platform> Store<'a, P> {
+impl<'a, P: Platform> KeysClient<'a, P> {
     pub(crate) async fn new(
         api: Api,
-        cluster: &'a Cluster<P>,
+        cluster: &'a ClusterClient<P>,
         user: Option<(&str, &str)>,
-    ) -> Result<Self, Trouble> {
+    ) -> Result<Self, RequestError> {
         Ok(match api {
             Api::V2 => Self::V2(cluster),
-            Api::V3 => Self::V3(v3::Keys::new(cluster, user).await?),
+            Api::V3 => Self::V3(v3::V3Client::new(cluster, user).await?),
         })
     }
 
     /// Carries out an action.
-    pub(crate) async fn act(&self, action: &Action) -> Result<Response, Trouble> {
+    pub(crate) async fn execute(&self, action: &KeyAction) -> Result<KeysResponse, RequestError> {
         match self {
-            Self::V2(cluster) => read(&cluster.ask(&v2::request(action)).await?),
-            Self::V3(keys) => keys.act(action).await,
+            Self::V2(cluster) => parse_response(&cluster.send(&v2::request(action)).await?),
+            Self::V3(keys) => keys.execute(action).await,
         }
     }
 
-    /// Reads a whole directory. `each` is told of the length of each part, as it comes.
+    /// Reads a whole directory. `on_chunk` is told of the length of each part, as it comes.
     pub(crate) async fn read_all(
         &self,
-        action: &Action,
-        each: impl FnMut(usize),
-    ) -> Result<Response, Trouble> {
+        action: &KeyAction,
+        on_chunk: impl FnMut(usize),
+    ) -> Result<KeysResponse, RequestError> {
         match self {
-            Self::V2(cluster) => read(&cluster.ask_counting(&v2::request(action), each).await?),
-            Self::V3(keys) => keys.act(action).await,
+            Self::V2(cluster) => {
+                parse_response(&cluster.send_with_progress(&v2::request(action), on_chunk).await?)
+            }
+            Self::V3(keys) => keys.execute(action).await,
         }
     }
 
-    pub(crate) const fn watch(&'a self, wait: Wait) -> Watch<'a, P> {
-        Watch { store: self, wait, stream: None, ready: VecDeque::new() }
+    pub(crate) const fn watch(&'a self, options: WatchOptions) -> Watcher<'a, P> {
+        Watcher { store: self, options, stream: None, ready: VecDeque::new() }
     }
 }
 
-fn read(answer: &quorate_core::base::http::Answer) -> Result<Response, Trouble> {
-    v2::read(answer)?.ok_or_else(|| Trouble::new("client: response body is empty"))
+fn parse_response(
+    response: &quorate_core::base::http::CallResponse,
+) -> Result<KeysResponse, RequestError> {
+    v2::parse_response(response)?.ok_or_else(|| RequestError::new("client: response body is empty"))
 }
 
 /// Events, one after the other.
-pub(crate) struct Watch<'a, P> {
-    store: &'a Store<'a, P>,
-    wait: Wait,
+pub(crate) struct Watcher<'a, P> {
+    store: &'a KeysClient<'a, P>,
+    options: WatchOptions,
     /// The answer of the v3 API, and what has come of its next line.
-    stream: Option<(Incoming, Vec<u8>)>,
-    ready: VecDeque<Response>,
+    stream: Option<(PendingResponse, Vec<u8>)>,
+    ready: VecDeque<KeysResponse>,
 }
 
-impl<P: Platform> Watch<'_, P> {
+impl<P: Platform> Watcher<'_, P> {
     /// Waits for the next event.
-    pub(crate) async fn next(&mut self) -> Result<Response, Trouble> {
+    pub(crate) async fn next(&mut self) -> Result<KeysResponse, RequestError> {
         let event = match self.store {
-            Store::V2(cluster) => self.next_of_v2(cluster).await?,
-            Store::V3(keys) => self.next_of_v3(keys).await?,
+            KeysClient::V2(cluster) => self.next_v2(cluster).await?,
+            KeysClient::V3(keys) => self.next_v3(keys).await?,
         };
-        self.wait.since = event.node.modified_index + 1;
+        self.options.since = event.node.modified_index + 1;
         Ok(event)
     }
 
     /// The v2 API ends its answer after one event. It may also end without one.
-    async fn next_of_v2(&self, cluster: &Cluster<P>) -> Result<Response, Trouble> {
+    async fn next_v2(&self, cluster: &ClusterClient<P>) -> Result<KeysResponse, RequestError> {
         loop {
-            let answer = cluster.ask(&v2::wait(&self.wait)).await?;
-            if let Some(event) = v2::read(&answer)? {
+            let response = cluster.send(&v2::watch_request(&self.options)).await?;
+            if let Some(event) = v2::parse_response(&response)? {
                 return Ok(event);
             }
         }
     }
 
     /// The v3 API sends a line for each group of events.
-    async fn next_of_v3(&mut self, keys: &v3::Keys<'_, P>) -> Result<Response, Trouble> {
+    async fn next_v3(&mut self, keys: &v3::V3Client<'_, P>) -> Result<KeysResponse, RequestError> {
         loop {
             if let Some(event) = self.ready.pop_front() {
                 return Ok(event);
             }
-            let (request, range) = keys.wait(&self.wait);
+            let (request, range) = keys.watch_request(&self.options);
             if self.stream.is_none() {
-                self.stream = Some((keys.follow(&request).await?, Vec::new()));
+                self.stream = Some((keys.open_stream(&request).await?, Vec::new()));
             }
             let Some((incoming, line)) = &mut self.stream else { continue };
-            match incoming.next().await {
-                Some(Ok(part)) => line.extend_from_slice(&part),
+            match incoming.next_chunk().await {
+                Some(Ok(chunk)) => line.extend_from_slice(&chunk),
                 // The member is gone. Another one continues from the same revision.
                 Some(Err(_)) | None => {
                     self.stream = None;
@@ -107,9 +111,9 @@ impl<P: Platform> Watch<'_, P> {
             }
             while let Some(end) = line.iter().position(|byte| *byte == b'\n') {
                 let rest = line.split_off(end + 1);
-                let whole = std::mem::replace(line, rest);
-                if whole.len() > 1 {
-                    self.ready.extend(v3::events(&whole, &range)?);
+                let complete = std::mem::replace(line, rest);
+                if complete.len() > 1 {
+                    self.ready.extend(v3::parse_events(&complete, &range)?);
                 }
             }
         }

@@ -5,15 +5,15 @@ use quorate_shell::Platform;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use crate::failure::Failure;
-use crate::grammar::Given;
-use crate::keys::v2::clean;
-use crate::members::{decode, expect};
-use crate::net::{Cluster, Request};
-use crate::screen::Screen;
+use crate::args::ParsedArgs;
+use crate::console::Console;
+use crate::failure::CliError;
+use crate::keys::v2::clean_path;
+use crate::members::{decode, expect_status};
+use crate::net::{ClusterClient, Request};
 
 /// A name as part of a path.
-pub(crate) fn escaped(name: &str) -> String {
+pub(crate) fn escape_segment(name: &str) -> String {
     utf8_percent_encode(name, NON_ALPHANUMERIC).to_string()
 }
 
@@ -39,59 +39,59 @@ struct Patterns {
 
 /// The names in a list of users or roles.
 pub(crate) async fn names<P: Platform>(
-    cluster: &Cluster<P>,
-    what: &str,
-) -> Result<Vec<String>, Failure> {
-    let body = expect(cluster, &Request::get(format!("/v2/auth/{what}s")), &[200]).await;
-    let list = body.and_then(|body| decode::<Value>(&body)).map_err(|trouble| trouble.plain())?;
-    let listed = list[format!("{what}s")].as_array().cloned().unwrap_or_default();
-    Ok(listed.iter().filter_map(|one| one[what].as_str()).map(str::to_owned).collect())
+    cluster: &ClusterClient<P>,
+    kind: &str,
+) -> Result<Vec<String>, CliError> {
+    let body = expect_status(cluster, &Request::get(format!("/v2/auth/{kind}s")), &[200]).await;
+    let list = body.and_then(|body| decode::<Value>(&body)).map_err(|error| error.to_plain())?;
+    let listed = list[format!("{kind}s")].as_array().cloned().unwrap_or_default();
+    Ok(listed.iter().filter_map(|entry| entry[kind].as_str()).map(str::to_owned).collect())
 }
 
-async fn change<P: Platform>(
-    cluster: &Cluster<P>,
+async fn call<P: Platform>(
+    cluster: &ClusterClient<P>,
     method: &'static str,
     path: String,
     body: Option<Value>,
-) -> Result<bytes::Bytes, Failure> {
+) -> Result<bytes::Bytes, CliError> {
     let request = match body {
         Some(body) => Request::json(method, path, body.to_string()),
         None => Request { method, ..Request::get(path) },
     };
-    expect(cluster, &request, &[200, 201]).await.map_err(|trouble| trouble.plain())
+    expect_status(cluster, &request, &[200, 201]).await.map_err(|error| error.to_plain())
 }
 
 /// `auth enable` and `auth disable`
 pub(crate) async fn auth<P: Platform>(
-    cluster: &Cluster<P>,
-    screen: Screen,
+    cluster: &ClusterClient<P>,
+    console: Console,
     enable: bool,
-) -> Result<(), Failure> {
+) -> Result<(), CliError> {
     let (method, done) = if enable { ("PUT", "Enabled") } else { ("DELETE", "Disabled") };
-    change(cluster, method, "/v2/auth/enable".to_owned(), None).await?;
-    screen.line(format!("Authentication {done}"));
+    call(cluster, method, "/v2/auth/enable".to_owned(), None).await?;
+    console.println(format!("Authentication {done}"));
     Ok(())
 }
 
 /// `user list` and `role list`
 pub(crate) async fn print<P: Platform>(
-    cluster: &Cluster<P>,
-    screen: Screen,
-    what: &str,
-) -> Result<(), Failure> {
-    names(cluster, what).await?.iter().for_each(|name| screen.line(name));
+    cluster: &ClusterClient<P>,
+    console: Console,
+    kind: &str,
+) -> Result<(), CliError> {
+    names(cluster, kind).await?.iter().for_each(|name| console.println(name));
     Ok(())
 }
 
 /// The commands about one user. `password` is the new one, if it was asked for.
 pub(crate) async fn user<P: Platform>(
-    cluster: &Cluster<P>,
-    screen: Screen,
+    cluster: &ClusterClient<P>,
+    console: Console,
     (command, name): (&str, &str),
-    given: &Given,
+    args: &ParsedArgs,
     password: String,
-) -> Result<(), Failure> {
-    let path = |name: &str| format!("/v2/auth/users/{}", escaped(name));
+) -> Result<(), CliError> {
+    let path = |name: &str| format!("/v2/auth/users/{}", escape_segment(name));
     match command {
         "add" => {
             let (name, password) = match name.split_once(':') {
@@ -99,61 +99,63 @@ pub(crate) async fn user<P: Platform>(
                 None => (name, password),
             };
             let body = json!({ "user": name, "password": password });
-            change(cluster, "PUT", path(name), Some(body)).await?;
-            screen.line(format!("User {name} created"));
+            call(cluster, "PUT", path(name), Some(body)).await?;
+            console.println(format!("User {name} created"));
         }
         "get" => {
-            let body = change(cluster, "GET", path(name), None).await?;
-            let user: Value = decode(&body).map_err(|trouble| trouble.plain())?;
+            let body = call(cluster, "GET", path(name), None).await?;
+            let user: Value = decode(&body).map_err(|error| error.to_plain())?;
             let roles = user["roles"].as_array().cloned().unwrap_or_default();
             let roles: Vec<&str> = roles.iter().filter_map(|role| role["role"].as_str()).collect();
             let name = user["user"].as_str().unwrap_or(name);
             // etcdctl prints a blank more for each role.
             let blanks = " ".repeat(roles.len());
-            screen.line(format!("User: {name}\nRoles: {blanks}{}", roles.join(" ")));
+            console.println(format!("User: {name}\nRoles: {blanks}{}", roles.join(" ")));
         }
         "remove" => {
-            change(cluster, "DELETE", path(name), None).await?;
-            screen.line(format!("User {name} removed"));
+            call(cluster, "DELETE", path(name), None).await?;
+            console.println(format!("User {name} removed"));
         }
         "passwd" => {
             // The server would create a user that does not exist.
-            change(cluster, "GET", path(name), None).await?;
+            call(cluster, "GET", path(name), None).await?;
             let body = json!({ "user": name, "password": password });
-            change(cluster, "PUT", path(name), Some(body)).await?;
-            screen.line("Password updated");
+            call(cluster, "PUT", path(name), Some(body)).await?;
+            console.println("Password updated");
         }
         grant_or_revoke => {
-            let roles: Vec<&str> = given.texts("roles").collect();
+            let roles: Vec<&str> = args.values("roles").collect();
             let body = json!({ "user": name, grant_or_revoke: roles });
-            change(cluster, "PUT", path(name), Some(body)).await?;
-            screen.line(format!("User {name} updated"));
+            call(cluster, "PUT", path(name), Some(body)).await?;
+            console.println(format!("User {name} updated"));
         }
     }
     Ok(())
 }
 
 /// What a role may get: a pattern, and whether for reading and for writing.
-pub(crate) struct Right<'a> {
+pub(crate) struct Permission<'a> {
     path: &'a str,
     read: bool,
     write: bool,
 }
 
-impl<'a> Right<'a> {
-    pub(crate) fn new(given: &'a Given) -> Result<Self, Failure> {
-        let path = given.text("path").unwrap_or_default();
+impl<'a> Permission<'a> {
+    pub(crate) fn new(args: &'a ParsedArgs) -> Result<Self, CliError> {
+        let path = args.value("path").unwrap_or_default();
         if path.is_empty() {
-            return Err(Failure::of("No path specified; please use `--path`\n"));
+            return Err(CliError::new("No path specified; please use `--path`\n"));
         }
-        let clean = clean(path);
+        let clean = clean_path(path);
         if clean != path {
-            return Err(Failure::of(format!("Not canonical path; please use `--path={clean}`\n")));
+            return Err(CliError::new(format!(
+                "Not canonical path; please use `--path={clean}`\n"
+            )));
         }
-        let [read, write, both] = ["read", "write", "readwrite"].map(|flag| given.is_set(flag));
+        let [read, write, both] = ["read", "write", "readwrite"].map(|flag| args.is_set(flag));
         if u8::from(read) + u8::from(write) + u8::from(both) != 1 {
             let text = "Please specify exactly one of --read, --write or --readwrite\n";
-            return Err(Failure::of(text));
+            return Err(CliError::new(text));
         }
         Ok(Self { path, read: read || both, write: write || both })
     }
@@ -161,47 +163,50 @@ impl<'a> Right<'a> {
 
 /// The commands about one role.
 pub(crate) async fn role<P: Platform>(
-    cluster: &Cluster<P>,
-    screen: Screen,
+    cluster: &ClusterClient<P>,
+    console: Console,
     (command, name): (&str, &str),
-    right: Option<Right<'_>>,
-) -> Result<(), Failure> {
-    let path = format!("/v2/auth/roles/{}", escaped(name));
-    let read = async || -> Result<Role, Failure> {
-        let body = change(cluster, "GET", path.clone(), None).await?;
-        decode(&body).map_err(|trouble| trouble.plain())
+    permission: Option<Permission<'_>>,
+) -> Result<(), CliError> {
+    let path = format!("/v2/auth/roles/{}", escape_segment(name));
+    let read = async || -> Result<Role, CliError> {
+        let body = call(cluster, "GET", path.clone(), None).await?;
+        decode(&body).map_err(|error| error.to_plain())
     };
-    match (command, right) {
+    match (command, permission) {
         ("add", _) => {
             if read().await.is_ok() {
-                return Err(Failure::of(format!("Role {name} already exists\n")));
+                return Err(CliError::new(format!("Role {name} already exists\n")));
             }
-            change(cluster, "PUT", path.clone(), Some(json!({ "role": name }))).await?;
-            screen.line(format!("Role {name} created"));
+            call(cluster, "PUT", path.clone(), Some(json!({ "role": name }))).await?;
+            console.println(format!("Role {name} created"));
         }
         ("remove", _) => {
-            change(cluster, "DELETE", path.clone(), None).await?;
-            screen.line(format!("Role {name} removed"));
+            call(cluster, "DELETE", path.clone(), None).await?;
+            console.println(format!("Role {name} removed"));
         }
-        (change_by, Some(Right { path: pattern, read: reads, write: writes })) => {
+        (verb, Some(Permission { path: pattern, read: reads, write: writes })) => {
             let before = read().await?;
             let list = |wanted: bool| if wanted { json!([pattern]) } else { Value::Null };
             let kv = json!({ "kv": { "read": list(reads), "write": list(writes) } });
-            let body = json!({ "role": name, change_by: kv });
-            let body = change(cluster, "PUT", path.clone(), Some(body)).await?;
-            let after: Role = decode(&body).map_err(|trouble| trouble.plain())?;
+            let body = json!({ "role": name, verb: kv });
+            let body = call(cluster, "PUT", path.clone(), Some(body)).await?;
+            let after: Role = decode(&body).map_err(|error| error.to_plain())?;
             if before.permissions == after.permissions {
-                let already = if change_by == "grant" { "granted" } else { "revoked" };
-                screen.bytes(format!("Role unchanged; already {already}"));
+                let already = if verb == "grant" { "granted" } else { "revoked" };
+                console.print(format!("Role unchanged; already {already}"));
             }
-            screen.line(format!("Role {name} updated"));
+            console.println(format!("Role {name} updated"));
         }
         _ => {
             let Role { role, permissions: Permissions { kv } } = read().await?;
-            screen.line(format!("Role: {role}"));
-            for (what, patterns) in [("Read", kv.read), ("Write", kv.write)] {
-                screen.line(format!("KV {what}:"));
-                patterns.iter().flatten().for_each(|pattern| screen.line(format!("\t{pattern}")));
+            console.println(format!("Role: {role}"));
+            for (kind, patterns) in [("Read", kv.read), ("Write", kv.write)] {
+                console.println(format!("KV {kind}:"));
+                patterns
+                    .iter()
+                    .flatten()
+                    .for_each(|pattern| console.println(format!("\t{pattern}")));
             }
         }
     }

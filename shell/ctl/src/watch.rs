@@ -5,31 +5,34 @@ use std::thread;
 
 use quorate_shell::Platform;
 
-use crate::failure::{BAD_ARGUMENTS, Failure, SERVER_ERROR};
-use crate::keys::{Response, Wait};
-use crate::run::Run;
-use crate::store::Store;
+use crate::failure::{BAD_ARGUMENTS, CliError, SERVER_ERROR};
+use crate::keys::{KeysResponse, WatchOptions};
+use crate::run::CommandRun;
+use crate::store::KeysClient;
 
-fn wait(run: &Run<'_>, key: &str) -> Wait {
-    let after = run.given.number("after-index").cast_unsigned();
+fn watch_options(run: &CommandRun<'_>, key: &str) -> WatchOptions {
+    let after = run.args.number("after-index").cast_unsigned();
     let since = if after == 0 { 0 } else { after + 1 };
-    Wait { key: key.to_owned(), recursive: run.given.is_set("recursive"), since }
+    WatchOptions { key: key.to_owned(), recursive: run.args.is_set("recursive"), since }
 }
 
-pub(crate) async fn print<P: Platform>(store: &Store<'_, P>, run: &Run<'_>) -> Result<(), Failure> {
-    let key = run.given.arguments.first().ok_or_else(|| Failure::required("key"))?;
-    let mut events = store.watch(wait(run, key));
+pub(crate) async fn print<P: Platform>(
+    store: &KeysClient<'_, P>,
+    run: &CommandRun<'_>,
+) -> Result<(), CliError> {
+    let key = run.args.arguments.first().ok_or_else(|| CliError::missing_argument("key"))?;
+    let mut events = store.watch(watch_options(run, key));
     loop {
-        let event = events.next().await.map_err(|trouble| trouble.with(SERVER_ERROR))?;
+        let event = events.next().await.map_err(|error| error.with_status(SERVER_ERROR))?;
         if event.node.dir {
             continue;
         }
-        if run.given.is_set("recursive") {
+        if run.args.is_set("recursive") {
             let head = format!("[{}] ", event.action);
-            run.screen.line([head.as_bytes(), &event.node.key.0].concat());
+            run.console.println([head.as_bytes(), &event.node.key.0].concat());
         }
         run.print(&event);
-        if !run.given.is_set("forever") {
+        if !run.args.is_set("forever") {
             return Ok(());
         }
     }
@@ -37,27 +40,27 @@ pub(crate) async fn print<P: Platform>(store: &Store<'_, P>, run: &Run<'_>) -> R
 
 /// Runs a command for each event, and does not wait for its end.
 pub(crate) async fn execute<P: Platform>(
-    store: &Store<'_, P>,
-    run: &Run<'_>,
-) -> Result<(), Failure> {
-    let [key, rest @ ..] = run.given.arguments.as_slice() else {
-        return Err(Failure::required("key and command to exec"));
+    store: &KeysClient<'_, P>,
+    run: &CommandRun<'_>,
+) -> Result<(), CliError> {
+    let [key, rest @ ..] = run.args.arguments.as_slice() else {
+        return Err(CliError::missing_argument("key and command to exec"));
     };
     let words = rest.strip_prefix(&["--".to_owned()]).unwrap_or(rest);
     let [program, arguments @ ..] = words else {
-        return Err(Failure::required("key and command to exec"));
+        return Err(CliError::missing_argument("key and command to exec"));
     };
-    let mut events = store.watch(wait(run, key));
+    let mut events = store.watch(watch_options(run, key));
     loop {
-        let event = events.next().await.map_err(|trouble| trouble.with(SERVER_ERROR))?;
+        let event = events.next().await.map_err(|error| error.with_status(SERVER_ERROR))?;
         if event.node.dir {
             let key = String::from_utf8_lossy(&event.node.key.0);
-            run.screen.error(format!("Ignored dir {key} change\n"));
+            run.console.eprint(format!("Ignored dir {key} change\n"));
             continue;
         }
         let mut command = Command::new(program);
         command.args(arguments).envs(environment(&event)).stdin(Stdio::null());
-        let mut child = command.spawn().map_err(|error| Failure {
+        let mut child = command.spawn().map_err(|error| CliError {
             status: BAD_ARGUMENTS,
             text: format!("exec: {program:?}: {error}\n"),
         })?;
@@ -66,7 +69,7 @@ pub(crate) async fn execute<P: Platform>(
 }
 
 /// The variables for the command. They cannot hold a zero byte, so the text ends there.
-fn environment(event: &Response) -> [(&'static str, std::ffi::OsString); 4] {
+fn environment(event: &KeysResponse) -> [(&'static str, std::ffi::OsString); 4] {
     use std::os::unix::ffi::OsStringExt as _;
     let text = |bytes: &[u8]| {
         let end = bytes.iter().position(|byte| *byte == 0).unwrap_or(bytes.len());

@@ -7,100 +7,106 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use quorate_core::base::error::Refusal;
 use quorate_core::base::note::Readiness;
-use quorate_core::config::{Config, Recording, Settings};
+use quorate_core::config::{Config, RecordingConfig, Settings};
 use quorate_core::interface::Exit;
 use quorate_shell::ReadinessListener;
 use tracing::info_span;
 
-use crate::ending::{print_exit, refuse};
-use crate::flags::Parsed;
-use crate::platform::Tokio;
-use crate::serve::{Member, run_all, runtime};
-use crate::{descriptors, say, signals, start_log};
+use crate::exit::{print_exit, refuse};
+use crate::flags::CommandLine;
+use crate::platform::TokioPlatform;
+use crate::serve::{MemberRunner, run_all, runtime};
+use crate::{console, fd_limit, signals, start_log};
 
 /// One member of the cluster: its name and its ports.
-struct Place {
+struct DevMember {
     name: &'static str,
     client: u16,
     peer: u16,
 }
 
-const PLACES: [Place; 3] = [
-    Place { name: "dev1", client: 2379, peer: 2380 },
-    Place { name: "dev2", client: 22379, peer: 22380 },
-    Place { name: "dev3", client: 32379, peer: 32380 },
+const MEMBERS: [DevMember; 3] = [
+    DevMember { name: "dev1", client: 2379, peer: 2380 },
+    DevMember { name: "dev2", client: 22379, peer: 22380 },
+    DevMember { name: "dev3", client: 32379, peer: 32380 },
 ];
 
-const TOKEN: &str = "quorate-dev";
-const DIR: &str = "quorate-dev";
+const CLUSTER_TOKEN: &str = "quorate-dev";
+const DEFAULT_DIR: &str = "quorate-dev";
 
-pub(crate) fn main(parsed: &Parsed) -> ExitCode {
-    let dir = Path::new(parsed.own("dir").unwrap_or(DIR));
-    match prepare(parsed, dir) {
-        Ok(exits) => finish(&exits),
+pub(crate) fn main(parsed: &CommandLine) -> ExitCode {
+    let dir = Path::new(parsed.local("dir").unwrap_or(DEFAULT_DIR));
+    match run_cluster(parsed, dir) {
+        Ok(exits) => report_exits(&exits),
         Err(refusal) => refuse(&refusal),
     }
 }
 
-fn prepare(parsed: &Parsed, dir: &Path) -> Result<Vec<Exit>, Refusal> {
+fn run_cluster(parsed: &CommandLine, dir: &Path) -> Result<Vec<Exit>, Refusal> {
     let runtime = Arc::new(runtime()?);
     let mut members = Vec::new();
-    for place in &PLACES {
-        let config = Config::validate(settings(parsed, place, dir), Tokio::random())?;
-        members.push((place, config));
+    for spec in &MEMBERS {
+        let config = Config::validate(settings(parsed, spec, dir), TokioPlatform::random())?;
+        members.push((spec, config));
     }
     start_log(parsed)?;
-    descriptors::share_out(members.iter_mut().map(|(_, config)| config));
-    let welcome = Arc::new(Welcome { dir: dir.into(), awaited: AtomicUsize::new(PLACES.len()) });
+    fd_limit::distribute(members.iter_mut().map(|(_, config)| config));
+    let welcome =
+        Arc::new(WelcomeBanner { dir: dir.into(), not_ready: AtomicUsize::new(MEMBERS.len()) });
     let members: Vec<_> = members
         .into_iter()
-        .map(|(place, config)| {
+        .map(|(spec, config)| {
             let command_line = vec!["quorate".to_owned(), "dev".to_owned()];
-            let span = Some(info_span!("member", node = %place.name));
-            let mut member =
-                Member::new(&runtime, &config, command_line, &Recording::default(), span)?;
-            member.tell(Arc::clone(&welcome).listener());
+            let span = Some(info_span!("member", node = %spec.name));
+            let mut member = MemberRunner::new(
+                &runtime,
+                &config,
+                command_line,
+                &RecordingConfig::default(),
+                span,
+            )?;
+            member.on_readiness(Arc::clone(&welcome).listener());
             Ok(member)
         })
         .collect::<Result<_, Refusal>>()?;
-    let stoppers = members.iter().map(Member::stopper).collect();
-    let recorders = members.iter().map(Member::recorder).collect();
-    signals::handle(runtime.handle(), stoppers, recorders, None)
+    let stoppers = members.iter().map(MemberRunner::stopper).collect();
+    let recorders = members.iter().map(MemberRunner::recording_toggle).collect();
+    signals::install(runtime.handle(), stoppers, recorders, None)
         .map_err(|error| Refusal::new(format!("cannot handle signals: {error}")))?;
     Ok(run_all(&runtime, members))
 }
 
-fn settings(parsed: &Parsed, place: &Place, dir: &Path) -> Settings {
-    let peer = |place: &Place| format!("http://127.0.0.1:{}", place.peer);
-    let client = format!("http://127.0.0.1:{}", place.client);
+fn settings(parsed: &CommandLine, spec: &DevMember, dir: &Path) -> Settings {
+    let peer = |spec: &DevMember| format!("http://127.0.0.1:{}", spec.peer);
+    let client = format!("http://127.0.0.1:{}", spec.client);
     let cluster: Vec<_> =
-        PLACES.iter().map(|place| format!("{}={}", place.name, peer(place))).collect();
-    let given = parsed.settings.clone();
-    given
-        .flag("name", place.name)
-        .flag("data-dir", dir.join(place.name).to_string_lossy())
-        .flag("listen-peer-urls", peer(place))
-        .flag("initial-advertise-peer-urls", peer(place))
+        MEMBERS.iter().map(|spec| format!("{}={}", spec.name, peer(spec))).collect();
+    let base = parsed.settings.clone();
+    base.flag("name", spec.name)
+        .flag("data-dir", dir.join(spec.name).to_string_lossy())
+        .flag("listen-peer-urls", peer(spec))
+        .flag("initial-advertise-peer-urls", peer(spec))
         .flag("listen-client-urls", client.clone())
         .flag("advertise-client-urls", client)
         .flag("initial-cluster", cluster.join(","))
-        .flag("initial-cluster-token", TOKEN)
+        .flag("initial-cluster-token", CLUSTER_TOKEN)
 }
 
 /// The text that is printed once every member serves. Until then, a start may still be refused.
-struct Welcome {
+struct WelcomeBanner {
     dir: PathBuf,
     /// Members that do not serve yet.
-    awaited: AtomicUsize,
+    not_ready: AtomicUsize,
 }
 
-impl Welcome {
+impl WelcomeBanner {
     /// The readiness listener of one member.
     fn listener(self: Arc<Self>) -> ReadinessListener {
-        let served = AtomicBool::new(false);
-        Box::new(move |standing, _| {
-            let begins = standing == Readiness::Serves && !served.swap(true, Ordering::Relaxed);
-            if begins && self.awaited.fetch_sub(1, Ordering::Relaxed) == 1 {
+        let was_ready = AtomicBool::new(false);
+        Box::new(move |readiness, _| {
+            let became_ready =
+                readiness == Readiness::Serves && !was_ready.swap(true, Ordering::Relaxed);
+            if became_ready && self.not_ready.fetch_sub(1, Ordering::Relaxed) == 1 {
                 print_welcome(&self.dir);
             }
         })
@@ -108,23 +114,26 @@ impl Welcome {
 }
 
 fn print_welcome(dir: &Path) {
-    say::line(format_args!(
+    console::line(format_args!(
         "A cluster of three members is running, with its data in {}:",
         dir.display()
     ));
-    for place in &PLACES {
-        say::line(format_args!("  {}  http://127.0.0.1:{}", place.name, place.client));
+    for spec in &MEMBERS {
+        console::line(format_args!("  {}  http://127.0.0.1:{}", spec.name, spec.client));
     }
-    let address = |place: &Place| format!("http://127.0.0.1:{}", place.client);
-    say::line("Try:");
-    say::line(format_args!("  curl {}/v2/keys/hello -XPUT -d value=world", address(&PLACES[0])));
-    say::line(format_args!("  curl {}/v2/keys/hello", address(&PLACES[1])));
-    say::line("Press Ctrl-C to stop it. The next start continues with the same data.");
+    let address = |spec: &DevMember| format!("http://127.0.0.1:{}", spec.client);
+    console::line("Try:");
+    console::line(format_args!(
+        "  curl {}/v2/keys/hello -XPUT -d value=world",
+        address(&MEMBERS[0])
+    ));
+    console::line(format_args!("  curl {}/v2/keys/hello", address(&MEMBERS[1])));
+    console::line("Press Ctrl-C to stop it. The next start continues with the same data.");
 }
 
 /// Prints the worst exit and returns its status. Once one member fails, the others are only
 /// stopped.
-fn finish(exits: &[Exit]) -> ExitCode {
+fn report_exits(exits: &[Exit]) -> ExitCode {
     let worst = exits.iter().rev().max_by_key(|exit| exit.code());
     worst.map_or(ExitCode::SUCCESS, print_exit)
 }

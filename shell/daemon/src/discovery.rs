@@ -5,80 +5,80 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use quorate_core::Config;
-use quorate_core::api::tokens::{Backend, Rules};
+use quorate_core::api::discovery_service::{Backend, ServiceConfig};
 use quorate_core::base::error::Refusal;
 use quorate_core::base::secret::redact;
-use quorate_core::config::{Given, Resources, Settings, Source};
+use quorate_core::config::{GivenValue, Resources, Settings, ValueSource};
 use quorate_core::interface::Exit;
-use quorate_shell::{Front, Options, Stopper};
+use quorate_shell::{DiscoveryFrontend, DriverOptions, Stopper};
 use tokio::runtime::Runtime;
 use tracing::info;
 
-use crate::ending::{print_exit, refuse};
-use crate::flags::Parsed;
-use crate::notify::Manager;
-use crate::platform::Tokio;
-use crate::serve::{Member, runtime};
-use crate::{descriptors, signals, start_log};
+use crate::exit::{print_exit, refuse};
+use crate::flags::CommandLine;
+use crate::notify::ServiceManager;
+use crate::platform::TokioPlatform;
+use crate::serve::{MemberRunner, runtime};
+use crate::{fd_limit, signals, start_log};
 
-const LISTEN: &str = "http://localhost:8087";
-const DIR: &str = "discovery.quorate";
-const TOKEN_TTL_S: u64 = 7 * 24 * 60 * 60;
+const DEFAULT_LISTEN_URL: &str = "http://localhost:8087";
+const DEFAULT_DATA_DIR: &str = "discovery.quorate";
+const DEFAULT_TOKEN_TTL_SECS: u64 = 7 * 24 * 60 * 60;
 
 /// Where the tokens are kept.
-enum Service {
+enum DiscoveryServer {
     /// In a member in this process.
-    Own(Box<Member>),
+    Embedded(Box<MemberRunner>),
     /// In another cluster.
-    Others(Box<Front<Tokio>>),
+    External(Box<DiscoveryFrontend<TokioPlatform>>),
 }
 
-impl Service {
+impl DiscoveryServer {
     fn stopper(&self) -> Stopper {
         match self {
-            Self::Own(member) => member.stopper(),
-            Self::Others(front) => front.stopper(),
+            Self::Embedded(member) => member.stopper(),
+            Self::External(front) => front.stopper(),
         }
     }
 
     fn run(self, runtime: &Runtime) -> Exit {
         match self {
-            Self::Own(member) => member.run(runtime),
-            Self::Others(front) => runtime.block_on(front.run()),
+            Self::Embedded(member) => member.run(runtime),
+            Self::External(front) => runtime.block_on(front.run()),
         }
     }
 }
 
-pub(crate) fn main(parsed: &Parsed) -> ExitCode {
+pub(crate) fn main(parsed: &CommandLine) -> ExitCode {
     match prepare(parsed) {
         Ok((service, runtime)) => print_exit(&service.run(&runtime)),
         Err(refusal) => refuse(&refusal),
     }
 }
 
-fn prepare(parsed: &Parsed) -> Result<(Service, Runtime), Refusal> {
-    let backend = parsed.own("endpoints").map(backend).transpose()?;
+fn prepare(parsed: &CommandLine) -> Result<(DiscoveryServer, Runtime), Refusal> {
+    let backend = parsed.local("endpoints").map(parse_backend).transpose()?;
     if let (Some(_), Some(dir)) = (&backend, parsed.settings.given("data-dir")) {
         return Err(Refusal::new("Set only one of flags -endpoints and -data-dir.")
             .hint(format!("-data-dir is {}; the tokens cannot be kept in two places", dir.text))
             .hint("remove -data-dir to use that cluster, or -endpoints to use a store here"));
     }
     let mut settings = settings(parsed);
-    crate::serve::look_at_provenance(&mut settings);
-    let mut config = Config::validate(settings, Tokio::random())?;
+    crate::serve::probe_provenance(&mut settings);
+    let mut config = Config::validate(settings, TokioPlatform::random())?;
     // This member stays the only one of its cluster, so it needs no peer port.
     config.listen_peer_urls.clear();
     let rules = rules(parsed, &config)?;
     let runtime = runtime()?;
     start_log(parsed)?;
-    descriptors::share_out([&mut config]);
+    fd_limit::distribute([&mut config]);
     let (service, manager) = match backend {
         None => {
             let dir = &config.data_dir;
             info!("a discovery service at {} with data directory {dir}", redact(&rules.public_url));
-            let mut member = Member::service(&runtime, &config, rules);
-            let manager = member.tell_manager();
-            (Service::Own(Box::new(member)), manager)
+            let mut member = MemberRunner::for_discovery(&runtime, &config, rules);
+            let manager = member.notify_manager();
+            (DiscoveryServer::Embedded(Box::new(member)), manager)
         }
         Some(backend) => {
             info!(
@@ -86,24 +86,24 @@ fn prepare(parsed: &Parsed) -> Result<(Service, Runtime), Refusal> {
                 redact(&rules.public_url)
             );
             config.security.check_listeners(&[], &config.listen_client_urls)?;
-            let platform = Tokio::new(runtime.handle().clone(), &config, None);
+            let platform = TokioPlatform::new(runtime.handle().clone(), &config, None);
             let resources = Resources::of(&config);
-            let (options, listen) = (Options::of(&config), config.listen_client_urls);
-            let front = Front::new(platform, listen, options, rules, backend);
+            let (options, listen) = (DriverOptions::of(&config), config.listen_client_urls);
+            let front = DiscoveryFrontend::new(platform, listen, options, rules, backend);
             let mut front = front.with_resources(resources);
-            let manager = Manager::from_environment(None);
-            manager.iter().for_each(|manager| front.tell(manager.listener()));
-            (Service::Others(Box::new(front)), manager)
+            let manager = ServiceManager::from_environment(None);
+            manager.iter().for_each(|manager| front.on_readiness(manager.listener()));
+            (DiscoveryServer::External(Box::new(front)), manager)
         }
     };
     // A recording would show the tokens.
     let recorders = Vec::<fn()>::new();
-    signals::handle(runtime.handle(), vec![service.stopper()], recorders, manager)
+    signals::install(runtime.handle(), vec![service.stopper()], recorders, manager)
         .map_err(|error| Refusal::new(format!("cannot handle signals: {error}")))?;
     Ok((service, runtime))
 }
 
-fn backend(text: &str) -> Result<Backend, Refusal> {
+fn parse_backend(text: &str) -> Result<Backend, Refusal> {
     Backend::parse(text).map_err(|cause| {
         Refusal::new(format!("invalid value for flag -endpoints: {cause}"))
             .hint("use the client URLs of the members: http://[USER:PASSWORD@]HOST:PORT,...")
@@ -112,13 +112,16 @@ fn backend(text: &str) -> Result<Backend, Refusal> {
 }
 
 /// The settings of the member that keeps the tokens.
-fn settings(parsed: &Parsed) -> Settings {
-    let listen = parsed.own("listen").unwrap_or(LISTEN);
+fn settings(parsed: &CommandLine) -> Settings {
+    let listen = parsed.local("listen").unwrap_or(DEFAULT_LISTEN_URL);
     let mut settings = parsed.settings.clone();
     if settings.given("data-dir").is_none() {
-        settings.set("data-dir", Given { text: DIR.to_owned(), source: Source::Flag });
+        settings.set(
+            "data-dir",
+            GivenValue { text: DEFAULT_DATA_DIR.to_owned(), source: ValueSource::Flag },
+        );
     }
-    if let Some(file) = parsed.own("endpoints-ca-file") {
+    if let Some(file) = parsed.local("endpoints-ca-file") {
         settings = settings.flag("discovery-ca-file", file);
     }
     settings
@@ -127,12 +130,12 @@ fn settings(parsed: &Parsed) -> Settings {
         .flag("advertise-client-urls", listen)
 }
 
-fn rules(parsed: &Parsed, config: &Config) -> Result<Rules, Refusal> {
+fn rules(parsed: &CommandLine, config: &Config) -> Result<ServiceConfig, Refusal> {
     let first =
         config.listen_client_urls.first().map(|url| url.as_str().to_owned()).unwrap_or_default();
-    let url = parsed.own("public-url").map_or(first, str::to_owned);
-    let seconds = match parsed.own("token-ttl").map(str::parse) {
-        None => TOKEN_TTL_S,
+    let url = parsed.local("public-url").map_or(first, str::to_owned);
+    let seconds = match parsed.local("token-ttl").map(str::parse) {
+        None => DEFAULT_TOKEN_TTL_SECS,
         Some(Ok(seconds)) if seconds > 0 => seconds,
         Some(_) => {
             return Err(Refusal::new("invalid value for flag -token-ttl: not a number of seconds")
@@ -140,7 +143,7 @@ fn rules(parsed: &Parsed, config: &Config) -> Result<Rules, Refusal> {
                 .of_syntax());
         }
     };
-    Ok(Rules {
+    Ok(ServiceConfig {
         public_url: url.trim_end_matches('/').to_owned(),
         token_ttl: Duration::from_secs(seconds),
     })

@@ -1,6 +1,6 @@
 //! `quorate explain`: what a start would do, without doing it.
 //!
-//! `quorate_core::explain` runs the start and keeps it from changing anything. This module lets it read,
+//! `quorate_core::tools::explain` runs the start and keeps it from changing anything. This module lets it read,
 //! and prints what was found.
 
 use std::process::ExitCode;
@@ -10,31 +10,31 @@ use quorate_core::base::error::Refusal;
 use quorate_core::base::time::{Instant, Now};
 use quorate_core::base::timer::Timer;
 use quorate_core::config::Settings;
-use quorate_core::explain::{Explainer, Findings, Peer};
 use quorate_core::interface::{Input, Output};
-use quorate_shell::{Driver, Machine, Platform as _};
+use quorate_core::tools::explain::{Explainer, Findings, PeerReport};
+use quorate_shell::{Driver, Platform as _, StateMachine};
 use serde_json::{Value, json};
 use tokio::runtime::Runtime;
 use tracing::warn;
 
-use crate::flags::{self, Parsed};
-use crate::platform::Tokio;
-use crate::{logging, say, serve};
+use crate::flags::{self, CommandLine};
+use crate::platform::TokioPlatform;
+use crate::{console, logging, serve};
 
-pub(crate) fn main(mut parsed: Parsed) -> ExitCode {
-    let log = logging::keep();
+pub(crate) fn main(mut parsed: CommandLine) -> ExitCode {
+    let log = logging::capture();
     for notice in &parsed.notices {
         warn!("{notice}");
     }
-    serve::look_around(&mut parsed.settings);
-    let findings = find(&parsed).unwrap_or_else(Findings::refused);
-    let printed = if parsed.own_is_set("json") {
+    serve::probe_host(&mut parsed.settings);
+    let findings = dry_run(&parsed).unwrap_or_else(Findings::refused);
+    let output = if parsed.is_local_set("json") {
         as_json(&findings, &log.lines(), &parsed.settings)
     } else {
         as_text(&findings, &log.lines(), &parsed.settings)
     };
-    match (findings.would_start(), say::text(&printed)) {
-        (true, said) => said,
+    match (findings.would_start(), console::text(&output)) {
+        (true, status) => status,
         (false, _) => ExitCode::FAILURE,
     }
 }
@@ -43,36 +43,36 @@ pub(crate) fn main(mut parsed: Parsed) -> ExitCode {
 ///
 /// # Errors
 /// The settings are refused.
-fn find(parsed: &Parsed) -> Result<Findings, Refusal> {
+fn dry_run(parsed: &CommandLine) -> Result<Findings, Refusal> {
     let config = serve::config(parsed)?;
     let runtime = serve::runtime()?;
     let options = serve::options(&config)?;
-    let platform = Tokio::new(runtime.handle().clone(), &config, None).only_looking();
-    let explainer = Explainer::new(config, Tokio::random(), platform.now());
-    let start = Start(Arc::new(Mutex::new(explainer)));
-    runtime.block_on(Driver::new(platform.clone(), start.clone(), options).run());
-    let mut findings = start.explainer().findings().clone();
-    findings.peers.iter_mut().for_each(|peer| look_at_certificate(&runtime, &platform, peer));
+    let platform = TokioPlatform::new(runtime.handle().clone(), &config, None).dry_run();
+    let explainer = Explainer::new(config, TokioPlatform::random(), platform.now());
+    let shared = SharedExplainer(Arc::new(Mutex::new(explainer)));
+    runtime.block_on(Driver::new(platform.clone(), shared.clone(), options).run());
+    let mut findings = shared.explainer().findings().clone();
+    findings.peers.iter_mut().for_each(|peer| probe_certificate(&runtime, &platform, peer));
     Ok(findings)
 }
 
-fn look_at_certificate(runtime: &Runtime, platform: &Tokio, peer: &mut Peer) {
-    if let Some(found) = runtime.block_on(platform.certificate_at(&peer.url)) {
-        peer.certificate = found;
+fn probe_certificate(runtime: &Runtime, platform: &TokioPlatform, peer: &mut PeerReport) {
+    if let Some(certificate) = runtime.block_on(platform.certificate_at(&peer.url)) {
+        peer.certificate = certificate;
     }
 }
 
 /// The start, while the driver runs it and afterwards.
 #[derive(Clone, Debug)]
-struct Start(Arc<Mutex<Explainer>>);
+struct SharedExplainer(Arc<Mutex<Explainer>>);
 
-impl Start {
+impl SharedExplainer {
     fn explainer(&self) -> MutexGuard<'_, Explainer> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl Machine for Start {
+impl StateMachine for SharedExplainer {
     fn handle(&mut self, now: Now, input: Input, out: &mut Vec<Output>) {
         self.explainer().handle(now, input, out);
     }

@@ -1,6 +1,6 @@
 //! `quorate import`: creates a data directory from that of a stopped etcd member.
 //!
-//! `quorate_core::import` interprets the files. This module finds, reads and writes them.
+//! `quorate_core::tools::import` interprets the files. This module finds, reads and writes them.
 
 mod etcd_dir;
 mod quorate_dir;
@@ -8,43 +8,45 @@ mod quorate_dir;
 use std::process::ExitCode;
 
 use quorate_core::base::error::Refusal;
-use quorate_core::import::{Compared, Imported, V3Data, compare_with_state};
+use quorate_core::tools::import::{
+    ImportComparison, ImportedMember, V3ImportSummary, compare_with_state,
+};
 
-use crate::ending::run;
-use crate::flags::Parsed;
-use crate::new_dir::NewDir;
-use crate::platform::wal_dir_of;
+use crate::exit::run_command;
+use crate::flags::CommandLine;
+use crate::new_dir::DataDirBuilder;
+use crate::platform::separate_wal_dir;
 use etcd_dir::EtcdDir;
 
-pub(crate) fn main(parsed: &Parsed) -> ExitCode {
-    run(parsed, work)
+pub(crate) fn main(parsed: &CommandLine) -> ExitCode {
+    run_command(parsed, run_import)
 }
 
-fn work(parsed: &Parsed) -> Result<Vec<String>, Refusal> {
-    let from = parsed.own("from").ok_or_else(|| {
+fn run_import(parsed: &CommandLine) -> Result<Vec<String>, Refusal> {
+    let from = parsed.local("from").ok_or_else(|| {
         Refusal::new("'quorate import' needs -from DIR, the data directory of an etcd member")
             .of_syntax()
     })?;
-    let to = parsed.own("data-dir").unwrap_or_default();
-    let wal_dir = parsed.own("wal-dir").filter(|dir| !dir.is_empty());
-    let wal_dir = wal_dir_of(to, wal_dir);
-    let etcd = EtcdDir::open(from, parsed.own("from-wal-dir").filter(|dir| !dir.is_empty()))?;
-    if parsed.own_is_set("check") {
+    let to = parsed.local("data-dir").unwrap_or_default();
+    let wal_dir = parsed.local("wal-dir").filter(|dir| !dir.is_empty());
+    let wal_dir = separate_wal_dir(to, wal_dir);
+    let etcd = EtcdDir::open(from, parsed.local("from-wal-dir").filter(|dir| !dir.is_empty()))?;
+    if parsed.is_local_set("check") {
         let (imported, state) = etcd.read()?;
         let log = quorate_dir::read(to, wal_dir.as_deref())?;
         let compared =
             compare_with_state(&imported, state.as_ref(), &log.recovered, &log.snapshots);
-        return told(from, to, &compared);
+        return report_comparison(from, to, &compared);
     }
-    let made = NewDir::vacant(to, wal_dir.as_deref(), "importing")?;
+    let new_dir = DataDirBuilder::new(to, wal_dir.as_deref(), "importing")?;
     let (imported, state) = etcd.read()?;
     let lines = describe(&imported, to);
-    made.of_etcd_3(etcd.has_database()).make(imported.into(), state)?;
+    new_dir.with_etcd3_origin(etcd.has_database()).create(imported.into(), state)?;
     Ok(lines)
 }
 
 /// Describes what was imported.
-fn describe(imported: &Imported, to: &str) -> Vec<String> {
+fn describe(imported: &ImportedMember, to: &str) -> Vec<String> {
     let owner = imported.owner;
     let mut lines = vec![format!(
         "{to} is member {} of cluster {}, with all entries up to {}",
@@ -55,7 +57,7 @@ fn describe(imported: &Imported, to: &str) -> Vec<String> {
     if let Some(snapshot) = &imported.snapshot {
         lines.push(format!("its snapshot ends with entry {}", snapshot.last.index));
     }
-    if let Some(V3Data { revision, keys, leases, missing_leases }) = imported.v3 {
+    if let Some(V3ImportSummary { revision, keys, leases, missing_leases }) = imported.v3 {
         lines.push(format!(
             "for the v3 API, it has {keys} keys at revision {revision}, and {leases} leases; the \
              rest of the log is applied at the start"
@@ -78,7 +80,11 @@ fn describe(imported: &Imported, to: &str) -> Vec<String> {
 }
 
 /// Reports the result of a comparison.
-fn told(from: &str, to: &str, compared: &Compared) -> Result<Vec<String>, Refusal> {
+fn report_comparison(
+    from: &str,
+    to: &str,
+    compared: &ImportComparison,
+) -> Result<Vec<String>, Refusal> {
     if let [first, rest @ ..] = compared.differences.as_slice() {
         let refusal = Refusal::new(format!("{to} differs from {from}: {first}"));
         let refusal = rest.iter().fold(refusal, |refusal, other| refusal.hint(other.clone()));

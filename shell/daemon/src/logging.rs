@@ -7,7 +7,7 @@ use std::io;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use quorate_core::base::error::Refusal;
-use quorate_core::config::Logging;
+use quorate_core::config::LogConfig;
 use quorate_core::config::logging::Level;
 use tracing::field::Field;
 use tracing::level_filters::LevelFilter;
@@ -18,16 +18,16 @@ use tracing_subscriber::reload::{self, Handle};
 use tracing_subscriber::util::SubscriberInitExt as _;
 use tracing_subscriber::{Registry, fmt};
 
-use outputs::Outputs;
+use outputs::LogSinks;
 
 /// Fields that text lines show besides the message. The others repeat what the message says, for
 /// programs that read the lines as JSON.
-const SHOWN: [&str; 2] = ["error", "port"];
+const TEXT_FIELDS: [&str; 2] = ["error", "port"];
 /// The field of a span that distinguishes several members in one process.
-const NODE: &str = "node";
+const NODE_FIELD: &str = "node";
 
 /// The length at which a field of a text line is cut off.
-const FIELD_BYTES: usize = 16 << 10;
+const MAX_FIELD_BYTES: usize = 16 << 10;
 
 /// The log level, once the log has started.
 static LEVEL: OnceLock<Handle<LevelFilter, Registry>> = OnceLock::new();
@@ -39,17 +39,17 @@ static ON_STDERR: OnceLock<bool> = OnceLock::new();
 ///
 /// # Errors
 /// A file for the log cannot be written.
-pub(crate) fn start(logging: &Logging) -> Result<(), Refusal> {
-    let outputs = Outputs::open(&logging.outputs)?;
-    let _ = ON_STDERR.set(outputs.have_stderr());
-    let lines = fmt::layer().with_ansi(outputs.is_terminal()).with_writer(outputs);
-    let lines = lines.with_target(false);
+pub(crate) fn start(logging: &LogConfig) -> Result<(), Refusal> {
+    let outputs = LogSinks::open(&logging.outputs)?;
+    let _ = ON_STDERR.set(outputs.has_stderr());
+    let layer = fmt::layer().with_ansi(outputs.is_terminal()).with_writer(outputs);
+    let layer = layer.with_target(false);
     let (level, handle) = reload::Layer::new(filter(logging.level));
     let registry = tracing_subscriber::registry().with(level);
     if logging.json {
-        registry.with(lines.json().flatten_event(true)).init();
+        registry.with(layer.json().flatten_event(true)).init();
     } else {
-        registry.with(lines.fmt_fields(text_fields())).init();
+        registry.with(layer.fmt_fields(text_fields())).init();
     }
     let first = LEVEL.set(handle).is_ok();
     assert!(first, "the log must start only once");
@@ -59,18 +59,18 @@ pub(crate) fn start(logging: &Logging) -> Result<(), Refusal> {
 /// Writes the fields of a line of text.
 fn text_fields() -> impl for<'a> FormatFields<'a> + Send + Sync + 'static {
     debug_fn(|writer: &mut Writer<'_>, field: &Field, value: &dyn Debug| match field.name() {
-        "message" | NODE => writer.write_str(&one_line(value)),
-        name if SHOWN.contains(&name) => write!(writer, " {name}={}", one_line(value)),
+        "message" | NODE_FIELD => writer.write_str(&sanitize(value)),
+        name if TEXT_FIELDS.contains(&name) => write!(writer, " {name}={}", sanitize(value)),
         _ => Ok(()),
     })
 }
 
 /// A field as text of bounded length, without control characters. Messages quote keys, names and
 /// responses that others chose, and those must not forge a line or steer a terminal.
-fn one_line(value: &dyn Debug) -> String {
+fn sanitize(value: &dyn Debug) -> String {
     let mut line = String::new();
     for character in format!("{value:?}").chars() {
-        if line.len() >= FIELD_BYTES {
+        if line.len() >= MAX_FIELD_BYTES {
             line.push('…');
             break;
         }
@@ -88,9 +88,9 @@ fn one_line(value: &dyn Debug) -> String {
 
 /// Lines of the log that are kept in memory.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Kept(Arc<Mutex<Vec<u8>>>);
+pub(crate) struct CapturedLog(Arc<Mutex<Vec<u8>>>);
 
-impl Kept {
+impl CapturedLog {
     /// The lines so far, without their times.
     pub(crate) fn lines(&self) -> Vec<String> {
         lines(&self.0.lock().unwrap_or_else(PoisonError::into_inner))
@@ -106,7 +106,7 @@ fn lines(bytes: &[u8]) -> Vec<String> {
     String::from_utf8_lossy(bytes).lines().map(|line| line.trim().to_owned()).collect()
 }
 
-impl io::Write for Kept {
+impl io::Write for CapturedLog {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).write(bytes)
     }
@@ -117,27 +117,27 @@ impl io::Write for Kept {
 }
 
 /// Starts a log that is kept instead of written.
-pub(crate) fn keep() -> Kept {
-    keep_from(LevelFilter::INFO)
+pub(crate) fn capture() -> CapturedLog {
+    capture_from(LevelFilter::INFO)
 }
 
-/// As [`keep`], with everything from this level on.
-pub(crate) fn keep_from(level: LevelFilter) -> Kept {
-    let kept = Kept::default();
-    let writer = kept.clone();
-    let lines = fmt::layer().with_ansi(false).without_time().with_target(false);
-    let lines = lines.with_writer(move || writer.clone()).fmt_fields(text_fields());
-    tracing_subscriber::registry().with(level).with(lines).init();
-    kept
+/// As [`capture`], with everything from this level on.
+pub(crate) fn capture_from(level: LevelFilter) -> CapturedLog {
+    let captured = CapturedLog::default();
+    let writer = captured.clone();
+    let layer = fmt::layer().with_ansi(false).without_time().with_target(false);
+    let layer = layer.with_writer(move || writer.clone()).fmt_fields(text_fields());
+    tracing_subscriber::registry().with(level).with(layer).init();
+    captured
 }
 
 /// Whether the log has started and does not go to standard error.
-pub(crate) fn is_elsewhere() -> bool {
+pub(crate) fn bypasses_stderr() -> bool {
     ON_STDERR.get() == Some(&false)
 }
 
 /// Changes the log level of the whole process.
-pub(crate) fn set(level: Level) {
+pub(crate) fn set_level(level: Level) {
     if let Some(handle) = LEVEL.get() {
         // It fails only once the log is gone.
         let _ = handle.reload(filter(level));

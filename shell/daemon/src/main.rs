@@ -4,17 +4,19 @@
 //! decides what the server does.
 
 mod backup;
+mod console;
 mod ctl;
-mod descriptors;
 mod dev;
 mod discovery;
-mod ending;
+mod exit;
 mod explain;
+mod fd_limit;
 mod flags;
 mod import;
+mod jwt_keys;
 mod logging;
-mod mapping;
 mod memory;
+mod mmap;
 mod new_dir;
 mod notify;
 mod platform;
@@ -22,14 +24,12 @@ mod recording;
 mod replay;
 mod reset_root;
 mod restore;
-mod say;
 mod serve;
 mod signals;
-mod signing;
 
 use std::process::ExitCode;
 
-use flags::{Command, Parsed};
+use flags::{Command, CommandLine};
 use quorate_core::base::error::Refusal;
 
 /// The system's allocator keeps most of a large store's memory after its deletion, because one
@@ -41,13 +41,13 @@ fn main() -> ExitCode {
     // The kernel would turn a few used pages into whole huge pages, and so take up again the memory
     // that a store has given back. Kernels without huge pages refuse the call.
     let _ = rustix::thread::disable_transparent_huge_pages(true);
-    mapping::exit_on_damage();
+    mmap::exit_on_corruption();
     let parsed = match flags::parse(std::env::args_os().skip(1), std::env::vars_os()) {
         Ok(parsed) => parsed,
-        Err(refusal) => return ending::refuse(&refusal),
+        Err(refusal) => return exit::refuse(&refusal),
     };
     match &parsed.command {
-        Command::Say(text) => say::text(text),
+        Command::Print(text) => console::text(text),
         Command::PrintConfig { json } => serve::print_config(&parsed, *json),
         Command::Serve | Command::Join => serve::main(parsed),
         Command::Ctl(args) => ctl::main(args),
@@ -58,7 +58,7 @@ fn main() -> ExitCode {
         Command::ResetRoot => reset_root::main(&parsed),
         Command::Discovery => discovery::main(&parsed),
         Command::Explain => explain::main(parsed),
-        Command::Replay(what) => replay::main(what),
+        Command::ReplayOptions(options) => replay::main(options),
     }
 }
 
@@ -69,7 +69,7 @@ const EXIT_FAULT: u8 = 70;
 ///
 /// # Errors
 /// An output of the log cannot be opened.
-fn start_log(parsed: &Parsed) -> Result<(), Refusal> {
+fn start_log(parsed: &CommandLine) -> Result<(), Refusal> {
     logging::start(&parsed.settings.logging())?;
     for notice in &parsed.notices {
         tracing::warn!("{notice}");

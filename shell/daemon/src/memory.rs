@@ -8,39 +8,40 @@ use procfs::process::{LimitValue, Process};
 use procfs::{Current as _, Meminfo};
 
 /// Where control groups are mounted.
-const GROUPS: &str = "/sys/fs/cgroup";
+const CGROUP_MOUNT: &str = "/sys/fs/cgroup";
 
 /// Returns the limit in bytes, or `None` if the system does not tell any.
-pub(crate) fn usable() -> Option<u64> {
+pub(crate) fn limit() -> Option<u64> {
     let machine = Meminfo::current().ok().map(|memory| memory.mem_total);
     let groups = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
-    let groups = of_groups(&groups, Path::new(GROUPS));
+    let groups = cgroup_limit(&groups, Path::new(CGROUP_MOUNT));
     let limits = Process::myself().and_then(|process| process.limits()).ok();
-    let own =
+    let rlimits =
         limits.into_iter().flat_map(|limits| [limits.max_address_space, limits.max_data_size]);
-    let own = own.filter_map(|limit| match limit.soft_limit {
+    let rlimits = rlimits.filter_map(|limit| match limit.soft_limit {
         LimitValue::Value(bytes) => Some(bytes),
         LimitValue::Unlimited => None,
     });
-    machine.into_iter().chain(groups).chain(own).min()
+    machine.into_iter().chain(groups).chain(rlimits).min()
 }
 
 /// Whether mapped files count against a limit, as they do under `ulimit -v`.
-pub(crate) fn limits_mappings() -> bool {
+pub(crate) fn is_address_space_limited() -> bool {
     let limits = Process::myself().and_then(|process| process.limits());
     limits.is_ok_and(|limits| matches!(limits.max_address_space.soft_limit, LimitValue::Value(_)))
 }
 
 /// The lowest limit of the control groups that `/proc/self/cgroup` names, and of their ancestors.
 /// In a container the names are often the host's, and only the mount itself exists.
-fn of_groups(named: &str, mount: &Path) -> Option<u64> {
-    let files = named.lines().flat_map(|line| {
+fn cgroup_limit(cgroups: &str, mount: &Path) -> Option<u64> {
+    let files = cgroups.lines().flat_map(|line| {
         let mut fields = line.splitn(3, ':').skip(1);
-        let (kinds, path) = (fields.next().unwrap_or_default(), fields.next().unwrap_or_default());
+        let (controllers, path) =
+            (fields.next().unwrap_or_default(), fields.next().unwrap_or_default());
         // Above `memory.high`, the kernel throttles the process until it seems to hang.
-        let (mount, names): (_, &[&str]) = match kinds {
+        let (mount, names): (_, &[&str]) = match controllers {
             "" => (mount.to_owned(), &["memory.max", "memory.high"]),
-            _ if kinds.split(',').any(|kind| kind == "memory") => {
+            _ if controllers.split(',').any(|name| name == "memory") => {
                 (mount.join("memory"), &["memory.limit_in_bytes"])
             }
             _ => return Vec::new(),
@@ -59,30 +60,30 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_least_limit_of_all_groups_counts() {
+    fn lowest_cgroup_limit_applies() {
         let dir = tempfile::tempdir().expect("a directory");
         let write = |path: &str, content: &str| {
             let file = dir.path().join(path);
             fs::create_dir_all(file.parent().expect("it has one")).expect("a directory is made");
             fs::write(file, content).expect("a file is written");
         };
-        let of = |named: &str| of_groups(named, dir.path());
-        assert_eq!(of("0::/a/b\n"), None);
+        let limit_of = |cgroups: &str| cgroup_limit(cgroups, dir.path());
+        assert_eq!(limit_of("0::/a/b\n"), None);
         write("a/b/memory.max", "max\n");
         write("a/memory.max", "3000\n");
         write("memory.max", "5000\n");
-        assert_eq!(of("0::/a/b\n"), Some(3000));
-        assert_eq!(of("0::/\n"), Some(5000));
-        assert_eq!(of("0::/unseen/outside\n"), Some(5000));
+        assert_eq!(limit_of("0::/a/b\n"), Some(3000));
+        assert_eq!(limit_of("0::/\n"), Some(5000));
+        assert_eq!(limit_of("0::/unseen/outside\n"), Some(5000));
         write("a/b/memory.high", "2500\n");
-        assert_eq!(of("0::/a/b\n"), Some(2500));
+        assert_eq!(limit_of("0::/a/b\n"), Some(2500));
         write("memory/c/memory.limit_in_bytes", "2000\n");
-        assert_eq!(of("3:cpu:/c\n7:hugetlb,memory:/c\n0::/a\n"), Some(2000));
-        assert_eq!(of(""), None);
+        assert_eq!(limit_of("3:cpu:/c\n7:hugetlb,memory:/c\n0::/a\n"), Some(2000));
+        assert_eq!(limit_of(""), None);
     }
 
     #[test]
-    fn this_machine_says_how_much_it_has() {
-        assert!(usable().is_some_and(|bytes| bytes > 1 << 20));
+    fn memory_limit_is_detected_on_this_machine() {
+        assert!(limit().is_some_and(|bytes| bytes > 1 << 20));
     }
 }

@@ -10,59 +10,59 @@ use std::io::{self, ErrorKind};
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 
-use quorate_core::base::disk::{Op, Script};
+use quorate_core::base::disk::{DiskOps, Op};
 use quorate_core::base::error::Refusal;
-use quorate_core::storage::directory::{Content, Making};
+use quorate_core::storage::directory::{DataDirContent, DataDirWriter};
 use quorate_core::storage::disk_state::{ROOT, is_vacant};
-use quorate_core::storage::dump::Dump;
+use quorate_core::storage::dump::StateSnapshot;
 use quorate_core::storage::provenance::Provenance;
 use quorate_core::storage::wal::SEGMENT_BYTES;
 use quorate_ctl::progress::{Progress, Unit};
-use quorate_shell::{Executor, Files as _};
+use quorate_shell::{DiskExecutor, FileOps as _};
 
-use crate::platform::{DataDir, Tokio};
+use crate::platform::{DataDir, TokioPlatform};
 
 /// A data directory to create.
-pub(crate) struct NewDir<'a> {
+pub(crate) struct DataDirBuilder<'a> {
     dir: &'a str,
     /// The directory of its log, if that is separate.
     wal_dir: Option<&'a str>,
     /// Where it is written until it is complete.
     staging: PathBuf,
     /// Whether `staging` is inside `dir`.
-    within: bool,
+    is_nested: bool,
     provenance: Provenance,
 }
 
-impl<'a> NewDir<'a> {
-    /// `doing` names the work, such as `importing`. It is part of the name of the staging
+impl<'a> DataDirBuilder<'a> {
+    /// `operation` names the work, such as `importing`. It is part of the name of the staging
     /// directory.
     ///
     /// # Errors
     /// The directory is not empty, or an earlier attempt was cut off.
-    pub(crate) fn vacant(
+    pub(crate) fn new(
         dir: &'a str,
         wal_dir: Option<&'a str>,
-        doing: &str,
+        operation: &str,
     ) -> Result<Self, Refusal> {
-        let within = Path::new(dir).is_dir();
-        let staging = match within {
-            true => Path::new(dir).join(format!("quorate.{doing}")),
-            false => PathBuf::from(format!("{}.{doing}", dir.trim_end_matches('/'))),
+        let is_nested = Path::new(dir).is_dir();
+        let staging = match is_nested {
+            true => Path::new(dir).join(format!("quorate.{operation}")),
+            false => PathBuf::from(format!("{}.{operation}", dir.trim_end_matches('/'))),
         };
         if staging.exists() {
-            return Err(taken(&staging));
+            return Err(staging_exists(&staging));
         }
-        require_vacant(dir, ("data directory", "-data-dir"))?;
+        require_empty(dir, ("data directory", "-data-dir"))?;
         if let Some(wal_dir) = wal_dir {
-            require_vacant(wal_dir, ("log directory", "-wal-dir"))?;
+            require_empty(wal_dir, ("log directory", "-wal-dir"))?;
         }
-        Ok(Self { dir, wal_dir, staging, within, provenance: Provenance::Current })
+        Ok(Self { dir, wal_dir, staging, is_nested, provenance: Provenance::Current })
     }
 
-    /// The same directory, for data that etcd 3 wrote if `is_of_etcd_3`.
-    pub(crate) fn of_etcd_3(self, is_of_etcd_3: bool) -> Self {
-        let provenance = if is_of_etcd_3 { Provenance::Etcd3 } else { Provenance::Current };
+    /// The same directory, for data that etcd 3 wrote if `is_etcd3`.
+    pub(crate) fn with_etcd3_origin(self, is_etcd3: bool) -> Self {
+        let provenance = if is_etcd3 { Provenance::Etcd3 } else { Provenance::Current };
         Self { provenance, ..self }
     }
 
@@ -72,64 +72,69 @@ impl<'a> NewDir<'a> {
     }
 
     /// Writes the directory, and moves it to its place. If that fails, the staging directory is
-    /// deleted, so that the next attempt finds none. For `state`, see [`Making::with_state`].
+    /// deleted, so that the next attempt finds none. For `state`, see [`DataDirWriter::with_state`].
     ///
     /// # Errors
     /// The disk failed, or another process was faster.
-    pub(crate) fn make(self, content: Content, state: Option<Dump>) -> Result<(), Refusal> {
+    pub(crate) fn create(
+        self,
+        content: DataDirContent,
+        state: Option<StateSnapshot>,
+    ) -> Result<(), Refusal> {
         self.create_staging()?;
-        let made = self
+        let result = self
             .write(content, state)
-            .and_then(|()| self.move_there().map_err(|error| failed(self.dir, &error)));
-        if made.is_err() {
+            .and_then(|()| self.move_into_place().map_err(|error| create_error(self.dir, &error)));
+        if result.is_err() {
             // The first error is the one to report.
             let _ = fs::remove_dir_all(&self.staging);
         }
-        made
+        result
     }
 
     /// Creates the staging directory. It then belongs to this process alone.
     fn create_staging(&self) -> Result<(), Refusal> {
-        let mut above = DataDir::new(parent(&self.staging).to_owned());
-        above.make_dir("").map_err(|error| failed(self.dir, &error.message))?;
+        let mut parent_dir = DataDir::new(parent(&self.staging).to_owned());
+        parent_dir.make_dir("").map_err(|error| create_error(self.dir, &error.message))?;
         let created = DirBuilder::new().mode(0o700).create(&self.staging);
         created.map_err(|error| match error.kind() {
-            ErrorKind::AlreadyExists => taken(&self.staging),
-            _ => failed(self.dir, &error),
+            ErrorKind::AlreadyExists => staging_exists(&self.staging),
+            _ => create_error(self.dir, &error),
         })
     }
 
-    fn write(&self, content: Content, state: Option<Dump>) -> Result<(), Refusal> {
-        let mut announced = state.as_ref().map_or(0, Dump::encoded_len);
-        let files = DataDir::new(self.staging.clone()).with_log(self.wal_dir);
-        let mut executor = Executor::new(files);
-        let mut script = Script::default();
-        let mut making = Making::begin(content, Tokio::random(), SEGMENT_BYTES, &mut script)
-            .with_log_in(self.wal_dir)
-            .with_provenance(self.provenance)
-            .with_state(state);
-        let mut ended = false;
-        let bar = bar("writing", announced);
-        while !ended {
-            let mut dones = Vec::new();
+    fn write(&self, content: DataDirContent, state: Option<StateSnapshot>) -> Result<(), Refusal> {
+        let mut estimate = state.as_ref().map_or(0, StateSnapshot::encoded_len);
+        let files = DataDir::new(self.staging.clone()).with_wal_dir(self.wal_dir);
+        let mut executor = DiskExecutor::new(files);
+        let mut script = DiskOps::default();
+        let mut making =
+            DataDirWriter::begin(content, TokioPlatform::random(), SEGMENT_BYTES, &mut script)
+                .with_log_in(self.wal_dir)
+                .with_provenance(self.provenance)
+                .with_state(state);
+        let mut finished = false;
+        let bar = progress_bar("writing", estimate);
+        while !finished {
+            let mut completions = Vec::new();
             let ops: Vec<Op> = script.drain().collect();
-            let bytes: u64 = ops.iter().map(written).sum();
-            bar.inc_length(bytes.saturating_sub(announced));
-            announced = announced.saturating_sub(bytes);
-            let ops = ops.into_iter().inspect(|op| bar.inc(written(op)));
-            executor.run(ops, &mut |done| dones.push(done));
-            assert!(!dones.is_empty(), "no disk operation is under way");
-            for done in dones {
-                ended |= making.handle(&done, &mut script)?;
+            let bytes: u64 = ops.iter().map(bytes_written).sum();
+            bar.inc_length(bytes.saturating_sub(estimate));
+            estimate = estimate.saturating_sub(bytes);
+            let ops = ops.into_iter().inspect(|op| bar.inc(bytes_written(op)));
+            executor.run(ops, &mut |done| completions.push(done));
+            assert!(!completions.is_empty(), "no disk operation is under way");
+            for done in completions {
+                finished |= making.handle(&done, &mut script)?;
             }
         }
         bar.finish_and_clear();
         Ok(())
     }
 
-    fn move_there(&self) -> io::Result<()> {
+    fn move_into_place(&self) -> io::Result<()> {
         let dir = Path::new(self.dir);
-        if !self.within {
+        if !self.is_nested {
             fs::rename(&self.staging, dir)?;
             return File::open(parent(dir))?.sync_all();
         }
@@ -141,15 +146,15 @@ impl<'a> NewDir<'a> {
 }
 
 /// Refuses a directory that holds more than lock files and what the system puts into each.
-fn require_vacant(dir: &str, (what, flag): (&str, &str)) -> Result<(), Refusal> {
+fn require_empty(dir: &str, (label, flag): (&str, &str)) -> Result<(), Refusal> {
     let listing = DataDir::new(dir.into()).list("").map_err(|error| {
-        Refusal::new(format!("cannot use the {what} {dir}: {}", error.message))
+        Refusal::new(format!("cannot use the {label} {dir}: {}", error.message))
             .hint(format!("nothing was changed; use another {flag}"))
     })?;
     if is_vacant(&listing) {
         return Ok(());
     }
-    Err(Refusal::new(format!("the {what} {dir} is not empty"))
+    Err(Refusal::new(format!("the {label} {dir} is not empty"))
         .hint(format!("nothing was changed; use a {flag} that is empty or does not exist")))
 }
 
@@ -164,12 +169,12 @@ pub(crate) fn nearest_dir(path: &Path) -> &Path {
 }
 
 /// The progress of reading or writing so many bytes.
-pub(crate) fn bar(what: &'static str, bytes: u64) -> Progress {
-    Progress::new(what, Unit::Bytes, bytes)
+pub(crate) fn progress_bar(label: &'static str, bytes: u64) -> Progress {
+    Progress::new(label, Unit::Bytes, bytes)
 }
 
 /// The bytes that an operation writes.
-fn written(op: &Op) -> u64 {
+fn bytes_written(op: &Op) -> u64 {
     match op {
         Op::Write { bytes, .. } => bytes.len() as u64,
         _ => 0,
@@ -177,33 +182,33 @@ fn written(op: &Op) -> u64 {
 }
 
 /// The refusal if the staging directory already exists.
-fn taken(staging: &Path) -> Refusal {
+fn staging_exists(staging: &Path) -> Refusal {
     Refusal::new(format!("{} already exists", staging.display()))
         .hint("an earlier attempt was interrupted, or another one is running")
         .hint("if none is running, delete it and start again")
 }
 
-fn failed(dir: &str, error: &impl Display) -> Refusal {
+fn create_error(dir: &str, error: &impl Display) -> Refusal {
     Refusal::new(format!("cannot create the data directory {dir}: {error}"))
         .hint("it was not created; use another -data-dir")
 }
 
 #[cfg(test)]
 mod tests {
-    use quorate_core::base::id::{ClusterId, LogId, MemberId, Owner};
-    use quorate_core::keyspace::Keyspace;
-    use quorate_core::messages::kv::PutRequest;
+    use quorate_core::base::id::{ClusterId, LogId, LogOwner, MemberId};
+    use quorate_core::proto::kv::PutRequest;
     use quorate_core::raft::{ConfState, HardState, Snapshot};
-    use quorate_core::storage::dump::V3;
+    use quorate_core::state::v3::auth::Users;
+    use quorate_core::state::v3::keyspace::Keyspace;
+    use quorate_core::storage::dump::V3State;
     use quorate_core::storage::snap;
-    use quorate_core::users::Users;
 
     use super::*;
 
-    fn content() -> Content {
+    fn content() -> DataDirContent {
         let last = LogId { term: 1, index: 1 };
-        Content {
-            owner: Owner { member: MemberId(1), cluster: ClusterId(2) },
+        DataDirContent {
+            owner: LogOwner { member: MemberId(1), cluster: ClusterId(2) },
             hard_state: HardState { term: 1, vote: None, commit: 1 },
             snapshot: Some(Snapshot { last, conf: ConfState::default(), data: "{}".into() }),
             entries: Vec::new(),
@@ -211,45 +216,46 @@ mod tests {
     }
 
     #[test]
-    fn a_failed_attempt_can_be_repeated() {
+    fn failed_attempt_can_be_retried() {
         for exists in [false, true] {
-            let above = tempfile::tempdir().unwrap();
-            let dir = above.path().join("infra0");
+            let parent_dir = tempfile::tempdir().unwrap();
+            let dir = parent_dir.path().join("infra0");
             if exists {
                 fs::create_dir(&dir).unwrap();
             }
-            let vacant = || NewDir::vacant(dir.to_str().unwrap(), None, "restoring");
-            let new = vacant().unwrap();
+            let builder = || DataDirBuilder::new(dir.to_str().unwrap(), None, "restoring");
+            let new = builder().unwrap();
             // Another program comes in between.
-            let theirs = dir.join(ROOT).join("theirs");
-            fs::create_dir_all(&theirs).unwrap();
-            let refusal = new.make(content(), None).unwrap_err();
+            let foreign = dir.join(ROOT).join("theirs");
+            fs::create_dir_all(&foreign).unwrap();
+            let refusal = new.create(content(), None).unwrap_err();
             assert!(
                 refusal.message.starts_with("cannot create the data directory "),
                 "{refusal:?}"
             );
-            assert!(theirs.exists());
+            assert!(foreign.exists());
             fs::remove_dir_all(dir.join(ROOT)).unwrap();
-            vacant().unwrap().make(content(), None).unwrap();
+            builder().unwrap().create(content(), None).unwrap();
             assert!(dir.join(ROOT).exists());
-            for left in [above.path(), dir.as_path()] {
-                assert_eq!(fs::read_dir(left).unwrap().count(), 1, "nothing else is left");
+            for path in [parent_dir.path(), dir.as_path()] {
+                assert_eq!(fs::read_dir(path).unwrap().count(), 1, "nothing else is left");
             }
         }
     }
 
     #[test]
-    fn state_of_several_chunks_becomes_the_snapshot() {
+    fn multi_chunk_state_is_written_as_snapshot() {
         let mut keys = Keyspace::new();
         for byte in 0..10 {
             let (key, value) = ("hot".into(), vec![byte; 1 << 20].into());
             keys.put(&PutRequest { key, value, ..PutRequest::default() }).unwrap();
         }
-        let v3 = V3 { keys: keys.image(), users: Users::new().image(), alarms: <_>::default() };
-        let state = Dump { v3: Some(v3), ..Dump::default() };
+        let v3 =
+            V3State { keys: keys.image(), users: Users::new().image(), alarms: <_>::default() };
+        let state = StateSnapshot { v3: Some(v3), ..StateSnapshot::default() };
         let dir = tempfile::tempdir().unwrap();
-        let new = NewDir::vacant(dir.path().to_str().unwrap(), None, "restoring").unwrap();
-        new.make(content(), Some(state.clone())).unwrap();
+        let new = DataDirBuilder::new(dir.path().to_str().unwrap(), None, "restoring").unwrap();
+        new.create(content(), Some(state.clone())).unwrap();
         let file = fs::read_dir(dir.path().join(snap::DIR)).unwrap().next().unwrap().unwrap();
         let (_, snapshot) = snap::decode(&fs::read(file.path()).unwrap().into()).unwrap();
         assert!(snapshot.data == state.encode());

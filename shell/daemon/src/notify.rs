@@ -15,53 +15,54 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, SyncSender, channel, s
 use std::thread;
 use std::time::{Duration, Instant};
 
-use quorate_shell::{Pulse, ReadinessListener};
+use quorate_shell::{LivenessProbe, ReadinessListener};
 use rustix::time::{ClockId, clock_gettime};
 use tracing::warn;
 
 /// The maximum length of a status in bytes. systemd ignores messages of more than 4096.
-const STATUS_MAX: usize = 1024;
+const MAX_STATUS_BYTES: usize = 1024;
 
 /// How often the pulse is checked in each interval of the watchdog. So one late pulse does not get
 /// the member killed.
-const BEATS: u32 = 4;
+const CHECKS_PER_INTERVAL: u32 = 4;
 
 /// How long a stop waits for a manager that does not take messages.
-const STOP_PATIENCE: Duration = Duration::from_millis(500);
+const STOP_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The service manager.
 #[derive(Clone, Debug)]
-pub(crate) struct Manager(Sender<News>);
+pub(crate) struct ServiceManager(Sender<Notification>);
 
 /// A report to the service manager.
 #[derive(Debug)]
-enum News {
+enum Notification {
     /// What the member waits for, or that it serves.
-    Stands(String),
+    Status(String),
     Reloaded,
     /// The process is stopping. The sender hears when the manager has been told.
     Stopping(SyncSender<()>),
 }
 
-impl Manager {
+impl ServiceManager {
     /// Connects to the service manager that the environment names, if there is one. If it has a
     /// watchdog, it gets signs of life as long as `pulse` beats. Without a `pulse` there is no loop
     /// that could hang, and it always gets them.
-    pub(crate) fn from_environment(pulse: Option<Pulse>) -> Option<Self> {
-        let place = std::env::var_os("NOTIFY_SOCKET").filter(|place| !place.is_empty())?;
-        let connected = address(&place).and_then(|to| Ok((UnixDatagram::unbound()?, to)));
+    pub(crate) fn from_environment(pulse: Option<LivenessProbe>) -> Option<Self> {
+        let path = std::env::var_os("NOTIFY_SOCKET").filter(|path| !path.is_empty())?;
+        let connected = address(&path).and_then(|to| Ok((UnixDatagram::unbound()?, to)));
         let (socket, to) = connected
-            .inspect_err(|error| warn!("NOTIFY_SOCKET={}: {error}", place.display()))
+            .inspect_err(|error| warn!("NOTIFY_SOCKET={}: {error}", path.display()))
             .ok()?;
         let number = |variable| std::env::var(variable).ok()?.parse::<u64>().ok();
-        let ours = number("WATCHDOG_PID").is_none_or(|pid| pid == u64::from(process::id()));
-        let interval = number("WATCHDOG_USEC").filter(|usec| ours && *usec > 0);
+        let is_this_process =
+            number("WATCHDOG_PID").is_none_or(|pid| pid == u64::from(process::id()));
+        let interval = number("WATCHDOG_USEC").filter(|usec| is_this_process && *usec > 0);
         let watchdog = interval.map(|usec| (pulse, Duration::from_micros(usec)));
-        let (sender, news) = channel();
+        let (sender, receiver) = channel();
         // Sending blocks while the manager is busy, so it has its own thread.
         thread::spawn(move || {
             let send = |text: &str| socket.send_to_addr(text.as_bytes(), &to).is_ok();
-            pass_on(&news, watchdog.as_ref(), send);
+            forward(&receiver, watchdog.as_ref(), send);
         });
         Some(Self(sender))
     }
@@ -69,81 +70,81 @@ impl Manager {
     /// Returns a listener that reports the state of a node.
     pub(crate) fn listener(&self) -> ReadinessListener {
         let manager = self.clone();
-        Box::new(move |_, words| manager.tell(News::Stands(words.to_owned())))
+        Box::new(move |_, text| manager.send(Notification::Status(text.to_owned())))
     }
 
     /// Reports that the process reads its files again.
     pub(crate) fn reloaded(&self) {
-        self.tell(News::Reloaded);
+        self.send(Notification::Reloaded);
     }
 
     /// Reports that the process is stopping. Waits until that is sent, because the process may end
     /// soon after. A manager that does not listen holds it up only for a moment.
     pub(crate) fn stopping(&self) {
-        let (told, sent) = sync_channel(1);
-        self.tell(News::Stopping(told));
-        let _ = sent.recv_timeout(STOP_PATIENCE);
+        let (ack, sent) = sync_channel(1);
+        self.send(Notification::Stopping(ack));
+        let _ = sent.recv_timeout(STOP_TIMEOUT);
     }
 
-    fn tell(&self, news: News) {
+    fn send(&self, notification: Notification) {
         // The thread ends with the process.
-        let _ = self.0.send(news);
+        let _ = self.0.send(notification);
     }
 }
 
 /// The address of a socket: a path, or an abstract name after `@`.
-fn address(place: &OsStr) -> io::Result<SocketAddr> {
-    match place.as_bytes().strip_prefix(b"@") {
+fn address(path: &OsStr) -> io::Result<SocketAddr> {
+    match path.as_bytes().strip_prefix(b"@") {
         Some(name) => SocketAddr::from_abstract_name(name),
-        None => SocketAddr::from_pathname(place),
+        None => SocketAddr::from_pathname(path),
     }
 }
 
 /// Forwards news until all senders are gone, and signs of life as long as the pulse beats. `send`
 /// returns whether the manager has taken a message.
-fn pass_on(
-    news: &Receiver<News>,
-    watchdog: Option<&(Option<Pulse>, Duration)>,
+fn forward(
+    receiver: &Receiver<Notification>,
+    watchdog: Option<&(Option<LivenessProbe>, Duration)>,
     send: impl Fn(&str) -> bool,
 ) {
     let mut ready = false;
-    let mut next = Instant::now();
+    let mut next_check = Instant::now();
     loop {
-        let heard = match watchdog {
-            None => news.recv().map_err(|_| RecvTimeoutError::Disconnected),
-            Some(_) => news.recv_timeout(next.saturating_duration_since(Instant::now())),
+        let received = match watchdog {
+            None => receiver.recv().map_err(|_| RecvTimeoutError::Disconnected),
+            Some(_) => receiver.recv_timeout(next_check.saturating_duration_since(Instant::now())),
         };
-        match heard {
-            Ok(News::Stands(words)) => {
-                let first = if ready { "" } else { "READY=1\n" };
-                ready |= send(&format!("{first}STATUS={}", status(&words)));
+        match received {
+            Ok(Notification::Status(text)) => {
+                let prefix = if ready { "" } else { "READY=1\n" };
+                ready |= send(&format!("{prefix}STATUS={}", status_line(&text)));
             }
-            Ok(News::Reloaded) if ready => {
+            Ok(Notification::Reloaded) if ready => {
                 send(&format!("RELOADING=1\nMONOTONIC_USEC={}", monotonic_usec()));
                 send("READY=1");
             }
-            Ok(News::Reloaded) => {}
-            Ok(News::Stopping(told)) => {
+            Ok(Notification::Reloaded) => {}
+            Ok(Notification::Stopping(ack)) => {
                 send("STOPPING=1\nSTATUS=stopping");
-                let _ = told.try_send(());
+                let _ = ack.try_send(());
             }
             Err(RecvTimeoutError::Disconnected) => return,
             Err(RecvTimeoutError::Timeout) => {
                 let Some((pulse, interval)) = watchdog else { continue };
-                if pulse.as_ref().is_none_or(Pulse::beats) {
+                if pulse.as_ref().is_none_or(LivenessProbe::is_alive) {
                     send("WATCHDOG=1");
                 }
-                next = Instant::now() + *interval / BEATS;
+                next_check = Instant::now() + *interval / CHECKS_PER_INTERVAL;
             }
         }
     }
 }
 
 /// Puts a status on one line, because each line of a message is an assignment.
-fn status(words: &str) -> String {
-    let mut line: String = words.chars().map(|c| if c.is_control() { ' ' } else { c }).collect();
-    if line.len() > STATUS_MAX {
-        line.truncate(line.floor_char_boundary(STATUS_MAX));
+fn status_line(text: &str) -> String {
+    let mut line: String = text.chars().map(|c| if c.is_control() { ' ' } else { c }).collect();
+    if line.len() > MAX_STATUS_BYTES {
+        line.truncate(line.floor_char_boundary(MAX_STATUS_BYTES));
         line.push('…');
     }
     line
@@ -161,26 +162,26 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_manager_hears_once_that_the_member_is_ready() {
-        let (sender, news) = channel();
-        let (told, sent) = sync_channel(1);
-        for told in [
-            News::Reloaded,
-            News::Stands("waiting for a\nMAINPID=1".to_owned()),
-            News::Stands("serving clients".to_owned()),
-            News::Stopping(told),
+    fn ready_is_sent_only_with_the_first_status() {
+        let (sender, receiver) = channel();
+        let (ack, sent) = sync_channel(1);
+        for notification in [
+            Notification::Reloaded,
+            Notification::Status("waiting for a\nMAINPID=1".to_owned()),
+            Notification::Status("serving clients".to_owned()),
+            Notification::Stopping(ack),
         ] {
-            sender.send(told).unwrap();
+            sender.send(notification).unwrap();
         }
         drop(sender);
-        let heard = RefCell::new(Vec::new());
-        pass_on(&news, None, |text| {
-            heard.borrow_mut().push(text.to_owned());
+        let received = RefCell::new(Vec::new());
+        forward(&receiver, None, |text| {
+            received.borrow_mut().push(text.to_owned());
             true
         });
         assert_eq!(sent.try_recv(), Ok(()), "who stops hears that it was sent");
         assert_eq!(
-            heard.into_inner(),
+            received.into_inner(),
             [
                 "READY=1\nSTATUS=waiting for a MAINPID=1",
                 "STATUS=serving clients",
@@ -190,8 +191,8 @@ mod tests {
     }
 
     #[test]
-    fn a_status_is_one_short_line() {
-        let long = status(&"ä".repeat(5000));
-        assert!(long.len() <= STATUS_MAX + '…'.len_utf8() && long.ends_with('…'));
+    fn long_status_is_truncated() {
+        let long = status_line(&"ä".repeat(5000));
+        assert!(long.len() <= MAX_STATUS_BYTES + '…'.len_utf8() && long.ends_with('…'));
     }
 }

@@ -1,18 +1,18 @@
 //! The real machine: tokio's sockets and timers, the system's clocks, one disk thread.
 
 mod disk;
+mod disk_space;
 mod files;
 mod listener;
-mod looking;
-mod names;
-mod surroundings;
+mod probe;
+mod process_stats;
+mod resolver;
 #[cfg(test)]
 mod tests;
 mod tls;
-mod vitals;
 
-pub(crate) use files::{DataDir, settle_wal_dir, wal_dir_of};
-pub(crate) use tls::{private_key, public_key};
+pub(crate) use files::{DataDir, resolve_wal_dir, separate_wal_dir};
+pub(crate) use tls::{read_private_key, read_public_key};
 
 use std::borrow::Cow;
 use std::future::Future;
@@ -23,14 +23,14 @@ use std::sync::Arc;
 use std::time::{Duration, Instant as StdInstant, SystemTime};
 
 use quorate_core::Config;
-use quorate_core::base::dns::{self, Query};
-use quorate_core::base::time::{Instant, Now, Wall};
-use quorate_core::base::tls::Role;
+use quorate_core::base::dns::{self, DnsQuery};
+use quorate_core::base::time::{Instant, Now, WallTime};
+use quorate_core::base::tls::TlsRole;
 use quorate_core::base::url::{Scheme, Url};
 use quorate_core::config::logging::Level;
-use quorate_core::interface::condition::Surroundings;
-use quorate_core::interface::{Computed, ListenError, Task};
-use quorate_shell::{Dialler, Endpoint, Platform, Reports, Vitals};
+use quorate_core::interface::condition::HostInfo;
+use quorate_core::interface::{ListenError, Task, TaskResult};
+use quorate_shell::{Dialer, DiskReporter, Endpoint, Platform, ProcessStats};
 use tokio::net::TcpStream;
 use tokio::runtime::Handle;
 use tokio::time::{Sleep, timeout};
@@ -38,81 +38,82 @@ use tracing::{Instrument as _, Span};
 
 use crate::logging;
 use disk::DiskThread;
-use listener::{Bound, Places};
-use names::Names;
-use tls::{Incoming, Stream, Tls};
+use listener::{BoundListener, ListenerSet};
+use resolver::DnsResolver;
+use tls::{IncomingConnection, MaybeTlsStream, TlsManager};
 
 /// How long a member has to show its certificate.
 const CERTIFICATE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The pause before each piece of a snapshot. Without it, a snapshot takes a whole processor, which
 /// triples the p99.9 of writes on two cores. The core makes the pieces larger if they fall behind.
-const BETWEEN_PIECES: Duration = Duration::from_millis(3);
+const SNAPSHOT_CHUNK_DELAY: Duration = Duration::from_millis(3);
 
 /// The machine as one member sees it.
 #[derive(Clone, Debug)]
-pub(crate) struct Tokio {
+pub(crate) struct TokioPlatform {
     runtime: Handle,
     data_dir: Arc<PathBuf>,
     wal_dir: Option<Arc<str>>,
-    tls: Arc<Tls>,
-    names: Names,
-    dialler: Dialler,
-    listening: Places,
+    tls: Arc<TlsManager>,
+    resolver: DnsResolver,
+    dialler: Dialer,
+    listeners: ListenerSet,
     origin: StdInstant,
     span: Option<Span>,
     /// Whether no port is bound and no directory is locked.
-    only_looks: bool,
+    is_dry_run: bool,
 }
 
-impl Tokio {
+impl TokioPlatform {
     /// `span` marks the log lines of this member, if several share a process.
     pub(crate) fn new(runtime: Handle, config: &Config, span: Option<Span>) -> Self {
         let data_dir = Arc::new(PathBuf::from(&config.data_dir));
         let wal_dir = config.storage.wal_dir.as_deref().map(Arc::from);
-        let (tls, names) = (Arc::new(Tls::new(config)), Names::new(config.resolver));
-        let (dialler, listening, origin) =
-            (Dialler::default(), Places::default(), StdInstant::now());
-        let only_looks = false;
+        let (tls, resolver) =
+            (Arc::new(TlsManager::new(config)), DnsResolver::new(config.resolver));
+        let (dialler, listeners, origin) =
+            (Dialer::default(), ListenerSet::default(), StdInstant::now());
+        let is_dry_run = false;
         Self {
             runtime,
             data_dir,
             wal_dir,
             tls,
-            names,
+            resolver,
             dialler,
-            listening,
+            listeners,
             origin,
             span,
-            only_looks,
+            is_dry_run,
         }
     }
 
     /// Binds no port and locks no directory, and only finds out whether that would work.
-    pub(crate) fn only_looking(self) -> Self {
-        Self { listening: Places::only_looking(), only_looks: true, ..self }
+    pub(crate) fn dry_run(self) -> Self {
+        Self { listeners: ListenerSet::dry_run(), is_dry_run: true, ..self }
     }
 
     /// The certificate of the member at a peer URL, in words. `None` if it has none, or refuses the
     /// connection.
     pub(crate) async fn certificate_at(&self, url: &str) -> Option<String> {
         let url = Url::parse(url).ok().filter(|url| url.scheme() == Scheme::Https)?;
-        let to = Endpoint::of(&url, Role::Peer);
+        let to = Endpoint::of(&url, TlsRole::Peer);
         self.connect(&to, CERTIFICATE_TIMEOUT).await.ok()?.certificate()
     }
 
     /// Connects to the first address of `to` that answers.
-    async fn reach(&self, to: &Endpoint, within: Duration) -> io::Result<TcpStream> {
+    async fn connect_tcp(&self, to: &Endpoint, limit: Duration) -> io::Result<TcpStream> {
         let Endpoint { host, port, .. } = to;
-        let begun = StdInstant::now();
-        let places = match timeout(within, self.names.places(host, *port)).await {
-            Ok(places) => places.map_err(|cause| format!("cannot resolve {host}: {cause}")),
+        let started = StdInstant::now();
+        let addresses = match timeout(limit, self.resolver.lookup_host(host, *port)).await {
+            Ok(addresses) => addresses.map_err(|cause| format!("cannot resolve {host}: {cause}")),
             Err(_) => Err(format!("cannot resolve {host}: no answer from the name server")),
         };
-        let places = places.map_err(io::Error::other)?;
-        let left = within.saturating_sub(begun.elapsed());
-        let attempt = async |place| listener::configure(TcpStream::connect(place).await?);
-        self.dialler.connect(self, (host, places), left, attempt).await
+        let addresses = addresses.map_err(io::Error::other)?;
+        let remaining = limit.saturating_sub(started.elapsed());
+        let attempt = async |address| listener::configure(TcpStream::connect(address).await?);
+        self.dialler.connect(self, (host, addresses), remaining, attempt).await
     }
 
     /// Random bytes from the system.
@@ -128,20 +129,20 @@ impl Tokio {
     }
 }
 
-async fn in_time<T>(
-    within: Duration,
+async fn with_timeout<T>(
+    limit: Duration,
     connecting: impl Future<Output = io::Result<T>>,
 ) -> io::Result<T> {
-    match timeout(within, connecting).await {
+    match timeout(limit, connecting).await {
         Ok(connected) => connected,
         Err(_) => Err(io::Error::new(io::ErrorKind::TimedOut, "connection timed out")),
     }
 }
 
-impl Platform for Tokio {
-    type Stream = Stream;
-    type Pending = Incoming;
-    type Listener = Bound;
+impl Platform for TokioPlatform {
+    type Stream = MaybeTlsStream;
+    type Pending = IncomingConnection;
+    type Listener = BoundListener;
     type Sleep = Sleep;
     type Disk = DiskThread;
 
@@ -154,9 +155,9 @@ impl Platform for Tokio {
         Instant::from_nanos(u64::try_from(elapsed).unwrap_or(u64::MAX))
     }
 
-    fn wall(&self) -> Wall {
+    fn wall(&self) -> WallTime {
         let elapsed = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
-        Wall::from_unix_nanos(i64::try_from(elapsed.as_nanos()).unwrap_or(i64::MAX))
+        WallTime::from_unix_nanos(i64::try_from(elapsed.as_nanos()).unwrap_or(i64::MAX))
     }
 
     fn sleep(&self, duration: Duration) -> Sleep {
@@ -170,46 +171,51 @@ impl Platform for Tokio {
         }
     }
 
-    async fn bind(&self, url: &Url, role: Role) -> Result<Vec<Bound>, ListenError> {
-        self.tls.prepare().map_err(ListenError::Certificate)?;
+    async fn bind(&self, url: &Url, role: TlsRole) -> Result<Vec<BoundListener>, ListenError> {
+        self.tls.ensure_loaded().map_err(ListenError::Certificate)?;
         let addresses = if url.is_unspecified() {
-            vec![listener::everywhere(url)]
+            vec![listener::wildcard_address(url)]
         } else {
-            let found = self.names.places(url.host(), url.port()).await;
+            let resolved = self.resolver.lookup_host(url.host(), url.port()).await;
             let unknown = |cause| format!("listen {url}: cannot resolve {}: {cause}", url.host());
-            found.map_err(|cause| ListenError::Address(unknown(cause)))?
+            resolved.map_err(|cause| ListenError::Address(unknown(cause)))?
         };
-        self.listening.bind((url, role), &addresses, &self.tls)
+        self.listeners.bind((url, role), &addresses, &self.tls)
     }
 
-    async fn connect(&self, to: &Endpoint, within: Duration) -> io::Result<Stream> {
-        let begun = StdInstant::now();
-        let stream = self.reach(to, within).await?;
+    async fn connect(&self, to: &Endpoint, limit: Duration) -> io::Result<MaybeTlsStream> {
+        let started = StdInstant::now();
+        let stream = self.connect_tcp(to, limit).await?;
         match to.scheme {
-            Scheme::Http => Ok(Stream::plain(stream)),
+            Scheme::Http => Ok(MaybeTlsStream::plain(stream)),
             Scheme::Https => {
-                let left = within.saturating_sub(begun.elapsed());
-                in_time(left, self.tls.connect(to.role, &to.host, stream)).await
+                let remaining = limit.saturating_sub(started.elapsed());
+                with_timeout(remaining, self.tls.connect(to.role, &to.host, stream)).await
             }
         }
     }
 
-    async fn secure(&self, stream: Stream, to: &Endpoint, within: Duration) -> io::Result<Stream> {
+    async fn secure(
+        &self,
+        stream: MaybeTlsStream,
+        to: &Endpoint,
+        limit: Duration,
+    ) -> io::Result<MaybeTlsStream> {
         let stream = stream.into_plain()?;
-        in_time(within, self.tls.connect(to.role, &to.host, stream)).await
+        with_timeout(limit, self.tls.connect(to.role, &to.host, stream)).await
     }
 
-    async fn resolve(&self, query: Query) -> dns::Answer {
-        self.names.ask(query).await
+    async fn resolve(&self, query: DnsQuery) -> dns::DnsResult {
+        self.resolver.resolve(query).await
     }
 
     fn entropy(&self) -> [u8; 32] {
         Self::random()
     }
 
-    async fn compute(&self, task: Task) -> Computed {
+    async fn compute(&self, task: Task) -> TaskResult {
         if matches!(task, Task::EncodePiece { .. }) {
-            self.sleep(BETWEEN_PIECES).await;
+            self.sleep(SNAPSHOT_CHUNK_DELAY).await;
         }
         self.run_blocking(|| task.run()).await
     }
@@ -218,9 +224,9 @@ impl Platform for Tokio {
         &self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Pin<Box<dyn Future<Output = T> + Send>> {
-        let running = self.runtime.spawn_blocking(work);
+        let handle = self.runtime.spawn_blocking(work);
         Box::pin(async {
-            match running.await {
+            match handle.await {
                 Ok(result) => result,
                 // The work has panicked, which is a bug. Standard error has the message.
                 Err(_) => std::future::pending().await,
@@ -228,26 +234,23 @@ impl Platform for Tokio {
         })
     }
 
-    fn vitals(&self) -> Option<Vitals> {
-        vitals::vitals()
+    fn vitals(&self) -> Option<ProcessStats> {
+        process_stats::read()
     }
 
-    async fn surroundings(&self) -> Surroundings {
+    async fn surroundings(&self) -> HostInfo {
         let dirs = [Some(self.data_dir.to_string_lossy()), self.wal_dir.as_deref().map(Cow::from)];
         let dirs = dirs.into_iter().flatten().map(Cow::into_owned).collect();
-        Surroundings {
-            disks: surroundings::disks(dirs).await,
-            certificates: self.tls.certificates(),
-        }
+        HostInfo { disks: disk_space::disks(dirs).await, certificates: self.tls.certificates() }
     }
 
     fn log_at(&self, level: Level) {
-        logging::set(level);
+        logging::set_level(level);
     }
 
-    fn disk(&self, reports: Reports) -> DiskThread {
+    fn disk(&self, reports: DiskReporter) -> DiskThread {
         let data_dir = DataDir::new(self.data_dir.as_path().into());
-        let data_dir = data_dir.with_log(self.wal_dir.as_deref()).only_looking(self.only_looks);
+        let data_dir = data_dir.with_wal_dir(self.wal_dir.as_deref()).dry_run(self.is_dry_run);
         DiskThread::start(data_dir, reports, self.span.clone())
     }
 }

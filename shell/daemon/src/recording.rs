@@ -12,44 +12,44 @@ use std::time::Duration;
 use quorate_core::base::note::Note;
 use quorate_core::base::time::{Instant, Now};
 use quorate_core::base::timer::Timer;
-use quorate_core::base::transfer::Direction;
-use quorate_core::config::{Config, Recording};
+use quorate_core::base::transfer::TransferDirection;
+use quorate_core::config::{Config, RecordingConfig};
 use quorate_core::interface::{Input, Output};
 use quorate_core::node::Node;
-use quorate_core::recording::{Head, MemberCopy, Tape, Veil};
-use quorate_shell::Machine;
+use quorate_core::tools::recording::{MemberCopy, Recorder, RecordingHeader, Redactor};
+use quorate_shell::StateMachine;
 use tracing::{info, warn};
 
-use files::Files;
+use files::RecordingWriter;
 
 use crate::memory;
-use crate::platform::Tokio;
+use crate::platform::TokioPlatform;
 
 pub(crate) use files::{SUFFIX, list};
 
 /// Where a member is recorded if no flag says it, in its data directory.
-const DIR: &str = "quorate/recording";
+const DEFAULT_DIR: &str = "quorate/recording";
 
 /// Events are passed on to the other thread once they have this many bytes, or after this time.
-const PART: usize = 256 << 10;
-const PAUSE: Duration = Duration::from_millis(100);
+const FLUSH_BYTES: usize = 256 << 10;
+const FLUSH_INTERVAL: Duration = Duration::from_millis(100);
 
 /// A new file begins after this part of all that a recording may take.
-const FILES: u64 = 4;
+const FILE_COUNT: u64 = 4;
 
 /// The largest state that a file can begin with. A frame holds less than 4 GiB, and an encoded state
 /// can be larger than its estimate.
-const STATE_MAX: u64 = 1 << 30;
+const MAX_STATE_BYTES: u64 = 1 << 30;
 
 /// The state may take the memory divided by this. Its copies take up to five times its size as it is
 /// written, and the member needs the rest.
-const MEMORY_PER_STATE: u64 = 10;
+const STATE_MEMORY_DIVISOR: u64 = 10;
 
 /// Switches a recording on and off.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Switch(Arc<AtomicBool>);
+pub(crate) struct RecordingToggle(Arc<AtomicBool>);
 
-impl Switch {
+impl RecordingToggle {
     /// Switches it on if it was off, and off if it was on.
     pub(crate) fn toggle(&self) {
         self.0.fetch_not(Ordering::Relaxed);
@@ -66,31 +66,31 @@ impl Switch {
 
 /// A member, and its recording if there is one.
 #[derive(Debug)]
-pub(crate) struct Recorded {
+pub(crate) struct RecordedNode {
     node: Node,
-    switch: Switch,
+    switch: RecordingToggle,
     name: String,
     dir: PathBuf,
     /// The most that the recording may take, in bytes.
     limit: u64,
     /// The largest state that can be recorded, in bytes.
     state_limit: u64,
-    veil: Veil,
-    files: Option<Files>,
+    redactor: Redactor,
+    files: Option<RecordingWriter>,
     /// Writes down what happens. `None` while nothing is recorded, or until the files have caught up.
-    tape: Option<Tape>,
+    tape: Option<Recorder>,
     /// How many bytes the current file has got, besides its beginning.
     written: u64,
-    passed_on: Instant,
+    last_flush: Instant,
 }
 
-impl Recorded {
-    pub(crate) fn new(node: Node, config: &Config, recording: &Recording) -> Self {
+impl RecordedNode {
+    pub(crate) fn new(node: Node, config: &Config, recording: &RecordingConfig) -> Self {
         let dir = match &recording.dir {
             Some(dir) => PathBuf::from(dir),
-            None => Path::new(&config.data_dir).join(DIR),
+            None => Path::new(&config.data_dir).join(DEFAULT_DIR),
         };
-        let switch = Switch::default();
+        let switch = RecordingToggle::default();
         switch.set(recording.dir.is_some());
         Self {
             node,
@@ -98,17 +98,17 @@ impl Recorded {
             name: config.name.clone(),
             dir,
             limit: recording.bytes,
-            state_limit: state_limit(memory::usable()),
-            veil: Veil::new(Tokio::random(), !recording.values),
+            state_limit: state_limit(memory::limit()),
+            redactor: Redactor::new(TokioPlatform::random(), !recording.values),
             files: None,
             tape: None,
             written: 0,
-            passed_on: Instant::default(),
+            last_flush: Instant::default(),
         }
     }
 
     /// The switch of the recording.
-    pub(crate) fn switch(&self) -> Switch {
+    pub(crate) fn switch(&self) -> RecordingToggle {
         self.switch.clone()
     }
 
@@ -123,20 +123,20 @@ impl Recorded {
                 if let Some(copy) = self.copy()
                     && self.open()
                 {
-                    self.begin(now, copy, false);
+                    self.begin_file(now, copy, false);
                 }
             }
             (Some(_), false) => {
-                self.pass_on(now);
+                self.flush(now);
                 (self.tape, self.files) = (None, None);
                 info!("the recording in {} has ended", self.dir.display());
             }
-            (Some(files), true) if files.have_failed() => {
+            (Some(files), true) if files.has_failed() => {
                 // The reason was logged.
                 self.switch.set(false);
                 (self.tape, self.files) = (None, None);
             }
-            (Some(_), true) => self.go_on(now),
+            (Some(_), true) => self.advance(now),
         }
     }
 
@@ -144,11 +144,11 @@ impl Recorded {
     /// switched off.
     fn copy(&self) -> Option<MemberCopy> {
         let copy = self.node.copy()?;
-        self.admits(copy.bytes()).then_some(copy)
+        self.check_size(copy.bytes()).then_some(copy)
     }
 
     /// Whether a state of this size can be recorded. If not, the recording is switched off.
-    fn admits(&self, bytes: u64) -> bool {
+    fn check_size(&self, bytes: u64) -> bool {
         let limit = self.state_limit;
         if bytes <= limit {
             return true;
@@ -165,7 +165,7 @@ impl Recorded {
 
     /// Opens the directory. Returns whether it can be written.
     fn open(&mut self) -> bool {
-        match Files::open(&self.dir, self.limit, self.veil.clone()) {
+        match RecordingWriter::open(&self.dir, self.limit, self.redactor.clone()) {
             Ok(files) => {
                 info!("recording this member in {}; SIGUSR1 ends it", self.dir.display());
                 self.files = Some(files);
@@ -179,23 +179,25 @@ impl Recorded {
         }
     }
 
-    fn go_on(&mut self, now: Now) {
+    fn advance(&mut self, now: Now) {
         let Some(files) = &self.files else { return };
         match &self.tape {
             Some(tape) => {
-                if tape.waiting() >= PART || now.mono.since(self.passed_on) >= PAUSE {
-                    self.pass_on(now);
+                if tape.waiting() >= FLUSH_BYTES
+                    || now.mono.since(self.last_flush) >= FLUSH_INTERVAL
+                {
+                    self.flush(now);
                 }
-                if self.written >= self.limit / FILES
+                if self.written >= self.limit / FILE_COUNT
                     && let Some(copy) = self.copy()
                 {
-                    self.pass_on(now);
-                    self.begin(now, copy, true);
+                    self.flush(now);
+                    self.begin_file(now, copy, true);
                 }
             }
-            None if files.are_idle() => {
+            None if files.is_idle() => {
                 if let Some(copy) = self.copy() {
-                    self.begin(now, copy, false);
+                    self.begin_file(now, copy, false);
                 }
             }
             None => {}
@@ -203,24 +205,24 @@ impl Recorded {
     }
 
     /// Begins a file.
-    fn begin(&mut self, now: Now, copy: MemberCopy, continues: bool) {
-        let head = Head {
+    fn begin_file(&mut self, now: Now, copy: MemberCopy, continues: bool) {
+        let head = RecordingHeader {
             release: env!("CARGO_PKG_VERSION").to_owned(),
             name: self.name.clone(),
             owner: copy.owner(),
             began: now,
-            hides_values: self.veil.hides_values(),
+            hides_values: self.redactor.hides_values(),
             continues,
         };
-        self.tape = Some(Tape::begin(head, copy, self.veil.clone()));
+        self.tape = Some(Recorder::begin(head, copy, self.redactor.clone()));
         self.written = 0;
-        self.pass_on(now);
+        self.flush(now);
     }
 
     /// Passes on what was written down.
-    fn pass_on(&mut self, now: Now) {
+    fn flush(&mut self, now: Now) {
         let (Some(tape), Some(files)) = (&mut self.tape, &self.files) else { return };
-        self.passed_on = now.mono;
+        self.last_flush = now.mono;
         self.written += tape.waiting() as u64;
         if !files.write(tape.take()) {
             warn!("the recording has a gap, because its disk is too slow");
@@ -233,7 +235,9 @@ impl Recorded {
 const fn incoming_bytes(output: &Output) -> Option<u64> {
     match output {
         Output::Note(Note::CheckpointTransfer {
-            direction: Direction::Receiving, status, ..
+            direction: TransferDirection::Receiving,
+            status,
+            ..
         }) => Some(status.total),
         _ => None,
     }
@@ -241,12 +245,12 @@ const fn incoming_bytes(output: &Output) -> Option<u64> {
 
 /// The largest state that can be recorded if this process may use `memory` bytes.
 fn state_limit(memory: Option<u64>) -> u64 {
-    memory.map_or(STATE_MAX, |memory| STATE_MAX.min(memory / MEMORY_PER_STATE))
+    memory.map_or(MAX_STATE_BYTES, |memory| MAX_STATE_BYTES.min(memory / STATE_MEMORY_DIVISOR))
 }
 
-impl Machine for Recorded {
+impl StateMachine for RecordedNode {
     fn handle(&mut self, now: Now, input: Input, out: &mut Vec<Output>) {
-        let woken = matches!(input, Input::Wake);
+        let is_wake = matches!(input, Input::Wake);
         let before = out.len();
         if let Some(tape) = &mut self.tape {
             tape.input(now, &input);
@@ -256,7 +260,7 @@ impl Machine for Recorded {
             tape.outputs(&out[before..]);
             // The recording would get a copy of the state that the member is about to fetch.
             if let Some(bytes) = out[before..].iter().find_map(incoming_bytes) {
-                self.admits(bytes);
+                self.check_size(bytes);
             }
         } else if self.switch.is_on()
             && out[before..].iter().any(|output| matches!(output, Output::Route(_)))
@@ -264,7 +268,7 @@ impl Machine for Recorded {
             warn!("a proxy cannot be recorded");
             self.switch.set(false);
         }
-        if woken {
+        if is_wake {
             self.end_turn(now);
         }
     }
@@ -274,7 +278,7 @@ impl Machine for Recorded {
     }
 }
 
-impl Drop for Recorded {
+impl Drop for RecordedNode {
     /// Writes the rest, also if the member has panicked: its last input may show why.
     fn drop(&mut self) {
         if let (Some(mut tape), Some(files)) = (self.tape.take(), &self.files) {

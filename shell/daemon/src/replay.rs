@@ -1,29 +1,31 @@
 //! `quorate replay`: runs recorded members again, and shows what they did.
 
-mod drawing;
+mod timeline;
 
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use quorate_core::base::error::Refusal;
-use quorate_core::base::member::named;
+use quorate_core::base::member::display_name;
 use quorate_core::base::time::rfc3339::{self, Rfc3339};
 use quorate_core::interface::Output;
 use quorate_core::node::Inspection;
-use quorate_core::recording::{Difference, Event, Head, Recording, Unreadable};
-use quorate_shell::log::Narrator;
+use quorate_core::tools::recording::{
+    Divergence, RecordedEvent, Recording, RecordingError, RecordingHeader,
+};
+use quorate_shell::log::OutputLogger;
 use tracing::level_filters::LevelFilter;
 
-use crate::ending::refuse;
-use crate::flags::Replay;
-use crate::logging::Kept;
-use crate::{EXIT_FAULT, logging, recording, say};
-use drawing::Drawing;
+use crate::exit::refuse;
+use crate::flags::ReplayOptions;
+use crate::logging::CapturedLog;
+use crate::{EXIT_FAULT, console, logging, recording};
+use timeline::TimelineBuilder;
 
 /// Where a replay stops.
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Until {
+enum StopCondition {
     /// Before the input with this number, counted from 1.
     Input(u64),
     /// At this time, in Unix nanoseconds.
@@ -32,7 +34,7 @@ enum Until {
     Text(String),
 }
 
-impl Until {
+impl StopCondition {
     fn parse(text: &str) -> Self {
         if let Ok(number) = text.parse() {
             return Self::Input(number);
@@ -42,47 +44,49 @@ impl Until {
 }
 
 /// Why a replay has ended early.
-enum Stopped {
+enum ReplayStop {
     /// It has come to where it was to stop.
     Reached,
     /// It cannot be read.
     Refused(Refusal),
     /// It did something else than the member.
-    Differs(Difference),
+    Diverged(Divergence),
 }
 
-pub(crate) fn main(what: &Replay) -> ExitCode {
-    let log = logging::keep_from(LevelFilter::DEBUG);
-    let until = what.until.as_deref().map(Until::parse);
-    let mut drawing = what.timeline.is_some().then(Drawing::default);
+pub(crate) fn main(options: &ReplayOptions) -> ExitCode {
+    let log = logging::capture_from(LevelFilter::DEBUG);
+    let until = options.until.as_deref().map(StopCondition::parse);
+    let mut timeline = options.timeline.is_some().then(TimelineBuilder::default);
     let mut status = ExitCode::SUCCESS;
-    for dir in &what.dirs {
-        let mut player = Player { log: &log, until: until.as_ref(), running: None };
+    for dir in &options.dirs {
+        let mut player = Player { log: &log, until: until.as_ref(), session: None };
         let stopped = files(Path::new(dir))
-            .map_err(Stopped::Refused)
-            .and_then(|files| files.iter().try_for_each(|file| player.play(file, &mut drawing)));
-        player.end(what.state);
+            .map_err(ReplayStop::Refused)
+            .and_then(|files| files.iter().try_for_each(|file| player.play(file, &mut timeline)));
+        player.finish(options.state);
         match stopped {
-            Err(Stopped::Reached) => {}
+            Err(ReplayStop::Reached) => {}
             Ok(()) => {
-                if let Some(until) = &what.until {
-                    say::error(format_args!("quorate: {dir} ends before it comes to {until:?}"));
+                if let Some(until) = &options.until {
+                    console::error(format_args!(
+                        "quorate: {dir} ends before it comes to {until:?}"
+                    ));
                 }
             }
-            Err(Stopped::Refused(refusal)) => return refuse(&refusal),
-            Err(Stopped::Differs(difference)) => {
-                say::error(format_args!(
+            Err(ReplayStop::Refused(refusal)) => return refuse(&refusal),
+            Err(ReplayStop::Diverged(difference)) => {
+                console::error(format_args!(
                     "quorate: the replay differs from the recording: {difference}"
                 ));
-                say::error(
+                console::error(
                     "  hint: this is a bug in quorate; please report it, with the recording",
                 );
                 status = ExitCode::from(EXIT_FAULT);
             }
         }
     }
-    if let (Some(drawing), Some(path)) = (drawing, &what.timeline)
-        && let Err(cause) = fs::write(path, drawing.html())
+    if let (Some(timeline), Some(path)) = (timeline, &options.timeline)
+        && let Err(cause) = fs::write(path, timeline.html())
     {
         return refuse(&Refusal::new(format!("cannot write the timeline to {path}: {cause}")));
     }
@@ -90,15 +94,15 @@ pub(crate) fn main(what: &Replay) -> ExitCode {
 }
 
 /// The files of a recording, which may also be named one by one.
-fn files(place: &Path) -> Result<Vec<PathBuf>, Refusal> {
-    if place.is_file() {
-        return Ok(vec![place.into()]);
+fn files(path: &Path) -> Result<Vec<PathBuf>, Refusal> {
+    if path.is_file() {
+        return Ok(vec![path.into()]);
     }
-    let files = recording::list(place).map_err(|cause| {
-        Refusal::new(format!("cannot read the recording in {}: {cause}", place.display()))
+    let files = recording::list(path).map_err(|cause| {
+        Refusal::new(format!("cannot read the recording in {}: {cause}", path.display()))
     })?;
     if files.is_empty() {
-        return Err(Refusal::new(format!("{} has no recording", place.display())).hint(format!(
+        return Err(Refusal::new(format!("{} has no recording", path.display())).hint(format!(
             "the files of a recording end with {}; a member records if it has -record, or gets \
              SIGUSR1",
             recording::SUFFIX
@@ -109,64 +113,72 @@ fn files(place: &Path) -> Result<Vec<PathBuf>, Refusal> {
 
 /// Replays the files of one member.
 struct Player<'a> {
-    log: &'a Kept,
-    until: Option<&'a Until>,
-    running: Option<Running>,
+    log: &'a CapturedLog,
+    until: Option<&'a StopCondition>,
+    session: Option<ReplaySession>,
 }
 
 /// A member that is being replayed.
-struct Running {
-    replay: quorate_core::recording::Replay,
-    head: Head,
-    narrator: Narrator,
+struct ReplaySession {
+    replay: quorate_core::tools::recording::Replayer,
+    head: RecordingHeader,
+    narrator: OutputLogger,
 }
 
 impl Player<'_> {
-    fn play(&mut self, path: &Path, drawing: &mut Option<Drawing>) -> Result<(), Stopped> {
+    fn play(
+        &mut self,
+        path: &Path,
+        timeline: &mut Option<TimelineBuilder>,
+    ) -> Result<(), ReplayStop> {
         let refused = |cause: &dyn std::fmt::Display| {
-            Stopped::Refused(Refusal::new(format!("cannot replay {}: {cause}", path.display())))
+            ReplayStop::Refused(Refusal::new(format!("cannot replay {}: {cause}", path.display())))
         };
         let file = fs::read(path).map_err(|cause| refused(&cause))?;
         let recording = match Recording::read(file.into(), env!("CARGO_PKG_VERSION")) {
             // The process has ended, or the disk was full, just when the file began.
-            Err(error @ Unreadable::Short) => {
-                say::line(format_args!("{}: {error}", path.display()));
-                self.running = None;
+            Err(error @ RecordingError::Short) => {
+                console::line(format_args!("{}: {error}", path.display()));
+                self.session = None;
                 return Ok(());
             }
             read => read.map_err(|error| refused(&error))?,
         };
-        match &mut self.running {
-            Some(running) if recording.head.continues => {
-                running.replay.go_on(&recording).map_err(Stopped::Differs)?;
+        match &mut self.session {
+            Some(session) if recording.head.continues => {
+                session.replay.resume(&recording).map_err(ReplayStop::Diverged)?;
             }
             _ => {
-                self.end(false);
-                let running = Running::begin(&recording).map_err(|error| refused(&error))?;
-                if let Some(drawing) = drawing {
-                    drawing.begin(&running.head, running.replay.node());
+                self.finish(false);
+                let session = ReplaySession::begin(&recording).map_err(|error| refused(&error))?;
+                if let Some(timeline) = timeline {
+                    timeline.begin(&session.head, session.replay.node());
                 }
-                self.running = Some(running);
+                self.session = Some(session);
             }
         }
-        let Some(running) = &mut self.running else { return Ok(()) };
+        let Some(session) = &mut self.session else { return Ok(()) };
         for event in recording.events() {
             let event = event.map_err(|error| refused(&error))?;
-            running.play(event, self.log, self.until, drawing)?;
+            session.play(event, self.log, self.until, timeline)?;
         }
         if recording.cut > 0 {
-            say::line(format_args!("{} ends with an incomplete part", path.display()));
+            console::line(format_args!("{} ends with an incomplete part", path.display()));
         }
         Ok(())
     }
 
     /// Says how the replay has ended.
-    fn end(&mut self, state: bool) {
-        let Some(Running { replay, .. }) = self.running.take() else { return };
-        say::line(format_args!("replayed {} inputs in {} turns", replay.inputs(), replay.turns()));
+    fn finish(&mut self, state: bool) {
+        let Some(ReplaySession { replay, .. }) = self.session.take() else { return };
+        console::line(format_args!(
+            "replayed {} inputs in {} turns",
+            replay.inputs(),
+            replay.turns()
+        ));
         let Some(Inspection { raft, cluster, ready, .. }) = replay.node().inspect() else { return };
-        let leader = raft.leader().map_or_else(|| "none".to_owned(), |id| cluster.who(id));
-        say::line(format_args!(
+        let leader = raft.leader().map_or_else(|| "none".to_owned(), |id| cluster.display_name(id));
+        console::line(format_args!(
             "term {}, leader {leader}, committed {}, applied {}, {}",
             raft.term(),
             raft.commit(),
@@ -174,60 +186,62 @@ impl Player<'_> {
             if ready { "ready" } else { "not ready" }
         ));
         if state {
-            say::line(format_args!("{:#?}", replay.node()));
+            console::line(format_args!("{:#?}", replay.node()));
         }
     }
 }
 
-impl Running {
-    fn begin(recording: &Recording) -> Result<Self, Unreadable> {
-        let replay = quorate_core::recording::Replay::begin(recording)?;
+impl ReplaySession {
+    fn begin(recording: &Recording) -> Result<Self, RecordingError> {
+        let replay = quorate_core::tools::recording::Replayer::begin(recording)?;
         let head = recording.head.clone();
         let values = if head.hides_values { ", without values" } else { "" };
-        say::line(format_args!(
+        console::line(format_args!(
             "{} member {} of cluster {}{values}",
             Rfc3339(head.began.wall.unix_nanos()),
-            named(&head.name, head.owner.member),
+            display_name(&head.name, head.owner.member),
             head.owner.cluster
         ));
-        Ok(Self { replay, narrator: Narrator::new(head.name.clone()), head })
+        Ok(Self { replay, narrator: OutputLogger::new(head.name.clone()), head })
     }
 
     fn play(
         &mut self,
-        event: Event,
-        log: &Kept,
-        until: Option<&Until>,
-        drawing: &mut Option<Drawing>,
-    ) -> Result<(), Stopped> {
+        event: RecordedEvent,
+        log: &CapturedLog,
+        until: Option<&StopCondition>,
+        timeline: &mut Option<TimelineBuilder>,
+    ) -> Result<(), ReplayStop> {
         let next = self.replay.inputs() + 1;
         let is_reached = match (&event, until) {
-            (Event::Input(_), Some(Until::Input(number))) => next >= *number,
-            (Event::Time(now), Some(Until::Time(time))) => now.wall.unix_nanos() >= *time,
+            (RecordedEvent::Input(_), Some(StopCondition::Input(number))) => next >= *number,
+            (RecordedEvent::Time(now), Some(StopCondition::Time(time))) => {
+                now.wall.unix_nanos() >= *time
+            }
             _ => false,
         };
         if is_reached {
-            return Err(Stopped::Reached);
+            return Err(ReplayStop::Reached);
         }
-        if let (Some(drawing), Event::Input(input)) = (&mut *drawing, &event) {
-            drawing.input(self.head.owner.member, self.replay.now(), input);
+        if let (Some(timeline), RecordedEvent::Input(input)) = (&mut *timeline, &event) {
+            timeline.input(self.head.owner.member, self.replay.now(), input);
         }
-        let played = self.replay.play(event);
-        let mut noted = false;
+        let result = self.replay.play(event);
+        let mut has_note = false;
         for output in self.replay.outputs() {
-            noted |= matches!(output, Output::Note(_));
-            self.narrator.tell(output);
-            if let Some(drawing) = drawing {
-                drawing.output(self.head.owner.member, self.replay.now(), output);
+            has_note |= matches!(output, Output::Note(_));
+            self.narrator.log(output);
+            if let Some(timeline) = timeline {
+                timeline.output(self.head.owner.member, self.replay.now(), output);
             }
         }
-        let lines = if noted { log.take() } else { Vec::new() };
+        let lines = if has_note { log.take() } else { Vec::new() };
         let time = Rfc3339(self.replay.now().wall.unix_nanos());
-        lines.iter().for_each(|line| say::line(format_args!("{time} #{next} {line}")));
-        played.map_err(Stopped::Differs)?;
+        lines.iter().for_each(|line| console::line(format_args!("{time} #{next} {line}")));
+        result.map_err(ReplayStop::Diverged)?;
         match until {
-            Some(Until::Text(text)) if lines.iter().any(|line| line.contains(text)) => {
-                Err(Stopped::Reached)
+            Some(StopCondition::Text(text)) if lines.iter().any(|line| line.contains(text)) => {
+                Err(ReplayStop::Reached)
             }
             _ => Ok(()),
         }
@@ -239,9 +253,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_place_to_stop_is_a_number_a_time_or_a_text() {
-        assert_eq!(Until::parse("17"), Until::Input(17));
-        assert_eq!(Until::parse("1970-01-01T00:00:01Z"), Until::Time(1_000_000_000));
-        assert_eq!(Until::parse("became the leader"), Until::Text("became the leader".to_owned()));
+    fn until_parses_as_number_time_or_text() {
+        assert_eq!(StopCondition::parse("17"), StopCondition::Input(17));
+        assert_eq!(
+            StopCondition::parse("1970-01-01T00:00:01Z"),
+            StopCondition::Time(1_000_000_000)
+        );
+        assert_eq!(
+            StopCondition::parse("became the leader"),
+            StopCondition::Text("became the leader".to_owned())
+        );
     }
 }

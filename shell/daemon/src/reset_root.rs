@@ -9,21 +9,21 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use quorate_core::Config;
-use quorate_core::auth::new_root;
 use quorate_core::base::error::Refusal;
+use quorate_core::state::v2::auth::new_root;
 use quorate_core::storage::disk_state::IDENTITY;
 
-use crate::ending::run;
-use crate::flags::Parsed;
+use crate::exit::run_command;
+use crate::flags::CommandLine;
 use crate::new_dir::parent;
-use crate::platform::Tokio;
+use crate::platform::TokioPlatform;
 
-pub(crate) fn main(parsed: &Parsed) -> ExitCode {
-    run(parsed, work)
+pub(crate) fn main(parsed: &CommandLine) -> ExitCode {
+    run_command(parsed, reset_root)
 }
 
-fn work(parsed: &Parsed) -> Result<Vec<String>, Refusal> {
-    let config = Config::validate(parsed.settings.clone(), Tokio::random())?;
+fn reset_root(parsed: &CommandLine) -> Result<Vec<String>, Refusal> {
+    let config = Config::validate(parsed.settings.clone(), TokioPlatform::random())?;
     let dir = &config.data_dir;
     let Ok(identity) = fs::metadata(Path::new(dir).join(IDENTITY)) else {
         return Err(Refusal::new(format!("the data directory {dir} holds no member of Quorate"))
@@ -31,9 +31,9 @@ fn work(parsed: &Parsed) -> Result<Vec<String>, Refusal> {
             .hint("if the directory exists but cannot be read, run this as its owner or as root"));
     };
     // 128 random bits cannot be guessed, but can still be typed.
-    let (password, salt) = (word(Tokio::random()), word(Tokio::random()));
+    let (password, salt) = (to_u128(TokioPlatform::random()), to_u128(TokioPlatform::random()));
     let file = new_root::file(&format!("{password:032x}"), salt.to_be_bytes());
-    leave(&Path::new(dir).join(new_root::PATH), &file, &identity).map_err(|error| {
+    write_atomically(&Path::new(dir).join(new_root::PATH), &file, &identity).map_err(|error| {
         Refusal::new(format!("cannot write to the data directory {dir}: {error}"))
             .hint("root's password was not changed")
     })?;
@@ -47,24 +47,24 @@ fn work(parsed: &Parsed) -> Result<Vec<String>, Refusal> {
     ])
 }
 
-fn word(random: [u8; 32]) -> u128 {
+fn to_u128(random: [u8; 32]) -> u128 {
     let (half, _) = random.split_first_chunk().expect("32 bytes are more than 16");
     u128::from_be_bytes(*half)
 }
 
 /// Writes a file atomically. The owner of the data directory gets it, because another user may run
 /// this program.
-fn leave(path: &Path, content: &[u8], owner: &fs::Metadata) -> io::Result<()> {
-    let part = path.with_extension("part");
-    match fs::remove_file(&part) {
+fn write_atomically(path: &Path, content: &[u8], owner: &fs::Metadata) -> io::Result<()> {
+    let temp = path.with_extension("part");
+    match fs::remove_file(&temp) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
         _ => {}
     }
     // The file is always new, so it is no link to another place.
-    let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&part)?;
+    let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&temp)?;
     fchown(&file, Some(owner.uid()), Some(owner.gid()))?;
     file.write_all(content)?;
     file.sync_all()?;
-    fs::rename(&part, path)?;
+    fs::rename(&temp, path)?;
     File::open(parent(path))?.sync_all()
 }

@@ -1,6 +1,6 @@
 //! `quorate restore`: creates a member's data directory from a backup, for a new cluster.
 //!
-//! `quorate_core::backup` decides what the directory holds. This module reads and writes the files.
+//! `quorate_core::tools::backup` decides what the directory holds. This module reads and writes the files.
 
 use std::fs::File;
 use std::io::{self, Read as _, Write as _};
@@ -8,51 +8,55 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use quorate_core::Config;
-use quorate_core::backup::{self, Bump, Damage, Head, Reader, Restored};
 use quorate_core::base::error::Refusal;
-use quorate_core::bolt::read::Database;
-use quorate_core::storage::dump::Dump;
+use quorate_core::proto::bbolt::read::Database;
+use quorate_core::storage::dump::StateSnapshot;
+use quorate_core::tools::backup::{
+    self, BackupError, BackupHeader, BackupReader, RestoredMember, RevisionBump,
+};
 
-use crate::ending::run;
-use crate::flags::Parsed;
-use crate::mapping::map;
-use crate::new_dir::{NewDir, bar};
-use crate::platform::{Tokio, settle_wal_dir};
+use crate::exit::run_command;
+use crate::flags::CommandLine;
+use crate::mmap::map;
+use crate::new_dir::{DataDirBuilder, progress_bar};
+use crate::platform::{TokioPlatform, resolve_wal_dir};
 
 /// The number of bytes that are read at a time.
-const CHUNK: usize = 1 << 20;
+const CHUNK_BYTES: usize = 1 << 20;
 
 /// Backups up to this size stay in memory, and need no temporary file.
-const IN_MEMORY: usize = if cfg!(test) { CHUNK } else { 8 << 20 };
+const MAX_IN_MEMORY_BYTES: usize = if cfg!(test) { CHUNK_BYTES } else { 8 << 20 };
 
-/// Where `-check` puts its temporary file unless `TMPDIR` is set. `/tmp` is often in memory.
-const TMPDIR: &str = "/var/tmp";
+/// Where `-check` puts its temporary file unless `DEFAULT_TMPDIR` is set. `/tmp` is often in memory.
+const DEFAULT_TMPDIR: &str = "/var/tmp";
 
-pub(crate) fn main(parsed: &Parsed) -> ExitCode {
-    run(parsed, work)
+pub(crate) fn main(parsed: &CommandLine) -> ExitCode {
+    run_command(parsed, restore)
 }
 
-fn work(parsed: &Parsed) -> Result<Vec<String>, Refusal> {
-    let from = parsed.own("from").filter(|from| !from.is_empty());
-    let from = from
-        .ok_or_else(|| backup::absent("restore", "from", "a file written by 'quorate backup'"))?;
-    let revisions = parsed.own("bump-revision").unwrap_or("0");
-    let bump = Bump::parse(revisions, parsed.own_is_set("mark-compacted"))?;
-    if parsed.own_is_set("check") {
+fn restore(parsed: &CommandLine) -> Result<Vec<String>, Refusal> {
+    let from = parsed.local("from").filter(|from| !from.is_empty());
+    let from = from.ok_or_else(|| {
+        backup::missing_flag("restore", "from", "a file written by 'quorate backup'")
+    })?;
+    let revisions = parsed.local("bump-revision").unwrap_or("0");
+    let bump = RevisionBump::parse(revisions, parsed.is_local_set("mark-compacted"))?;
+    if parsed.is_local_set("check") {
         let dir = std::env::var_os("TMPDIR").filter(|dir| !dir.is_empty());
-        let dir = dir.map_or_else(|| TMPDIR.into(), PathBuf::from);
-        let (head, _) = read(from, Spool::new(&dir, "TMPDIR"))?;
+        let dir = dir.map_or_else(|| DEFAULT_TMPDIR.into(), PathBuf::from);
+        let (head, _) = read(from, SpoolFile::new(&dir, "TMPDIR"))?;
         return Ok(vec![format!("{from} is {head}"), "it is intact".to_owned()]);
     }
-    let mut config = Config::validate(parsed.settings.clone(), Tokio::random())?;
-    settle_wal_dir(&mut config);
-    let dir = NewDir::vacant(&config.data_dir, config.storage.wal_dir.as_deref(), "restoring")?;
-    let (head, state) = read(from, Spool::new(dir.file_system(), "-data-dir"))?;
-    let bump = bump.unwrap_or_else(|| Bump::default_for(&head));
+    let mut config = Config::validate(parsed.settings.clone(), TokioPlatform::random())?;
+    resolve_wal_dir(&mut config);
+    let dir =
+        DataDirBuilder::new(&config.data_dir, config.storage.wal_dir.as_deref(), "restoring")?;
+    let (head, state) = read(from, SpoolFile::new(dir.file_system(), "-data-dir"))?;
+    let bump = bump.unwrap_or_else(|| RevisionBump::default_for(&head));
     let (restored, state) = backup::restore_bumped(&head, state, &config, bump)?;
-    let Restored { content, store_index } = restored;
+    let RestoredMember { content, store_index } = restored;
     let (owner, revision) = (content.owner, bump.describe(&state));
-    dir.of_etcd_3(is_snapshot_of_etcd(from)).make(content, Some(state))?;
+    dir.with_etcd3_origin(is_etcd_snapshot(from)).create(content, Some(state))?;
     let dir = &config.data_dir;
     let mut lines = vec![
         format!("{from} is {head}"),
@@ -68,11 +72,11 @@ fn work(parsed: &Parsed) -> Result<Vec<String>, Refusal> {
 }
 
 /// Reads a backup, or a snapshot of etcd. The long values of a large one stay in a mapped file.
-fn read(path: &str, mut spool: Spool<'_>) -> Result<(Head, Dump), Refusal> {
+fn read(path: &str, mut spool: SpoolFile<'_>) -> Result<(BackupHeader, StateSnapshot), Refusal> {
     let unreadable = |error: io::Error| backup::unreadable(path, &error.to_string());
     let mut file = File::open(path).map_err(unreadable)?;
-    let bar = bar("reading", file.metadata().map_err(unreadable)?.len());
-    let (mut reader, mut chunk) = (Reader::keeping(), vec![0; CHUNK]);
+    let bar = progress_bar("reading", file.metadata().map_err(unreadable)?.len());
+    let (mut reader, mut chunk) = (BackupReader::keeping(), vec![0; CHUNK_BYTES]);
     let mut total = 0;
     loop {
         let len = file.read(&mut chunk).map_err(unreadable)?;
@@ -81,34 +85,34 @@ fn read(path: &str, mut spool: Spool<'_>) -> Result<(Head, Dump), Refusal> {
         }
         bar.inc(len as u64);
         match reader.push(&chunk[..len]) {
-            Err(Damage::Foreign) if is_of_etcd(&chunk[..len]) => {
+            Err(BackupError::Foreign) if has_bbolt_header(&chunk[..len]) => {
                 return backup::decode_etcd_unbumped(path, &map(&file).map_err(unreadable)?);
             }
             pushed => pushed.map_err(|damage| damage.of(path))?,
         }
         total += len;
-        if total > IN_MEMORY {
-            spool.append(&reader.drain()).map_err(|error| spool.failed(&error))?;
+        if total > MAX_IN_MEMORY_BYTES {
+            spool.append(&reader.drain()).map_err(|error| spool.error(&error))?;
         }
     }
     bar.finish_and_clear();
     let (head, mut dump) = reader.finish().map_err(|damage| damage.of(path))?;
     if let Some(file) = &spool.file {
-        dump = map(file).map_err(|error| spool.failed(&error))?;
+        dump = map(file).map_err(|error| spool.error(&error))?;
     }
     Ok((head, backup::decode(&head, &dump)?))
 }
 
 /// A temporary file for the dump. The backup itself cannot be mapped for it, because checksums
 /// interrupt its values. The file has no name, so it is gone however the process ends.
-struct Spool<'a> {
+struct SpoolFile<'a> {
     dir: &'a Path,
     /// The flag or variable that chooses the directory.
     setting: &'static str,
     file: Option<File>,
 }
 
-impl<'a> Spool<'a> {
+impl<'a> SpoolFile<'a> {
     const fn new(dir: &'a Path, setting: &'static str) -> Self {
         Self { dir, setting, file: None }
     }
@@ -120,7 +124,7 @@ impl<'a> Spool<'a> {
         }
     }
 
-    fn failed(&self, error: &io::Error) -> Refusal {
+    fn error(&self, error: &io::Error) -> Refusal {
         let (dir, setting) = (self.dir.display(), self.setting);
         Refusal::new(format!("cannot keep a temporary copy of the backup in {dir}: {error}"))
             .hint("-check needs free space for one copy of the backup, and a restore for two")
@@ -129,47 +133,48 @@ impl<'a> Spool<'a> {
 }
 
 /// Whether a file that was read before is a snapshot of etcd. Those are never read from a pipe.
-fn is_snapshot_of_etcd(path: &str) -> bool {
+fn is_etcd_snapshot(path: &str) -> bool {
     let mapped = || File::open(path).and_then(|file| map(&file));
-    Path::new(path).is_file() && mapped().is_ok_and(|file| is_of_etcd(&file))
+    Path::new(path).is_file() && mapped().is_ok_and(|file| has_bbolt_header(&file))
 }
 
 /// Whether a file begins like a snapshot of etcd.
-fn is_of_etcd(start: &[u8]) -> bool {
+fn has_bbolt_header(start: &[u8]) -> bool {
     Database::open(start).is_ok()
 }
 
 #[cfg(test)]
 mod tests {
-    use quorate_core::backup::Pieces;
-    use quorate_core::store::{Store, Ttl};
+    use quorate_core::state::v2::store::{Store, Ttl};
+    use quorate_core::tools::backup::BackupWriter;
 
     use super::*;
 
     /// Writes a backup with a value of `len` bytes. Returns its path and its dump.
-    fn backup_in(dir: &Path, len: usize) -> (String, Vec<u8>) {
+    fn write_backup(dir: &Path, len: usize) -> (String, Vec<u8>) {
         let mut store = Store::new();
         store.set("/1/a", Some(&vec![b'x'; len]), Ttl::default()).unwrap();
-        let dump = Dump { store: store.image(), v3: None }.encode();
+        let dump = StateSnapshot { store: store.image(), v3: None }.encode();
         let (member, cluster, last, taken) = Default::default();
-        let head = Head { id: [1; 16], member, cluster, last, store_index: 1, taken, len: 0 };
+        let head =
+            BackupHeader { id: [1; 16], member, cluster, last, store_index: 1, taken, len: 0 };
         let path = dir.join(len.to_string());
-        std::fs::write(&path, Pieces::new(head, dump.clone()).collect::<Vec<_>>().concat())
+        std::fs::write(&path, BackupWriter::new(head, dump.clone()).collect::<Vec<_>>().concat())
             .unwrap();
         (path.display().to_string(), dump.into())
     }
 
     #[test]
-    fn only_a_large_backup_needs_a_temporary_file() {
+    fn temporary_file_is_used_only_for_large_backup() {
         let dir = tempfile::tempdir().unwrap();
         let absent = dir.path().join("absent");
-        let (small, _) = backup_in(dir.path(), 10);
-        read(&small, Spool::new(&absent, "TMPDIR")).unwrap();
+        let (small, _) = write_backup(dir.path(), 10);
+        read(&small, SpoolFile::new(&absent, "TMPDIR")).unwrap();
 
-        let (large, dump) = backup_in(dir.path(), IN_MEMORY);
-        let refusal = read(&large, Spool::new(&absent, "TMPDIR")).unwrap_err();
+        let (large, dump) = write_backup(dir.path(), MAX_IN_MEMORY_BYTES);
+        let refusal = read(&large, SpoolFile::new(&absent, "TMPDIR")).unwrap_err();
         assert!(refusal.message.starts_with("cannot keep a temporary copy"), "{refusal:?}");
-        let (_, state) = read(&large, Spool::new(dir.path(), "TMPDIR")).unwrap();
+        let (_, state) = read(&large, SpoolFile::new(dir.path(), "TMPDIR")).unwrap();
         assert!(state.encode() == dump);
         assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 2, "nothing is left");
     }

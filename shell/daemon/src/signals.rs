@@ -9,30 +9,30 @@ use tokio::runtime::Handle;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tracing::info;
 
-use crate::notify::Manager;
+use crate::notify::ServiceManager;
 
 /// SIGXFSZ: a file would grow beyond what `ulimit -f` allows.
-const FILE_TOO_LARGE: i32 = 25;
+const SIGXFSZ: i32 = 25;
 
 /// 128 plus the number of SIGINT, as shells report a process that a signal has ended.
-const EXIT_IMPATIENT: i32 = 130;
+const EXIT_INTERRUPTED: i32 = 130;
 
 /// Makes SIGINT and SIGTERM stop the nodes from now on, and SIGUSR1 call the `recorders`.
-pub(crate) fn handle(
+pub(crate) fn install(
     runtime: &Handle,
     nodes: Vec<Stopper>,
     recorders: Vec<impl Fn() + Send + 'static>,
-    manager: Option<Manager>,
+    manager: Option<ServiceManager>,
 ) -> io::Result<()> {
     let _guard = runtime.enter();
     if let Some(manager) = manager.clone() {
-        runtime.spawn(tell_of_reloads(signal(SignalKind::hangup())?, manager));
+        runtime.spawn(notify_reloads(signal(SignalKind::hangup())?, manager));
     }
-    runtime.spawn(record(signal(SignalKind::user_defined1())?, recorders));
+    runtime.spawn(toggle_recordings(signal(SignalKind::user_defined1())?, recorders));
     let mut interrupt = signal(SignalKind::interrupt())?;
     let mut terminate = signal(SignalKind::terminate())?;
     // This signal would end the process. Once it is handled, the write fails and reports why.
-    drop(signal(SignalKind::from_raw(FILE_TOO_LARGE))?);
+    drop(signal(SignalKind::from_raw(SIGXFSZ))?);
     runtime.spawn(async move {
         tokio::select! {
             biased;
@@ -50,13 +50,13 @@ pub(crate) fn handle(
             _ = interrupt.recv() => {}
             _ = terminate.recv() => {}
         }
-        exit(EXIT_IMPATIENT);
+        exit(EXIT_INTERRUPTED);
     });
     Ok(())
 }
 
-async fn record(mut asked: Signal, recorders: Vec<impl Fn() + Send + 'static>) {
-    while asked.recv().await.is_some() {
+async fn toggle_recordings(mut sigusr1: Signal, recorders: Vec<impl Fn() + Send + 'static>) {
+    while sigusr1.recv().await.is_some() {
         recorders.iter().for_each(|toggle| toggle());
     }
 }
@@ -64,7 +64,7 @@ async fn record(mut asked: Signal, recorders: Vec<impl Fn() + Send + 'static>) {
 /// `systemctl reload` sends SIGHUP and waits for a confirmation. The same signal makes TLS reload
 /// its files elsewhere. There is nothing else to reload, but without this handler the signal would
 /// end the process.
-async fn tell_of_reloads(mut hangup: Signal, manager: Manager) {
+async fn notify_reloads(mut hangup: Signal, manager: ServiceManager) {
     while hangup.recv().await.is_some() {
         manager.reloaded();
     }

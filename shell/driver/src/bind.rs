@@ -2,8 +2,8 @@
 
 use std::net::IpAddr;
 
-use quorate_core::base::listen::{in_order, only_here};
-use quorate_core::base::tls::Role;
+use quorate_core::base::listen::{bind_order, loopback_warning};
+use quorate_core::base::tls::TlsRole;
 use quorate_core::base::url::Url;
 use quorate_core::interface::ListenError;
 
@@ -14,14 +14,14 @@ use crate::platform::{Listener as _, Platform};
 pub(crate) async fn bind<P: Platform>(
     platform: &P,
     urls: &[Url],
-    role: Role,
+    role: TlsRole,
 ) -> Result<Vec<P::Listener>, ListenError> {
     let mut bound = Vec::new();
-    for url in in_order(urls) {
+    for url in bind_order(urls) {
         let listeners = platform.bind(url, role).await?;
         let addresses: Vec<IpAddr> =
             listeners.iter().filter_map(|listener| listener.address()).collect();
-        if let Some(note) = only_here(url, role, &addresses) {
+        if let Some(note) = loopback_warning(url, role, &addresses) {
             log::note(&note);
         }
         bound.extend(listeners);

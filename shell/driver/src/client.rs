@@ -17,19 +17,19 @@ mod v3;
 mod watch;
 
 use quorate_core::api::limits::{head_bytes, too_many_connections};
-use quorate_core::config::{Limits, Resources};
+use quorate_core::config::{ClientLimits, Resources};
 
-use crate::http::Door;
-use crate::mailbox::BATCH;
+use crate::http::PortLimits;
+use crate::mailbox::MAX_BATCH_INPUTS;
 
-pub(crate) use port::{Audience, Port, let_in, read};
+pub(crate) use port::{Audience, ClientPort, admit_request, read_request};
 
 /// The limits of the client port.
-pub(crate) const fn door(limits: &Limits, resources: Resources) -> Door {
-    Door {
+pub(crate) const fn port_limits(limits: &ClientLimits, resources: Resources) -> PortLimits {
+    PortLimits {
         name: "client",
         connections: limits.connections,
-        all_in_use: too_many_connections,
+        overflow_reply: too_many_connections,
         head_timeout: limits.head_timeout,
         idle_timeout: limits.idle_timeout,
         head_bytes: head_bytes(limits),
@@ -40,4 +40,4 @@ pub(crate) const fn door(limits: &Limits, resources: Resources) -> Door {
 
 /// Events that a watcher may be behind before it is cut off: etcd's hundred, plus what one turn of
 /// the loop can bring before any reader runs.
-pub(crate) const WATCH_QUEUE: usize = BATCH + 100;
+pub(crate) const WATCH_QUEUE_LEN: usize = MAX_BATCH_INPUTS + 100;

@@ -24,19 +24,19 @@ impl Stopper {
 
 /// Tells whether the loop of a node still turns.
 #[derive(Clone, Debug)]
-pub struct Pulse {
+pub struct LivenessProbe {
     control: mpsc::UnboundedSender<Input>,
-    turned: Arc<AtomicBool>,
+    has_turned: Arc<AtomicBool>,
 }
 
-impl Pulse {
+impl LivenessProbe {
     pub(crate) fn new(control: mpsc::UnboundedSender<Input>) -> Self {
-        Self { control, turned: Arc::new(AtomicBool::new(true)) }
+        Self { control, has_turned: Arc::new(AtomicBool::new(true)) }
     }
 
     /// Notes that the loop has turned.
-    pub(crate) fn turn(&self) {
-        self.turned.store(true, Ordering::Relaxed);
+    pub(crate) fn record_turn(&self) {
+        self.has_turned.store(true, Ordering::Relaxed);
     }
 
     /// Has the loop turn once, even if it has nothing to do.
@@ -47,12 +47,12 @@ impl Pulse {
 
     /// Returns whether the loop has turned since the last call. If so, wakes it for the next call,
     /// because it may have nothing else to do.
-    pub fn beats(&self) -> bool {
-        let turned = self.turned.swap(false, Ordering::Relaxed);
-        if turned {
+    pub fn is_alive(&self) -> bool {
+        let has_turned = self.has_turned.swap(false, Ordering::Relaxed);
+        if has_turned {
             self.wake();
         }
-        turned
+        has_turned
     }
 }
 
@@ -61,14 +61,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_loop_that_hangs_has_no_pulse_and_is_not_flooded() {
-        let (control, mut loop_end) = mpsc::unbounded_channel();
-        let pulse = Pulse::new(control);
-        assert!(pulse.beats());
-        assert!(!pulse.beats() && !pulse.beats());
-        assert!(matches!(loop_end.try_recv(), Ok(Input::Wake)));
-        assert!(loop_end.try_recv().is_err(), "it is woken once");
-        pulse.turn();
-        assert!(pulse.beats());
+    fn hung_loop_fails_the_probe_and_is_woken_only_once() {
+        let (control, mut receiver) = mpsc::unbounded_channel();
+        let probe = LivenessProbe::new(control);
+        assert!(probe.is_alive());
+        assert!(!probe.is_alive() && !probe.is_alive());
+        assert!(matches!(receiver.try_recv(), Ok(Input::Wake)));
+        assert!(receiver.try_recv().is_err(), "it is woken once");
+        probe.record_turn();
+        assert!(probe.is_alive());
     }
 }

@@ -1,6 +1,6 @@
 //! Executes disk operations: keeps their order, merges syncs, and remembers failures.
 //!
-//! It is the same for every disk. The disk itself is a [`Files`]: the real file system in the
+//! It is the same for every disk. The disk itself is a [`FileOps`]: the real file system in the
 //! daemon, a faulty one in the simulator.
 
 mod poison;
@@ -11,13 +11,14 @@ use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
 use quorate_core::base::disk::{
-    DirEntry, DiskError, DiskErrorKind, Done, FileId, Found, Op, Ticket,
+    DirEntry, DiskError, DiskErrorKind, FileId, Op, OpOutput, OpResult, Ticket,
 };
 
-use poison::Poison;
+pub use crate::compat::disk::*;
+use poison::DeferredErrors;
 
 /// The primitive operations of a file system. Paths are relative to the data directory.
-pub trait Files {
+pub trait FileOps {
     /// An open file.
     type File;
 
@@ -51,32 +52,32 @@ pub trait Files {
 
 /// Carries out operations on `F`.
 #[derive(Debug)]
-pub struct Executor<F: Files> {
+pub struct DiskExecutor<F: FileOps> {
     files: F,
     open: BTreeMap<FileId, F::File>,
-    poison: Poison,
+    poison: DeferredErrors,
     queue: VecDeque<Op>,
-    waiting: Option<(FileId, Vec<Ticket>)>,
+    pending_sync: Option<(FileId, Vec<Ticket>)>,
 }
 
-/// What an [`Executor`] does next.
+/// What an [`DiskExecutor`] does next.
 #[derive(Clone, Copy, Debug)]
-pub enum Step<'a> {
+pub enum DiskStep<'a> {
     /// The sync of a file, for all that wait for it.
     Sync,
     /// An operation. A sync is only noted at this step, because more may join it.
     Op(&'a Op),
 }
 
-impl<F: Files> Executor<F> {
+impl<F: FileOps> DiskExecutor<F> {
     /// An executor with no file open.
     pub const fn new(files: F) -> Self {
         Self {
             files,
             open: BTreeMap::new(),
-            poison: Poison::new(),
+            poison: DeferredErrors::new(),
             queue: VecDeque::new(),
-            waiting: None,
+            pending_sync: None,
         }
     }
 
@@ -85,7 +86,7 @@ impl<F: Files> Executor<F> {
     /// A sync waits while only writes and further syncs of the same file follow. Then one sync
     /// answers all of them. So a caller that passes all operations that are ready gets one
     /// fdatasync for all the proposals among them (group commit).
-    pub fn run(&mut self, ops: impl IntoIterator<Item = Op>, report: &mut impl FnMut(Done)) {
+    pub fn run(&mut self, ops: impl IntoIterator<Item = Op>, report: &mut impl FnMut(OpResult)) {
         for op in ops {
             self.queue.push_back(op);
             while !self.queue.is_empty() {
@@ -103,133 +104,135 @@ impl<F: Files> Executor<F> {
     }
 
     /// Returns the next step, or `None` if all is done.
-    pub fn next(&self) -> Option<Step<'_>> {
+    pub fn next(&self) -> Option<DiskStep<'_>> {
         let op = self.queue.front();
-        match (&self.waiting, op) {
-            (Some((file, _)), op) if !op.is_some_and(|op| joins(op, *file)) => Some(Step::Sync),
-            (_, op) => op.map(Step::Op),
+        match (&self.pending_sync, op) {
+            (Some((file, _)), op) if !op.is_some_and(|op| can_defer_sync(op, *file)) => {
+                Some(DiskStep::Sync)
+            }
+            (_, op) => op.map(DiskStep::Op),
         }
     }
 
     /// Carries out the next step.
-    pub fn advance(&mut self, report: &mut impl FnMut(Done)) {
+    pub fn advance(&mut self, report: &mut impl FnMut(OpResult)) {
         match self.next() {
-            Some(Step::Sync) => self.sync(report),
-            Some(Step::Op(_)) => {
+            Some(DiskStep::Sync) => self.flush_sync(report),
+            Some(DiskStep::Op(_)) => {
                 if let Some(op) = self.queue.pop_front() {
-                    self.carry_out(op, report);
+                    self.execute(op, report);
                 }
             }
             None => {}
         }
     }
 
-    fn carry_out(&mut self, op: Op, report: &mut impl FnMut(Done)) {
+    fn execute(&mut self, op: Op, report: &mut impl FnMut(OpResult)) {
         match op {
             Op::Sync { file, ticket } => {
-                self.waiting.get_or_insert_with(|| (file, Vec::new())).1.push(ticket);
+                self.pending_sync.get_or_insert_with(|| (file, Vec::new())).1.push(ticket);
             }
             Op::Create { file, path } => {
-                let made = self.files.create(&path);
-                self.opened(file, made);
+                let created = self.files.create(&path);
+                self.register_file(file, created);
             }
             Op::Open { file, path } => {
                 let opened = self.files.open(&path);
-                self.opened(file, opened);
+                self.register_file(file, opened);
             }
             Op::Write { file, at, bytes } => {
-                self.on_file(file, |files, handle| files.write(handle, at, &bytes));
+                self.with_file(file, |files, handle| files.write(handle, at, &bytes));
             }
             Op::Truncate { file, len } => {
-                self.on_file(file, |files, handle| files.truncate(handle, len));
+                self.with_file(file, |files, handle| files.truncate(handle, len));
             }
             Op::Preallocate { file, len, ticket } => {
                 let result = self.preallocate(file, len);
-                report(Done { ticket, result: result.map(|()| Found::Nothing) });
+                report(OpResult { ticket, result: result.map(|()| OpOutput::Nothing) });
             }
             Op::Close { file } => {
                 self.open.remove(&file);
-                self.poison.forget_file(file);
+                self.poison.clear_file(file);
             }
-            other => self.on_path(other, report),
+            other => self.execute_path_op(other, report),
         }
     }
 
-    fn on_path(&mut self, op: Op, report: &mut impl FnMut(Done)) {
+    fn execute_path_op(&mut self, op: Op, report: &mut impl FnMut(OpResult)) {
         match op {
             Op::Lock { ticket } => {
-                let result = self.files.lock().map(|()| Found::Nothing);
-                report(Done { ticket, result });
+                let result = self.files.lock().map(|()| OpOutput::Nothing);
+                report(OpResult { ticket, result });
             }
             Op::List { path, ticket } => {
-                let result = self.poison.take_path(&path);
-                let result = result.and_then(|()| self.files.list(&path)).map(Found::Entries);
-                report(Done { ticket, result });
+                let result = self.poison.take_path_error(&path);
+                let result = result.and_then(|()| self.files.list(&path)).map(OpOutput::Entries);
+                report(OpResult { ticket, result });
             }
             Op::Read { path, ticket } => {
-                let result = self.poison.take_path(&path);
-                let result = result.and_then(|()| self.files.read(&path)).map(Found::Bytes);
-                report(Done { ticket, result });
+                let result = self.poison.take_path_error(&path);
+                let result = result.and_then(|()| self.files.read(&path)).map(OpOutput::Bytes);
+                report(OpResult { ticket, result });
             }
             Op::SyncDir { path, ticket } => {
-                let result = self.poison.take_path(&path);
+                let result = self.poison.take_path_error(&path);
                 let result = result.and_then(|()| self.files.sync_dir(&path));
-                report(Done { ticket, result: result.map(|()| Found::Nothing) });
+                report(OpResult { ticket, result: result.map(|()| OpOutput::Nothing) });
             }
             Op::MakeDir { path } => {
                 let result = self.files.make_dir(&path);
-                self.poison.note_path(&[&path], result);
+                self.poison.record_paths(&[&path], result);
             }
             Op::Rename { from, to } => {
                 let result = self.files.rename(&from, &to);
-                self.poison.note_path(&[&from, &to], result);
+                self.poison.record_paths(&[&from, &to], result);
             }
             Op::Remove { path } => {
                 let result = self.files.remove(&path);
-                self.poison.note_path(&[&path], result);
+                self.poison.record_paths(&[&path], result);
             }
-            // `carry_out` handles the operations on open files.
+            // `execute` handles the operations on open files.
             _ => {}
         }
     }
 
-    fn opened(&mut self, file: FileId, result: Result<F::File, DiskError>) {
+    fn register_file(&mut self, file: FileId, result: Result<F::File, DiskError>) {
         match result {
             Ok(handle) => {
                 self.open.insert(file, handle);
             }
-            Err(error) => self.poison.note_file(file, error),
+            Err(error) => self.poison.record_file(file, error),
         }
     }
 
     /// Carries out an operation without a ticket. Skips it if an earlier one on the file has
     /// failed, because what it would write may not make sense any more.
-    fn on_file(
+    fn with_file(
         &mut self,
         file: FileId,
-        operate: impl FnOnce(&mut F, &mut F::File) -> Result<(), DiskError>,
+        operation: impl FnOnce(&mut F, &mut F::File) -> Result<(), DiskError>,
     ) {
-        if self.poison.of_file(file).is_some() {
+        if self.poison.file_error(file).is_some() {
             return;
         }
         let result = match self.open.get_mut(&file) {
-            Some(handle) => operate(&mut self.files, handle),
+            Some(handle) => operation(&mut self.files, handle),
             None => Err(not_open(file)),
         };
         if let Err(error) = result {
-            self.poison.note_file(file, error);
+            self.poison.record_file(file, error);
         }
     }
 
     fn preallocate(&mut self, file: FileId, len: u64) -> Result<(), DiskError> {
-        if let Some(error) = self.poison.of_file(file) {
+        if let Some(error) = self.poison.file_error(file) {
             return Err(error.clone());
         }
         let Some(handle) = self.open.get_mut(&file) else { return Err(not_open(file)) };
         let result = self.files.preallocate(handle, len);
         match &result {
             Err(error) if !error.kind.is_lack() => {
-                self.poison.note_file(file, error.clone());
+                self.poison.record_file(file, error.clone());
             }
             _ => {}
         }
@@ -239,22 +242,22 @@ impl<F: Files> Executor<F> {
     /// Carries out the waiting sync, if there is one, and answers all its tickets. A file whose
     /// sync has failed stays poisoned. The system may have dropped the pages, so a second sync
     /// could succeed without making them durable.
-    fn sync(&mut self, report: &mut impl FnMut(Done)) {
-        let Some((file, tickets)) = self.waiting.take() else { return };
-        self.on_file(file, |files, handle| files.sync(handle));
-        let result = match self.poison.of_file(file) {
+    fn flush_sync(&mut self, report: &mut impl FnMut(OpResult)) {
+        let Some((file, tickets)) = self.pending_sync.take() else { return };
+        self.with_file(file, |files, handle| files.sync(handle));
+        let result = match self.poison.file_error(file) {
             Some(error) => Err(error.clone()),
-            None => Ok(Found::Nothing),
+            None => Ok(OpOutput::Nothing),
         };
         for ticket in tickets {
-            report(Done { ticket, result: result.clone() });
+            report(OpResult { ticket, result: result.clone() });
         }
     }
 }
 
 /// Whether the sync of `waiting` can still wait when `op` is next.
-const fn joins(op: &Op, waiting: FileId) -> bool {
-    matches!(op, Op::Write { file, .. } | Op::Sync { file, .. } if file.0 == waiting.0)
+const fn can_defer_sync(op: &Op, syncing: FileId) -> bool {
+    matches!(op, Op::Write { file, .. } | Op::Sync { file, .. } if file.0 == syncing.0)
 }
 
 fn not_open(file: FileId) -> DiskError {

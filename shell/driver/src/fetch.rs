@@ -3,65 +3,65 @@
 use std::future::Future;
 use std::time::Duration;
 
-use quorate_core::base::http::{Answer, Call};
+use quorate_core::base::http::{Call, CallResponse};
 
-use crate::life::Life;
-use crate::outcall::begin;
+use crate::outbound::send;
 use crate::platform::Platform;
+use crate::shutdown::TaskGroup;
 
 /// The result of a call.
 #[derive(Debug)]
-pub enum Fetched<E> {
+pub enum FetchResult<E> {
     /// All of the body was taken.
     Whole,
     /// The status was not 200.
-    Refused(Answer),
-    /// `take` has returned this error.
+    Refused(CallResponse),
+    /// `on_chunk` has returned this error.
     Stopped(E),
     /// There was no answer, or it broke off; in words.
     Broken(String),
 }
 
-/// Makes a call, and passes the body of an answer with status 200 to `take` as it comes. The
+/// Makes a call, and passes the body of an answer with status 200 to `on_chunk` as it comes. The
 /// timeout of the call limits how long the other end may be silent.
 pub async fn fetch<P: Platform, E>(
     platform: &P,
     call: &Call,
-    mut take: impl FnMut(&[u8]) -> Result<(), E>,
-) -> Fetched<E> {
-    let (life, _ender) = Life::new();
-    let patience = call.timeout;
-    let mut begun = match in_time(platform, patience, begin(platform, &life, call)).await {
-        Ok(Ok(begun)) => begun,
-        Ok(Err(cause)) | Err(cause) => return Fetched::Broken(cause),
+    mut on_chunk: impl FnMut(&[u8]) -> Result<(), E>,
+) -> FetchResult<E> {
+    let (tasks, _shutdown) = TaskGroup::new();
+    let timeout = call.timeout;
+    let mut pending = match with_timeout(platform, timeout, send(platform, &tasks, call)).await {
+        Ok(Ok(pending)) => pending,
+        Ok(Err(cause)) | Err(cause) => return FetchResult::Broken(cause),
     };
-    if begun.head().status != 200 {
-        return match in_time(platform, patience, begun.whole()).await {
-            Ok(Ok(answer)) => Fetched::Refused(answer),
-            Ok(Err(cause)) | Err(cause) => Fetched::Broken(cause),
+    if pending.head().status != 200 {
+        return match with_timeout(platform, timeout, pending.collect()).await {
+            Ok(Ok(response)) => FetchResult::Refused(response),
+            Ok(Err(cause)) | Err(cause) => FetchResult::Broken(cause),
         };
     }
     loop {
-        match in_time(platform, patience, begun.next()).await {
-            Ok(None) => return Fetched::Whole,
+        match with_timeout(platform, timeout, pending.next_chunk()).await {
+            Ok(None) => return FetchResult::Whole,
             Ok(Some(Ok(bytes))) => {
-                if let Err(error) = take(&bytes) {
-                    return Fetched::Stopped(error);
+                if let Err(error) = on_chunk(&bytes) {
+                    return FetchResult::Stopped(error);
                 }
             }
-            Ok(Some(Err(cause))) | Err(cause) => return Fetched::Broken(cause),
+            Ok(Some(Err(cause))) | Err(cause) => return FetchResult::Broken(cause),
         }
     }
 }
 
-async fn in_time<P: Platform, T>(
+async fn with_timeout<P: Platform, T>(
     platform: &P,
-    patience: Duration,
-    what: impl Future<Output = T>,
+    timeout: Duration,
+    future: impl Future<Output = T>,
 ) -> Result<T, String> {
     tokio::select! {
         biased;
-        done = what => Ok(done),
-        () = platform.sleep(patience) => Err(format!("no data arrived within {patience:?}")),
+        output = future => Ok(output),
+        () = platform.sleep(timeout) => Err(format!("no data arrived within {timeout:?}")),
     }
 }

@@ -4,30 +4,30 @@
 //! refuses, and says why it refuses a request. The core parses the heads. Connections over HTTP/2
 //! are served with h2, and hyper connects to other servers.
 
-mod answer;
 mod body;
+mod buffered_stream;
 pub(crate) mod buffers;
 mod client;
-mod complaints;
-mod converse;
-mod crowd;
 mod forwarded;
+mod http1;
 mod http2;
 mod incoming;
 mod io;
-mod line;
+mod log_limiter;
+mod overflow;
+mod response;
 mod serve;
 mod stall;
-mod steady;
+mod timeout_body;
 
-pub(crate) use answer::{Answer, Parts, Streamed};
-pub(crate) use body::{Body, Broken, Feed, Whole, read_body};
-pub(crate) use client::{Connection, Failure, authority};
-pub(crate) use forwarded::URI_BYTES;
+pub(crate) use body::{BodyError, BodySender, ClientBody, CollectedBody, collect_body};
+pub(crate) use client::{ClientConnection, HttpError, authority};
+pub(crate) use forwarded::MAX_URI_BYTES;
 #[cfg(feature = "fuzzing")]
 pub(crate) use http2::rewrite_authorities;
-pub(crate) use http2::{Call, Outgoing, RequestBody};
-pub(crate) use incoming::{Incoming, Request};
+pub(crate) use http2::{Http2Request, RequestBody, ResponseBody};
+pub(crate) use incoming::{Incoming, ServerRequest};
 pub use io::Io;
-pub(crate) use serve::{Door, Doors, Service, listen};
-pub(crate) use steady::Steady;
+pub(crate) use response::{BodyStream, ServerResponse, StreamedBody};
+pub(crate) use serve::{Admission, PortLimits, Service, listen};
+pub(crate) use timeout_body::TimeoutBody;

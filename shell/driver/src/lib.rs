@@ -6,20 +6,23 @@
 //! is simulated is the code that ships. No file of this crate names an async runtime, a socket, a
 //! clock or a file system.
 
-mod alarm;
-mod ask;
 mod bind;
 pub mod client;
+#[doc(hidden)]
+#[rustfmt::skip]
+pub mod compat;
 mod control;
-mod counted;
-mod dialler;
+mod dialer;
+mod discovery_service;
 pub mod disk;
 mod fetch;
 pub mod http;
-mod life;
+pub mod join;
 pub mod log;
 mod mailbox;
-mod outcall;
+mod metrics;
+mod node_client;
+mod outbound;
 pub mod peer;
 pub mod platform;
 mod proxy;
@@ -27,23 +30,27 @@ mod published;
 mod readiness;
 pub mod run;
 mod shared;
+mod shutdown;
 mod signer;
 #[cfg(any(test, feature = "fuzzing"))]
 mod testing;
-pub mod together;
-mod tokens;
-mod watched;
+mod timer;
+mod watch_channel;
 
-pub use control::{Pulse, Stopper};
-pub use dialler::Dialler;
-pub use disk::{Executor, Files, Step};
-pub use fetch::{Fetched, fetch};
-pub use platform::{Caller, Disk, Endpoint, Listener, Pending, Platform, Reports, Vitals};
+#[doc(hidden)]
+pub use crate::compat::root::*;
+pub use control::{LivenessProbe, Stopper};
+pub use dialer::Dialer;
+pub use discovery_service::DiscoveryFrontend;
+pub use disk::{DiskExecutor, DiskStep, FileOps};
+pub use fetch::{FetchResult, fetch};
+pub use platform::{
+    ConnectInfo, Disk, DiskReporter, Endpoint, Listener, PendingConnection, Platform, ProcessStats,
+};
 pub use readiness::ReadinessListener;
-pub use run::{Driver, Machine};
-pub use shared::{Options, Queues};
+pub use run::{Driver, StateMachine};
+pub use shared::{DriverOptions, QueueSizes};
 pub use signer::Signer;
 #[cfg(feature = "fuzzing")]
 #[doc(hidden)]
 pub use testing::fuzzing;
-pub use tokens::Front;

@@ -5,27 +5,28 @@
 
 mod flags;
 mod names;
-mod narrator;
+mod output_logger;
 mod waiting;
 
 use quorate_core::base::id::MemberId;
-use quorate_core::base::member::named;
+use quorate_core::base::member::display_name;
 use quorate_core::base::note::Note;
-use quorate_core::base::transfer::{Direction, TransferStatus};
+use quorate_core::base::transfer::{TransferDirection, TransferStatus};
 use quorate_core::base::url::Url;
 use tracing::{debug, error, info, trace, warn};
 
-pub(crate) use names::Names;
-pub use narrator::Narrator;
-pub(crate) use waiting::waiting;
+pub use crate::compat::log::*;
+pub(crate) use names::MemberNames;
+pub use output_logger::OutputLogger;
+pub(crate) use waiting::describe_wait;
 
 /// Writes one note to the log.
 pub fn note(note: &Note) {
-    told(note, Names::default());
+    note_with_names(note, MemberNames::default());
 }
 
 /// Writes one note to the log, with the names of the members that it is about.
-pub(crate) fn told(note: &Note, names: Names<'_>) {
+pub(crate) fn note_with_names(note: &Note, names: MemberNames<'_>) {
     match note {
         Note::FlagIgnored { .. }
         | Note::PeerUrlsDiffer(_)
@@ -57,7 +58,7 @@ pub(crate) fn told(note: &Note, names: Names<'_>) {
         | Note::Published { .. }
         | Note::ClusterVersion { .. }
         | Note::AllQuorate
-        | Note::Ready => boot(note, names),
+        | Note::Ready => log_boot(note, names),
         Note::SnapshotSaved { .. }
         | Note::SnapshotFailed { .. }
         | Note::SnapshotInstalled { .. }
@@ -69,20 +70,25 @@ pub(crate) fn told(note: &Note, names: Names<'_>) {
         | Note::DiskRecovered
         | Note::StoreFull { .. }
         | Note::StoreFilling { .. }
-        | Note::StoreHasRoom => storage(note),
+        | Note::StoreHasRoom => log_storage(note),
         Note::CheckpointTransfer { direction, peer, status } => {
-            transfer(*direction, *peer, status, names);
+            log_transfer(*direction, *peer, status, names);
         }
-        _ => raft(note, names),
+        _ => log_raft(note, names),
     }
 }
 
-fn transfer(direction: Direction, peer: MemberId, status: &TransferStatus, names: Names<'_>) {
+fn log_transfer(
+    direction: TransferDirection,
+    peer: MemberId,
+    status: &TransferStatus,
+    names: MemberNames<'_>,
+) {
     let TransferStatus { index, received, total, failure, .. } = status;
-    let who = names.who(peer);
+    let label = names.label(peer);
     let subject = match direction {
-        Direction::Sending => format!("sending a snapshot to {who}"),
-        Direction::Receiving => format!("fetching a snapshot from {who}"),
+        TransferDirection::Sending => format!("sending a snapshot to {label}"),
+        TransferDirection::Receiving => format!("fetching a snapshot from {label}"),
     };
     match failure {
         None => info!(%peer, index, received, total, "{subject}: {status}"),
@@ -92,16 +98,16 @@ fn transfer(direction: Direction, peer: MemberId, status: &TransferStatus, names
     }
 }
 
-fn boot(note: &Note, names: Names<'_>) {
-    let waits = waiting(note).unwrap_or_default();
+fn log_boot(note: &Note, names: MemberNames<'_>) {
+    let description = describe_wait(note).unwrap_or_default();
     match note {
         Note::BootDecided { member, cluster, restart: true } => {
-            let own = names.own(*member);
-            info!(%member, %cluster, "restarting member {own} in cluster {cluster}");
+            let label = names.self_label(*member);
+            info!(%member, %cluster, "restarting member {label} in cluster {cluster}");
         }
         Note::BootDecided { member, cluster, restart: false } => {
-            let own = names.own(*member);
-            info!(%member, %cluster, "starting member {own} in cluster {cluster}");
+            let label = names.self_label(*member);
+            info!(%member, %cluster, "starting member {label} in cluster {cluster}");
         }
         Note::PlainPeers { url } => warn!(
             "the peer port {url} has no TLS: anybody who can connect can act as a member; see \
@@ -121,23 +127,23 @@ fn boot(note: &Note, names: Names<'_>) {
                 registered.join(", ")
             );
         }
-        Note::Discovered { missing, .. } => info!(missing, "{waits}"),
-        Note::DiscoveryFailed { cause, .. } => warn!(cause, "{waits}"),
-        Note::WaitingForRecords { domain, .. } => info!(domain, "{waits}"),
+        Note::Discovered { missing, .. } => info!(missing, "{description}"),
+        Note::DiscoveryFailed { cause, .. } => warn!(cause, "{description}"),
+        Note::WaitingForRecords { domain, .. } => info!(domain, "{description}"),
         Note::DiscoveryFull => warn!("discovery cluster full, falling back to proxy"),
         Note::ProxyAgain { data_dir } => warn!(
             "a proxy has used the data directory {data_dir} before: starting as a proxy, whatever \
              the flags say"
         ),
-        Note::ProxyPeers { peers } => info!("proxy: using peer urls {}", list(peers)),
-        Note::ProxyEndpoints { found } => info!("proxy: endpoints found {}", list(found)),
-        Note::ProxySilence { cause } | Note::ProxyMisled { cause } => warn!(cause, "{waits}"),
+        Note::ProxyPeers { peers } => info!("proxy: using peer urls {}", join_urls(peers)),
+        Note::ProxyEndpoints { found } => info!("proxy: endpoints found {}", join_urls(found)),
+        Note::ProxySilence { cause } | Note::ProxyMisled { cause } => warn!(cause, "{description}"),
         Note::WaitingToForm { .. }
         | Note::WaitingToComeLate { .. }
-        | Note::WaitingToJoin { .. } => info!("{waits}"),
+        | Note::WaitingToJoin { .. } => info!("{description}"),
         Note::RootChanged { enabled } => {
-            let off = if *enabled { "" } else { "; auth is off, so clients need no password" };
-            warn!("the user root now has the password set with 'quorate reset-root'{off}");
+            let suffix = if *enabled { "" } else { "; auth is off, so clients need no password" };
+            warn!("the user root now has the password set with 'quorate reset-root'{suffix}");
         }
         Note::RootUnchanged { cause } => {
             warn!(
@@ -148,19 +154,19 @@ fn boot(note: &Note, names: Names<'_>) {
         Note::AdvertisedLocally { urls } => warn!(
             "clients and proxies on other machines cannot use {}, which this member advertises: \
              correct -advertise-client-urls",
-            list(urls)
+            join_urls(urls)
         ),
         Note::Formed => info!("all listed members are up: the cluster has formed"),
         Note::Joined => info!("joining the cluster: waiting for its log"),
         Note::Forced { removed } => {
-            let ids: Vec<_> = removed.iter().map(|id| names.who(*id)).collect();
+            let ids: Vec<_> = removed.iter().map(|id| names.label(*id)).collect();
             warn!(
                 "forcing a new cluster with this member alone; removed members: {}",
                 ids.join(", ")
             );
         }
         Note::Published { member, name } => {
-            info!(%member, name, "member {} has started", named(name, *member));
+            info!(%member, name, "member {} has started", display_name(name, *member));
         }
         Note::ClusterVersion { version } => {
             info!(version, "the cluster version is {version}");
@@ -176,11 +182,11 @@ fn boot(note: &Note, names: Names<'_>) {
     }
 }
 
-fn list(urls: &[Url]) -> String {
+fn join_urls(urls: &[Url]) -> String {
     urls.iter().map(Url::to_string).collect::<Vec<_>>().join(" ")
 }
 
-fn storage(note: &Note) {
+fn log_storage(note: &Note) {
     match note {
         Note::SnapshotSaved { last } => {
             info!(index = last.index, term = last.term, "saved a snapshot at index {}", last.index);
@@ -230,7 +236,7 @@ fn storage(note: &Note) {
             limit,
             "the store holds {}% of its limit, -quota-backend-bytes; most space is taken by {}",
             bytes.saturating_mul(100) / (*limit).max(1),
-            prefixes(largest)
+            format_prefixes(largest)
         ),
         Note::StoreHasRoom => info!("the store has room again: writes are accepted"),
         _ => {}
@@ -238,7 +244,7 @@ fn storage(note: &Note) {
 }
 
 /// The prefixes that take the most space, with their sizes.
-fn prefixes(largest: &[(String, u64)]) -> String {
+fn format_prefixes(largest: &[(String, u64)]) -> String {
     if largest.is_empty() {
         return "keys without a common prefix".into();
     }
@@ -246,10 +252,10 @@ fn prefixes(largest: &[(String, u64)]) -> String {
     parts.collect::<Vec<_>>().join(", ")
 }
 
-fn raft(note: &Note, names: Names<'_>) {
+fn log_raft(note: &Note, names: MemberNames<'_>) {
     match note {
         Note::BecameFollower { term, leader: Some(leader) } => {
-            info!(term, %leader, "following leader {} at term {term}", names.who(*leader));
+            info!(term, %leader, "following leader {} at term {term}", names.label(*leader));
         }
         // Without a quorum these repeat with every election timeout.
         Note::BecameFollower { term, leader: None } => {
@@ -262,7 +268,7 @@ fn raft(note: &Note, names: Names<'_>) {
             debug!(term, "campaigning for term {term}");
         }
         Note::Voted { term, candidate } => {
-            info!(term, %candidate, "voted for {} at term {term}", names.who(*candidate));
+            info!(term, %candidate, "voted for {} at term {term}", names.label(*candidate));
         }
         Note::BecameLeader { term, last } => {
             info!(term, last = last.index, "became the leader at term {term}");
@@ -270,19 +276,19 @@ fn raft(note: &Note, names: Names<'_>) {
         Note::QuorumLost { term } => {
             warn!(term, "stepped down as the leader at term {term}: no quorum answered");
         }
-        Note::NoQuorum { served: true, .. } => warn!("{}", waiting(note).unwrap_or_default()),
+        Note::NoQuorum { served: true, .. } => warn!("{}", describe_wait(note).unwrap_or_default()),
         // The others may not be started yet.
-        Note::NoQuorum { .. } => info!("{}", waiting(note).unwrap_or_default()),
+        Note::NoQuorum { .. } => info!("{}", describe_wait(note).unwrap_or_default()),
         Note::QuorumBack => info!("there is a quorum again"),
         Note::Transferring { to } => {
-            info!(%to, "transferring leadership to {}", names.who(*to));
+            info!(%to, "transferring leadership to {}", names.label(*to));
         }
         Note::Committed { last } => trace!(index = last.index, term = last.term, "committed"),
         Note::Applied { last, store_index } => {
             trace!(index = last.index, term = last.term, store_index, "applied");
         }
         Note::PeerRefused { peer: Some(peer), cause } => {
-            warn!(%peer, cause, "refused peer {}: {cause}", names.who(*peer));
+            warn!(%peer, cause, "refused peer {}: {cause}", names.label(*peer));
         }
         Note::Behind { cause } => {
             warn!(
@@ -296,8 +302,8 @@ fn raft(note: &Note, names: Names<'_>) {
             warn!(cause, "refused a peer: {cause}");
         }
         Note::ChangeRefused { member, cause } => {
-            let who = names.who(*member);
-            warn!(%member, cause, "ignored a membership change for {who}: {cause}");
+            let label = names.label(*member);
+            warn!(%member, cause, "ignored a membership change for {label}: {cause}");
         }
         other => debug!(?other, "noted"),
     }

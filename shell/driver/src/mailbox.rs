@@ -13,32 +13,32 @@ use std::sync::Arc;
 use bytes::Bytes;
 use quorate_core::base::id::ClientId;
 use quorate_core::base::time::Instant;
-use quorate_core::cluster::identity::Introduction;
 use quorate_core::interface::{Input, Request, Response};
 use quorate_core::raft::Message;
+use quorate_core::state::cluster::identity::Introduction;
 use tokio::sync::{mpsc, oneshot};
 
 /// How many inputs one turn of the loop takes of the channels for control and for peers.
-pub(crate) const BATCH: usize = 4096;
+pub(crate) const MAX_BATCH_INPUTS: usize = 4096;
 
 /// How many requests of clients are taken at once. A turn does so before and after the other tasks have
 /// run. While the disk and the other processors are busy with them, the next turn takes more. If one turn
 /// took all, everybody else would wait for it, and then it for them.
-pub(crate) const REQUESTS: usize = 64;
+pub(crate) const MAX_BATCH_REQUESTS: usize = 64;
 
 /// The sending ends of the loop's channels.
 #[derive(Clone)]
 pub(crate) struct Mailbox {
     pub(crate) control: mpsc::UnboundedSender<Input>,
     pub(crate) peers: mpsc::Sender<(Message, Introduction)>,
-    pub(crate) clients: mpsc::Sender<Ask>,
+    pub(crate) clients: mpsc::Sender<ClientRequest>,
 }
 
 /// A client's request and where its answer goes.
-pub(crate) struct Ask {
+pub(crate) struct ClientRequest {
     pub(crate) id: ClientId,
     /// Since when the client waits, if that is counted.
-    pub(crate) began: Option<Instant>,
+    pub(crate) started: Option<Instant>,
     pub(crate) request: Request,
     pub(crate) reply: ReplyTo,
 }
@@ -46,14 +46,14 @@ pub(crate) struct Ask {
 /// Where an answer goes.
 pub(crate) enum ReplyTo {
     /// An answer in one piece.
-    Once(oneshot::Sender<Box<Response>>),
+    Unary(oneshot::Sender<Box<Response>>),
     /// An answer in parts. The capacity is how far a reader may fall behind.
-    Parts(mpsc::Sender<Part>),
+    Stream(mpsc::Sender<StreamMessage>),
 }
 
 /// What a part of an answer says.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Told {
+pub(crate) enum StreamItem {
     /// The text of an event. It is written once for all who watch. Each watcher has a queue of parts, so
     /// they are small.
     Event(Arc<Bytes>),
@@ -63,8 +63,8 @@ pub(crate) enum Told {
 
 /// A part of an answer.
 #[derive(Debug)]
-pub(crate) struct Part {
-    pub(crate) told: Told,
+pub(crate) struct StreamMessage {
+    pub(crate) item: StreamItem,
     /// Whether this is the last part.
     pub(crate) last: bool,
 }
@@ -73,8 +73,8 @@ impl ReplyTo {
     /// Whether the client has stopped waiting.
     pub(crate) fn is_closed(&self) -> bool {
         match self {
-            Self::Once(sender) => sender.is_closed(),
-            Self::Parts(sender) => sender.is_closed(),
+            Self::Unary(sender) => sender.is_closed(),
+            Self::Stream(sender) => sender.is_closed(),
         }
     }
 }

@@ -19,19 +19,19 @@ mod target;
 use std::time::Duration;
 
 use quorate_core::api::limits::too_many_peer_connections;
-use quorate_core::config::Limits;
+use quorate_core::config::ClientLimits;
 
-use crate::http::Door;
+use crate::http::PortLimits;
 
 pub(crate) use links::Links;
-pub(crate) use port::Port;
+pub(crate) use port::PeerPort;
 
 /// The limits of the peer port.
-pub(crate) const fn door(limits: &Limits) -> Door {
-    Door {
+pub(crate) const fn port_limits(limits: &ClientLimits) -> PortLimits {
+    PortLimits {
         name: "peer",
         connections: limits.peers,
-        all_in_use: too_many_peer_connections,
+        overflow_reply: too_many_peer_connections,
         head_timeout: Duration::from_secs(30),
         idle_timeout: Duration::from_secs(30),
         head_bytes: 64 << 10,
@@ -43,14 +43,14 @@ pub(crate) const fn door(limits: &Limits) -> Door {
 /// Workers in the pipeline of one peer, so that one slow request does not hold up the others.
 pub(crate) const PIPELINE_WORKERS: usize = 4;
 /// How often a served stream carries something, at the least. Otherwise the reader gives it up.
-const HEARTBEAT: Duration = Duration::from_millis(1600);
+const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(1600);
 /// A dialled stream that is silent for this long is given up.
 const READ_TIMEOUT: Duration = Duration::from_secs(5);
 /// The pause between two attempts to dial.
-const REDIAL: Duration = Duration::from_millis(100);
+const REDIAL_DELAY: Duration = Duration::from_millis(100);
 /// The pause after a peer has said that this member was removed. It is dialled again, because it
 /// may be wrong.
-const REDIAL_REFUSED: Duration = Duration::from_secs(10);
+const REFUSED_REDIAL_DELAY: Duration = Duration::from_secs(10);
 /// The timeout for connecting.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// The timeout for the answer to a message of the pipeline.

@@ -6,14 +6,15 @@ use std::net::IpAddr;
 use std::pin::Pin;
 use std::time::Duration;
 
-use quorate_core::base::disk::{Done, Op};
-use quorate_core::base::dns::{self, Query};
-use quorate_core::base::time::{Instant, Now, Wall};
-use quorate_core::base::tls::{Certificate, Failure, Role};
+pub use crate::compat::platform::*;
+use quorate_core::base::disk::{Op, OpResult};
+use quorate_core::base::dns::{self, DnsQuery};
+use quorate_core::base::time::{Instant, Now, WallTime};
+use quorate_core::base::tls::{Certificate, HandshakeError, TlsRole};
 use quorate_core::base::url::{Scheme, Url};
 use quorate_core::config::logging::Level;
-use quorate_core::interface::condition::Surroundings;
-use quorate_core::interface::{Computed, Input, ListenError, Task};
+use quorate_core::interface::condition::HostInfo;
+use quorate_core::interface::{Input, ListenError, Task, TaskResult};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::mpsc;
 
@@ -22,7 +23,7 @@ pub trait Platform: Clone + Send + Sync + 'static {
     /// A connection, with TLS if the scheme asks for it.
     type Stream: AsyncRead + AsyncWrite + Unpin + Send + 'static;
     /// An incoming connection before its handshake.
-    type Pending: Pending<Stream = Self::Stream>;
+    type Pending: PendingConnection<Stream = Self::Stream>;
     /// A bound address.
     type Listener: Listener<Pending = Self::Pending>;
     /// Ends after a time.
@@ -39,7 +40,7 @@ pub trait Platform: Clone + Send + Sync + 'static {
     }
 
     /// The current time of the wall clock alone.
-    fn wall(&self) -> Wall {
+    fn wall(&self) -> WallTime {
         self.now().wall
     }
 
@@ -55,7 +56,7 @@ pub trait Platform: Clone + Send + Sync + 'static {
     fn bind(
         &self,
         url: &Url,
-        role: Role,
+        role: TlsRole,
     ) -> impl Future<Output = Result<Vec<Self::Listener>, ListenError>> + Send;
 
     /// Connects within `timeout`, handshake included.
@@ -75,13 +76,13 @@ pub trait Platform: Clone + Send + Sync + 'static {
     ) -> impl Future<Output = io::Result<Self::Stream>> + Send;
 
     /// Sends a query to a resolver.
-    fn resolve(&self, query: Query) -> impl Future<Output = dns::Answer> + Send;
+    fn resolve(&self, query: DnsQuery) -> impl Future<Output = dns::DnsResult> + Send;
 
     /// Random bytes that nobody can guess.
     fn entropy(&self) -> [u8; 32];
 
     /// Carries out a long computation without holding up other tasks.
-    fn compute(&self, task: Task) -> impl Future<Output = Computed> + Send;
+    fn compute(&self, task: Task) -> impl Future<Output = TaskResult> + Send;
 
     /// Runs `work`, which takes long or may wait for the disk, on a thread that serves no connection.
     /// The default runs it in place, which suits a simulation.
@@ -93,28 +94,28 @@ pub trait Platform: Clone + Send + Sync + 'static {
     }
 
     /// Statistics of this process, if the system provides them.
-    fn vitals(&self) -> Option<Vitals> {
+    fn vitals(&self) -> Option<ProcessStats> {
         None
     }
 
     /// What the machine knows about the disks and the certificates of this member.
-    fn surroundings(&self) -> impl Future<Output = Surroundings> + Send {
-        std::future::ready(Surroundings::default())
+    fn surroundings(&self) -> impl Future<Output = HostInfo> + Send {
+        std::future::ready(HostInfo::default())
     }
 
     /// Changes the log level, if the platform can.
     fn log_at(&self, _level: Level) {}
 
-    /// Opens the data directory's executor, which reports to `reports`. Called once; nothing on
+    /// Opens the data directory's executor, which reports to `reporter`. Called once; nothing on
     /// the disk is touched before the first operation.
-    fn disk(&self, reports: Reports) -> Self::Disk;
+    fn disk(&self, reporter: DiskReporter) -> Self::Disk;
 }
 
 /// Where to connect, and in which role.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Endpoint {
     /// The role, which decides how TLS is set up.
-    pub role: Role,
+    pub role: TlsRole,
     /// Whether the connection uses TLS.
     pub scheme: Scheme,
     /// A name, or an address without brackets.
@@ -125,14 +126,14 @@ pub struct Endpoint {
 
 impl Endpoint {
     /// The endpoint of `url`.
-    pub fn of(url: &Url, role: Role) -> Self {
+    pub fn of(url: &Url, role: TlsRole) -> Self {
         Self { role, scheme: url.scheme(), host: url.host().to_owned(), port: url.port() }
     }
 }
 
 /// Statistics of a process.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub struct Vitals {
+pub struct ProcessStats {
     /// CPU time used.
     pub cpu_seconds: f64,
     /// Open file descriptors.
@@ -164,7 +165,7 @@ pub trait Listener: Send + 'static {
 }
 
 /// An incoming connection.
-pub trait Pending: Send + 'static {
+pub trait PendingConnection: Send + 'static {
     /// The connection once it is established.
     type Stream;
 
@@ -189,12 +190,14 @@ pub trait Pending: Send + 'static {
     }
 
     /// Does the TLS handshake, if the address uses TLS. There is no timeout.
-    fn establish(self) -> impl Future<Output = Result<(Self::Stream, Caller), Failure>> + Send;
+    fn establish(
+        self,
+    ) -> impl Future<Output = Result<(Self::Stream, ConnectInfo), HandshakeError>> + Send;
 }
 
 /// The other end of an incoming connection.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Caller {
+pub struct ConnectInfo {
     /// Its address, if known.
     pub address: Option<IpAddr>,
     /// Whether the connection uses TLS.
@@ -215,11 +218,11 @@ pub trait Disk: Send + 'static {
 
 /// Where a [`Disk`] reports the end of operations. It never blocks and needs no runtime.
 #[derive(Clone, Debug)]
-pub struct Reports(pub(crate) mpsc::UnboundedSender<Input>);
+pub struct DiskReporter(pub(crate) mpsc::UnboundedSender<Input>);
 
-impl Reports {
+impl DiskReporter {
     /// Reports the end of one operation. Does nothing after the node has halted.
-    pub fn done(&self, done: Done) {
+    pub fn done(&self, done: OpResult) {
         let _ = self.0.send(Input::Disk(done));
     }
 }

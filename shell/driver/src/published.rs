@@ -6,69 +6,70 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::ArcSwapOption;
-use quorate_core::api::v3::caller::Rules;
+use quorate_core::api::v3::caller::AuthVersion;
 use quorate_core::interface::{Routes, View};
 
 use crate::platform::Platform;
-use crate::watched::{Changer, watched};
-pub(crate) use listeners::{Listener, Listeners};
+use crate::watch_channel::{WatchSender, watch_channel};
+pub(crate) use listeners::{KeyListener, KeyListeners};
 
 /// The last view that the node has published.
 #[derive(Debug)]
-pub(crate) struct Published {
+pub(crate) struct PublishedView {
     view: ArcSwapOption<View>,
     routes: ArcSwapOption<Routes>,
-    progress: Changer<Progress>,
+    state: WatchSender<MemberState>,
     /// Who waits for changes of keys of the v3 API.
-    pub(crate) listeners: Listeners,
+    pub(crate) listeners: KeyListeners,
 }
 
 /// The states of a member that tasks wait for.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-struct Progress {
-    begun: bool,
-    known: bool,
+struct MemberState {
+    started: bool,
+    is_identified: bool,
     ready: bool,
-    led: bool,
-    forwards: bool,
+    has_leader: bool,
+    is_proxy: bool,
 }
 
-impl Published {
+impl PublishedView {
     pub(crate) fn new() -> Self {
         Self {
             view: ArcSwapOption::empty(),
             routes: ArcSwapOption::empty(),
-            progress: watched(Progress::default()).0,
-            listeners: Listeners::default(),
+            state: watch_channel(MemberState::default()).0,
+            listeners: KeyListeners::default(),
         }
     }
 
     pub(crate) fn publish(&self, view: Arc<View>) {
-        let known = view.member.is_some() && view.cluster_id.is_some();
-        let forwards = self.routes.load().is_some();
-        let led = view.leader.is_some();
-        let progress = Progress { begun: true, known, ready: view.ready, led, forwards };
-        let (keys, rules) = (view.keys.clone(), Rules::of(&view));
+        let is_identified = view.member.is_some() && view.cluster_id.is_some();
+        let is_proxy = self.routes.load().is_some();
+        let has_leader = view.leader.is_some();
+        let state =
+            MemberState { started: true, is_identified, ready: view.ready, has_leader, is_proxy };
+        let (keys, rules) = (view.keys.clone(), AuthVersion::of(&view));
         let before = self.view.swap(Some(view));
-        self.progress.set(progress);
-        self.listeners.published(&keys);
-        if before.is_some_and(|before| !rules.hold_in(&before)) {
+        self.state.set(state);
+        self.listeners.notify(&keys);
+        if before.is_some_and(|before| !rules.is_current(&before)) {
             // Some may not go on.
             self.listeners.wake_all();
         }
     }
 
     /// Makes this a proxy that forwards by `routes`.
-    pub(crate) fn route(&self, routes: Arc<Routes>) {
+    pub(crate) fn set_routes(&self, routes: Arc<Routes>) {
         self.routes.store(Some(routes));
-        let before = self.progress.watcher().get();
-        self.progress.set(Progress { forwards: true, ..before });
+        let before = self.state.subscribe().get();
+        self.state.set(MemberState { is_proxy: true, ..before });
     }
 
     /// Ends once this is a proxy.
-    pub(crate) async fn forwards(&self) {
+    pub(crate) async fn wait_for_proxy(&self) {
         // `self` holds the changer, so this wait ends only once the condition holds.
-        self.progress.watcher().until(|progress| progress.forwards).await;
+        self.state.subscribe().wait_for(|state| state.is_proxy).await;
     }
 
     /// How requests are forwarded, if this is a proxy.
@@ -82,36 +83,36 @@ impl Published {
     }
 
     /// What `look` sees in the last published view, if there is one. Cheaper than the view itself.
-    pub(crate) fn look<T>(&self, look: impl FnOnce(&View) -> T) -> Option<T> {
-        self.view.load().as_deref().map(look)
+    pub(crate) fn with_view<T>(&self, f: impl FnOnce(&View) -> T) -> Option<T> {
+        self.view.load().as_deref().map(f)
     }
 
     /// The view, once it names this member and its cluster.
-    pub(crate) async fn identified(&self) -> Arc<View> {
-        self.once(|view| view.member.is_some() && view.cluster_id.is_some()).await
+    pub(crate) async fn wait_identified(&self) -> Arc<View> {
+        self.wait_for(|view| view.member.is_some() && view.cluster_id.is_some()).await
     }
 
-    /// Ends once there has been no leader for `patience`.
-    pub(crate) async fn without_leader<P: Platform>(&self, platform: &P, patience: Duration) {
-        let progress = self.progress.watcher();
+    /// Ends once there has been no leader for `timeout`.
+    pub(crate) async fn wait_leaderless<P: Platform>(&self, platform: &P, timeout: Duration) {
+        let state = self.state.subscribe();
         loop {
-            progress.until(|progress| !progress.led).await;
+            state.wait_for(|state| !state.has_leader).await;
             tokio::select! {
                 biased;
-                () = progress.until(|progress| progress.led) => {}
-                () = platform.sleep(patience) => return,
+                () = state.wait_for(|state| state.has_leader) => {}
+                () = platform.sleep(timeout) => return,
             }
         }
     }
 
-    /// Waits for a view for which `holds` is true.
-    pub(crate) async fn once(&self, holds: impl Fn(&View) -> bool) -> Arc<View> {
+    /// Waits for a view for which `predicate` is true.
+    pub(crate) async fn wait_for(&self, predicate: impl Fn(&View) -> bool) -> Arc<View> {
         loop {
-            if let Some(view) = self.view().filter(|view| holds(view)) {
+            if let Some(view) = self.view().filter(|view| predicate(view)) {
                 return view;
             }
-            let progress = self.progress.watcher();
-            progress.until(|_| self.view().is_some_and(|view| holds(&view))).await;
+            let state = self.state.subscribe();
+            state.wait_for(|_| self.view().is_some_and(|view| predicate(&view))).await;
         }
     }
 }

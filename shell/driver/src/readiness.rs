@@ -9,12 +9,12 @@ use crate::log;
 pub type ReadinessListener = Box<dyn Fn(Readiness, &str) + Send + Sync>;
 
 /// The description of a member that waits for nothing.
-pub(crate) const SERVES: &str = "serving clients";
+pub(crate) const SERVING_STATUS: &str = "serving clients";
 
 /// Passes the readiness in a note to `listener`, if the note reports any.
-pub(crate) fn tell(listener: &ReadinessListener, note: &Note) {
-    if let Some(standing) = note.standing() {
-        let words = log::waiting(note);
-        listener(standing, words.as_deref().unwrap_or(SERVES));
+pub(crate) fn notify(listener: &ReadinessListener, note: &Note) {
+    if let Some(readiness) = note.readiness() {
+        let description = log::describe_wait(note);
+        listener(readiness, description.as_deref().unwrap_or(SERVING_STATUS));
     }
 }

@@ -21,31 +21,32 @@ use quorate_core::config::{Exposure, Resources};
 use quorate_core::interface::{Exit, Input, Output};
 use quorate_core::node::Node;
 
-use crate::alarm::Alarm;
-use crate::ask::Asker;
-use crate::control::Pulse;
-use crate::counted::Counted;
-use crate::life::Life;
+use crate::control::LivenessProbe;
 use crate::mailbox::Mailbox;
-use crate::platform::{Disk as _, Platform, Reports};
-use crate::published::Published;
+use crate::metrics::NodeMetrics;
+use crate::node_client::NodeClient;
+use crate::platform::{Disk as _, DiskReporter, Platform};
+use crate::published::PublishedView;
 use crate::readiness::ReadinessListener;
 use crate::shared::Shared;
+use crate::shutdown::TaskGroup;
+use crate::timer::DeadlineTimer;
 use effects::Effects;
-use inbox::{Batch, Inbox};
+use inbox::{Inbox, InputBatch};
 
+pub use crate::compat::run::*;
 pub use crate::control::Stopper;
-pub use crate::shared::Options;
+pub use crate::shared::DriverOptions;
 
 /// What the loop drives: a [`Node`], or its substitute in a test.
-pub trait Machine: Send + 'static {
+pub trait StateMachine: Send + 'static {
     /// As [`Node::handle`].
     fn handle(&mut self, now: Now, input: Input, out: &mut Vec<Output>);
     /// As [`Node::deadline`].
     fn deadline(&self) -> Option<(Instant, Timer)>;
 }
 
-impl Machine for Node {
+impl StateMachine for Node {
     fn handle(&mut self, now: Now, input: Input, out: &mut Vec<Output>) {
         Self::handle(self, now, input, out);
     }
@@ -59,22 +60,22 @@ impl Machine for Node {
 pub struct Driver<P: Platform, M> {
     platform: P,
     machine: M,
-    options: Options,
+    options: DriverOptions,
     exposure: Arc<Exposure>,
     resources: Resources,
     inbox: Inbox,
     mailbox: Mailbox,
-    pulse: Pulse,
+    probe: LivenessProbe,
     listener: Option<ReadinessListener>,
 }
 
-impl<P: Platform, M: Machine> Driver<P, M> {
+impl<P: Platform, M: StateMachine> Driver<P, M> {
     /// A driver for a machine that has not begun.
-    pub fn new(platform: P, machine: M, options: Options) -> Self {
+    pub fn new(platform: P, machine: M, options: DriverOptions) -> Self {
         let (mailbox, inbox) = inbox::channels(options.queues.inputs);
-        let (pulse, listener) = (Pulse::new(mailbox.control.clone()), None);
+        let (probe, listener) = (LivenessProbe::new(mailbox.control.clone()), None);
         let (exposure, resources) = Default::default();
-        Self { platform, machine, options, exposure, resources, inbox, mailbox, pulse, listener }
+        Self { platform, machine, options, exposure, resources, inbox, mailbox, probe, listener }
     }
 
     /// Serves only what [`Config::exposure`](quorate_core::Config::exposure) allows, instead of what the
@@ -91,13 +92,13 @@ impl<P: Platform, M: Machine> Driver<P, M> {
     }
 
     /// Reports the readiness of the node to `listener`.
-    pub fn tell(&mut self, listener: ReadinessListener) {
+    pub fn on_readiness(&mut self, listener: ReadinessListener) {
         self.listener = Some(listener);
     }
 
     /// Returns a handle that tells whether the loop still turns. It can be used from anywhere.
-    pub fn pulse(&self) -> Pulse {
-        self.pulse.clone()
+    pub fn pulse(&self) -> LivenessProbe {
+        self.probe.clone()
     }
 
     /// Returns a handle that asks this node to stop. It can be used from anywhere.
@@ -115,52 +116,52 @@ impl<P: Platform, M: Machine> Driver<P, M> {
             resources,
             mut inbox,
             mailbox,
-            pulse,
+            probe,
             listener,
         } = self;
-        let (life, mut ender) = Life::new();
-        let disk = platform.disk(Reports(mailbox.control.clone()));
-        let counted = Arc::new(Counted::new(platform.now()));
-        let (asker, published) = (Asker::new(mailbox.clone()), Arc::new(Published::new()));
+        let (tasks, mut shutdown) = TaskGroup::new();
+        let disk = platform.disk(DiskReporter(mailbox.control.clone()));
+        let metrics = Arc::new(NodeMetrics::new(platform.now()));
+        let (node, published) = (NodeClient::new(mailbox.clone()), Arc::new(PublishedView::new()));
         let budget = Budget::new(resources.memory_bytes);
         let shared =
-            Shared { options, exposure, resources, budget, mailbox, asker, published, counted };
-        let mut effects = Effects::new(platform.clone(), life, shared, disk, listener);
-        let exit = turn(&platform, &mut machine, &mut inbox, &mut effects, &pulse).await;
+            Shared { options, exposure, resources, budget, mailbox, node, published, metrics };
+        let mut effects = Effects::new(platform.clone(), tasks, shared, disk, listener);
+        let exit = run_loop(&platform, &mut machine, &mut inbox, &mut effects, &probe).await;
         let disk = effects.into_disk();
         // Nothing reads the inbox any more, and tasks that wait for room in it must not wait
         // forever.
         drop(inbox);
-        ender.wind_down(&platform).await;
+        shutdown.shutdown(&platform).await;
         disk.close().await;
         exit
     }
 }
 
-async fn turn<P: Platform, M: Machine>(
+async fn run_loop<P: Platform, M: StateMachine>(
     platform: &P,
     machine: &mut M,
     inbox: &mut Inbox,
     effects: &mut Effects<P>,
-    pulse: &Pulse,
+    probe: &LivenessProbe,
 ) -> Exit {
-    let mut alarm = Alarm::new();
-    let mut batch = Batch::default();
+    let mut timer = DeadlineTimer::new();
+    let mut batch = InputBatch::default();
     let mut outputs = Vec::new();
     loop {
         let now = platform.now();
-        effects.admit(now, &mut batch, |input| machine.handle(now, input, &mut outputs));
+        effects.feed_inputs(now, &mut batch, |input| machine.handle(now, input, &mut outputs));
         machine.handle(now, Input::Wake, &mut outputs);
-        if let Some(exit) = effects.perform(now, &mut outputs) {
+        if let Some(exit) = effects.execute_all(now, &mut outputs) {
             return exit;
         }
-        pulse.turn();
-        if !effects.has_news() {
-            alarm.set(machine.deadline().map(|(at, _)| at));
+        probe.record_turn();
+        if !effects.has_feedback() {
+            timer.set(machine.deadline().map(|(at, _)| at));
             let (mut due, mut yielded) = (false, false);
             poll_fn(|cx| {
-                let has_input = inbox.poll_batch(cx, &mut batch) || effects.has_late();
-                due = due || !has_input && alarm.poll(platform, cx).is_ready();
+                let has_input = inbox.poll_batch(cx, &mut batch) || effects.has_backlog();
+                due = due || !has_input && timer.poll(platform, cx).is_ready();
                 if !has_input && !due {
                     return Poll::Pending;
                 }

@@ -5,16 +5,16 @@ use std::time::Duration;
 
 use quorate_core::Config;
 use quorate_core::api::budget::Budget;
-use quorate_core::api::tokens::Rules;
+use quorate_core::api::discovery_service::ServiceConfig;
 use quorate_core::api::v3;
-use quorate_core::base::gate::Gate;
+use quorate_core::base::http::gate::OriginPolicy;
 use quorate_core::base::url::Url;
-use quorate_core::config::{Exposure, Limits, Resources};
+use quorate_core::config::{ClientLimits, Exposure, Resources};
 
-use crate::ask::Asker;
-use crate::counted::Counted;
 use crate::mailbox::Mailbox;
-use crate::published::Published;
+use crate::metrics::NodeMetrics;
+use crate::node_client::NodeClient;
+use crate::published::PublishedView;
 use crate::signer::Signer;
 
 /// How long a request may take, in addition to two election timeouts, as in etcd.
@@ -23,20 +23,20 @@ const REQUEST_TIMEOUT_BASE: Duration = Duration::from_secs(5);
 /// What the loop shares with the tasks around it.
 #[derive(Clone)]
 pub(crate) struct Shared {
-    pub(crate) options: Options,
+    pub(crate) options: DriverOptions,
     pub(crate) exposure: Arc<Exposure>,
     pub(crate) resources: Resources,
     /// The memory of the clients.
     pub(crate) budget: Budget,
     pub(crate) mailbox: Mailbox,
-    pub(crate) asker: Asker,
-    pub(crate) published: Arc<Published>,
-    pub(crate) counted: Arc<Counted>,
+    pub(crate) node: NodeClient,
+    pub(crate) published: Arc<PublishedView>,
+    pub(crate) metrics: Arc<NodeMetrics>,
 }
 
 /// How much may wait in the driver's queues.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Queues {
+pub struct QueueSizes {
     /// Messages of peers, and requests of clients, that wait for the loop.
     pub inputs: usize,
     /// Messages that wait for one stream to a peer.
@@ -45,7 +45,7 @@ pub struct Queues {
     pub pipeline: usize,
 }
 
-impl Default for Queues {
+impl Default for QueueSizes {
     fn default() -> Self {
         Self { inputs: 4096, stream: 4096, pipeline: 64 }
     }
@@ -53,30 +53,30 @@ impl Default for Queues {
 
 /// The part of the configuration that the driver itself needs.
 #[derive(Clone, Debug, Default)]
-pub struct Options {
+pub struct DriverOptions {
     /// The name of this member, for its log.
     pub name: String,
     /// How long a client waits for an answer before it gets an error.
     pub request_timeout: Duration,
     /// Decides which clients are accepted.
-    pub gate: Arc<Gate>,
+    pub gate: Arc<OriginPolicy>,
     /// The limits for clients.
-    pub limits: Limits,
+    pub limits: ClientLimits,
     /// Additional URLs that serve metrics and health, and nothing else.
     pub metrics_urls: Arc<[Url]>,
     /// Set if this is a public discovery service. Then clients get nothing else.
-    pub tokens: Option<Arc<Rules>>,
+    pub tokens: Option<Arc<ServiceConfig>>,
     /// The command line of the process, without secrets.
     pub command_line: Arc<[String]>,
     /// The settings of the v3 API.
-    pub v3: v3::Settings,
-    /// The keys for signed tokens, if clients get such: [`Options::signing`].
+    pub v3: v3::V3Settings,
+    /// The keys for signed tokens, if clients get such: [`DriverOptions::signing`].
     pub signer: Option<Arc<dyn Signer>>,
     /// How much may wait. The simulator sets less, so that short runs fill the queues.
-    pub queues: Queues,
+    pub queues: QueueSizes,
 }
 
-impl Options {
+impl DriverOptions {
     /// The options that go with a configuration.
     pub fn of(config: &Config) -> Self {
         let elections = config.election_timeout.saturating_mul(2);
@@ -88,9 +88,9 @@ impl Options {
             metrics_urls: config.listen_metrics_urls.clone().into(),
             tokens: None,
             command_line: Arc::default(),
-            v3: v3::Settings::of(config),
+            v3: v3::V3Settings::of(config),
             signer: None,
-            queues: Queues::default(),
+            queues: QueueSizes::default(),
         }
     }
 

@@ -2,12 +2,12 @@
 
 use std::fmt::Debug;
 
-use quorate_core::users::signed::Terms;
+use quorate_core::state::v3::auth::jwt::JwtOptions;
 
 /// The keys for signed tokens.
 pub trait Signer: Debug + Send + Sync {
     /// How this member makes tokens.
-    fn terms(&self) -> Terms;
+    fn terms(&self) -> JwtOptions;
 
     /// The signature of a text. `None` if this member has no key for that.
     fn sign(&self, text: &[u8]) -> Option<Vec<u8>>;

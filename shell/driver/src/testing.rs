@@ -13,17 +13,19 @@ use std::io;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use quorate_core::base::disk::{Done, Found, Op};
-use quorate_core::base::dns::{self, Query};
-use quorate_core::base::time::{Instant, Now, Wall};
-use quorate_core::base::tls::{Failure, Role};
+use quorate_core::base::disk::{Op, OpOutput, OpResult};
+use quorate_core::base::dns::{self, DnsQuery};
+use quorate_core::base::time::{Instant, Now, WallTime};
+use quorate_core::base::tls::{HandshakeError, TlsRole};
 use quorate_core::base::url::{Scheme, Url};
-use quorate_core::interface::{Computed, ListenError, Task};
+use quorate_core::interface::{ListenError, Task, TaskResult};
 use tokio::io::DuplexStream;
 use tokio::sync::mpsc;
 use tokio::time::Sleep;
 
-use crate::platform::{Caller, Disk, Endpoint, Listener, Pending, Platform, Reports};
+use crate::platform::{
+    ConnectInfo, Disk, DiskReporter, Endpoint, Listener, PendingConnection, Platform,
+};
 
 const PIPE_BYTES: usize = 64 << 10;
 
@@ -32,39 +34,40 @@ pub(crate) const HASH_TIME: Duration = Duration::from_millis(50);
 
 /// The network that machines share: all ports with a listener.
 #[derive(Clone, Default)]
-pub(crate) struct Network(Arc<Mutex<BTreeMap<Place, Dialled>>>);
+pub(crate) struct Network(Arc<Mutex<BTreeMap<HostPort, AcceptQueue>>>);
 
 /// Host and port.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Place(String, u16);
+struct HostPort(String, u16);
 
 /// Connections on their way to a listener.
 #[derive(Clone)]
-struct Dialled(mpsc::Sender<DuplexStream>);
+struct AcceptQueue(mpsc::Sender<DuplexStream>);
 
 /// One machine.
 #[derive(Clone)]
-pub(crate) struct Memory {
+pub(crate) struct MemoryPlatform {
     pub(crate) network: Network,
     origin: tokio::time::Instant,
 }
 
-pub(crate) struct Queue(mpsc::Receiver<DuplexStream>);
+pub(crate) struct MemoryListener(mpsc::Receiver<DuplexStream>);
 
 /// A pipe needs no handshake.
-pub(crate) struct Established(pub(crate) DuplexStream);
+pub(crate) struct MemoryConnection(pub(crate) DuplexStream);
 
 /// Carries out everything at once and finds nothing.
-pub(crate) struct Forgetful(Reports);
+pub(crate) struct NullDisk(DiskReporter);
 
-impl Memory {
+impl MemoryPlatform {
     pub(crate) fn new(network: Network) -> Self {
         Self { network, origin: tokio::time::Instant::now() }
     }
 
     /// Connects to `port` as a client.
     pub(crate) async fn dial(&self, port: u16) -> DuplexStream {
-        let to = Endpoint::of(&Url::parse(&format!("http://node:{port}")).unwrap(), Role::Client);
+        let to =
+            Endpoint::of(&Url::parse(&format!("http://node:{port}")).unwrap(), TlsRole::Client);
         self.connect(&to, Duration::from_secs(1)).await.unwrap()
     }
 }
@@ -72,22 +75,22 @@ impl Memory {
 impl Network {
     /// Removes the listener at `port`.
     pub(crate) fn close(&self, port: u16) {
-        self.0.lock().unwrap().remove(&Place("node".to_owned(), port));
+        self.0.lock().unwrap().remove(&HostPort("node".to_owned(), port));
     }
 }
 
-impl Platform for Memory {
+impl Platform for MemoryPlatform {
     type Stream = DuplexStream;
-    type Pending = Established;
-    type Listener = Queue;
+    type Pending = MemoryConnection;
+    type Listener = MemoryListener;
     type Sleep = Sleep;
-    type Disk = Forgetful;
+    type Disk = NullDisk;
 
     fn now(&self) -> Now {
         let nanos = self.origin.elapsed().as_nanos();
         Now {
             mono: Instant::from_nanos(u64::try_from(nanos).unwrap()),
-            wall: Wall::from_unix_nanos(i64::try_from(nanos).unwrap()),
+            wall: WallTime::from_unix_nanos(i64::try_from(nanos).unwrap()),
         }
     }
 
@@ -99,21 +102,22 @@ impl Platform for Memory {
         tokio::spawn(task);
     }
 
-    async fn bind(&self, url: &Url, _: Role) -> Result<Vec<Queue>, ListenError> {
+    async fn bind(&self, url: &Url, _: TlsRole) -> Result<Vec<MemoryListener>, ListenError> {
         let (sender, receiver) = mpsc::channel(16);
-        let place = Place(url.host().to_owned(), url.port());
-        match self.network.0.lock().unwrap().insert(place, Dialled(sender)) {
-            None => Ok(vec![Queue(receiver)]),
+        let address = HostPort(url.host().to_owned(), url.port());
+        match self.network.0.lock().unwrap().insert(address, AcceptQueue(sender)) {
+            None => Ok(vec![MemoryListener(receiver)]),
             Some(_) => Err(ListenError::Address(format!("listen {url}: address already in use"))),
         }
     }
 
     async fn connect(&self, to: &Endpoint, _: Duration) -> io::Result<DuplexStream> {
-        let place = self.network.0.lock().unwrap().get(&Place(to.host.clone(), to.port)).cloned();
+        let listener =
+            self.network.0.lock().unwrap().get(&HostPort(to.host.clone(), to.port)).cloned();
         let refused = || io::Error::from(io::ErrorKind::ConnectionRefused);
-        let (near, far) = tokio::io::duplex(PIPE_BYTES);
-        place.ok_or_else(refused)?.0.send(far).await.map_err(|_| refused())?;
-        Ok(near)
+        let (local, remote) = tokio::io::duplex(PIPE_BYTES);
+        listener.ok_or_else(refused)?.0.send(remote).await.map_err(|_| refused())?;
+        Ok(local)
     }
 
     async fn secure(
@@ -127,61 +131,61 @@ impl Platform for Memory {
         Ok(stream)
     }
 
-    async fn resolve(&self, _: Query) -> dns::Answer {
-        Err(dns::Failure::Absent)
+    async fn resolve(&self, _: DnsQuery) -> dns::DnsResult {
+        Err(dns::DnsError::Absent)
     }
 
     fn entropy(&self) -> [u8; 32] {
         [7; 32]
     }
 
-    async fn compute(&self, task: Task) -> Computed {
+    async fn compute(&self, task: Task) -> TaskResult {
         if matches!(task, Task::VerifyPassword { .. }) {
             tokio::time::sleep(HASH_TIME).await;
         }
         task.run()
     }
 
-    fn disk(&self, reports: Reports) -> Forgetful {
-        Forgetful(reports)
+    fn disk(&self, reports: DiskReporter) -> NullDisk {
+        NullDisk(reports)
     }
 }
 
-impl Listener for Queue {
-    type Pending = Established;
+impl Listener for MemoryListener {
+    type Pending = MemoryConnection;
 
-    async fn accept(&mut self) -> io::Result<Established> {
+    async fn accept(&mut self) -> io::Result<MemoryConnection> {
         match self.0.recv().await {
-            Some(stream) => Ok(Established(stream)),
+            Some(stream) => Ok(MemoryConnection(stream)),
             None => std::future::pending().await,
         }
     }
 }
 
-impl Pending for Established {
+impl PendingConnection for MemoryConnection {
     type Stream = DuplexStream;
 
     fn origin(&self) -> &str {
         "memory"
     }
 
-    async fn establish(self) -> Result<(DuplexStream, Caller), Failure> {
-        Ok((self.0, Caller::default()))
+    async fn establish(self) -> Result<(DuplexStream, ConnectInfo), HandshakeError> {
+        Ok((self.0, ConnectInfo::default()))
     }
 }
 
-impl Disk for Forgetful {
+impl Disk for NullDisk {
     fn submit(&mut self, ops: Vec<Op>) {
         for op in ops {
             let (ticket, found) = match op {
                 Op::Lock { ticket }
                 | Op::Sync { ticket, .. }
                 | Op::SyncDir { ticket, .. }
-                | Op::Preallocate { ticket, .. } => (ticket, Found::Nothing),
-                Op::List { ticket, .. } => (ticket, Found::Entries(Vec::new())),
+                | Op::Preallocate { ticket, .. } => (ticket, OpOutput::Nothing),
+                Op::List { ticket, .. } => (ticket, OpOutput::Entries(Vec::new())),
                 _ => continue,
             };
-            self.0.done(Done { ticket, result: Ok(found) });
+            self.0.done(OpResult { ticket, result: Ok(found) });
         }
     }
 

@@ -8,11 +8,11 @@ use std::fs;
 use std::path::Path;
 
 use sim::runner::find_failure;
-use sim::worlds::World;
-use sim_planted::planted::{BASES, BUDGET, Bug, Hunt, TABLE_HEAD, hunt};
+use sim::worlds::WorldKind;
+use sim_planted::planted::{BASE_SEEDS, Bug, BugSearch, SEED_BUDGET, TABLE_HEADER, search_bug};
 
 /// How many of the bases are tried here, to save time.
-const TRIED: usize = 3;
+const BASE_COUNT: usize = 3;
 
 /// Oracles that other tests prove to fire. Of a leader without a majority, other oracles notice
 /// something earlier; the toy of `lockstep/tests.rs` shows it. A leader that repeats itself needs
@@ -20,35 +20,36 @@ const TRIED: usize = 3;
 const PROVEN_ELSEWHERE: [&str; 2] = ["election_safety", "repetition"];
 
 /// The oracles without a file of their own.
-const IN_THE_WORLD: [&str; 5] =
+const BUILT_IN_ORACLES: [&str; 5] =
     ["explained_exit", "fault_halts", "liveness", "no_panic", "progress"];
 
 #[test]
-fn every_planted_bug_is_found_and_nothing_else() {
+fn swarm_finds_every_planted_bug_and_nothing_else() {
     let jobs = std::thread::available_parallelism().map_or(1, usize::from);
-    let bases = &BASES[..TRIED];
-    println!("{TABLE_HEAD}");
-    let look = |bug: &Bug| {
+    let bases = &BASE_SEEDS[..BASE_COUNT];
+    println!("{TABLE_HEADER}");
+    let search = |bug: &Bug| {
         // Three oracles compete for this bug, and no other one proves `event_history`.
-        let bases = if matches!(bug, Bug::LoseCreatedIndex) { &BASES[..] } else { bases };
-        let hunt = hunt(*bug, bases, BUDGET, jobs);
+        let bases = if matches!(bug, Bug::LoseCreatedIndex) { &BASE_SEEDS[..] } else { bases };
+        let hunt = search_bug(*bug, bases, SEED_BUDGET, jobs);
         println!("{hunt}");
         hunt
     };
-    let hunts: Vec<Hunt> = Bug::ALL.iter().map(look).collect();
-    let missed: Vec<&Hunt> = hunts.iter().filter(|hunt| !hunt.succeeded()).collect();
-    assert!(missed.is_empty(), "not found within {BUDGET} seeds: {missed:#?}");
+    let hunts: Vec<BugSearch> = Bug::ALL.iter().map(search).collect();
+    let missed: Vec<&BugSearch> = hunts.iter().filter(|hunt| !hunt.succeeded()).collect();
+    assert!(missed.is_empty(), "not found within {SEED_BUDGET} seeds: {missed:#?}");
 
     let elsewhere = PROVEN_ELSEWHERE.into_iter();
-    let fired: BTreeSet<&str> = hunts.iter().flat_map(Hunt::oracles).chain(elsewhere).collect();
-    let oracles = oracles();
+    let fired: BTreeSet<&str> =
+        hunts.iter().flat_map(BugSearch::oracles).chain(elsewhere).collect();
+    let oracles = oracle_names();
     assert!(oracles.len() >= 20, "{oracles:?} are the oracles");
     let silent: Vec<&String> = oracles.iter().filter(|o| !fired.contains(o.as_str())).collect();
     assert!(silent.is_empty(), "no planted bug is found by {silent:?}");
 
     let seeds = hunts.iter().map(|hunt| hunt.seeds().1).max().unwrap_or(0);
     for base in bases {
-        let failure = find_failure(World::Lockstep, *base, seeds, jobs);
+        let failure = find_failure(WorldKind::Lockstep, *base, seeds, jobs);
         if let Some(failure) = failure {
             panic!("the sound core fails: {failure}");
         }
@@ -56,9 +57,9 @@ fn every_planted_bug_is_found_and_nothing_else() {
 }
 
 /// The names of all oracles: the `const NAME` of each file that has one.
-fn oracles() -> BTreeSet<String> {
+fn oracle_names() -> BTreeSet<String> {
     let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("../src");
-    let mut names: BTreeSet<String> = IN_THE_WORLD.iter().map(ToString::to_string).collect();
+    let mut names: BTreeSet<String> = BUILT_IN_ORACLES.iter().map(ToString::to_string).collect();
     for folder in ["oracle", "oracle/v3", "workload", "workload/v3"] {
         for file in fs::read_dir(source.join(folder)).expect("the sources are there") {
             let text = fs::read_to_string(file.expect("a file").path()).unwrap_or_default();

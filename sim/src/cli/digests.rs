@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use sim::digests;
 
-use super::{Found, read, write};
+use super::{CommandResult, read, write};
 
 /// Check the digests in a file, or write them.
 #[derive(clap::Args)]
@@ -19,13 +19,13 @@ pub(crate) struct Digests {
 }
 
 impl Digests {
-    pub(crate) fn run(self) -> Found {
+    pub(crate) fn run(self) -> CommandResult {
         if let Some(path) = &self.check {
             let runs = digests::check(&read(path)?)?;
             println!("{runs} runs match the digests in {}", path.display());
         }
         if let Some(path) = &self.write {
-            write(path, &digests::text())?;
+            write(path, &digests::generate())?;
         }
         Ok(None)
     }

@@ -8,27 +8,27 @@ use sim::stats::Stats;
 const STYLE: &str = "{prefix} {wide_bar} {pos}/{len} runs, {msg} simulated s/s, {eta} left";
 
 /// The progress bar, with the totals that it shows.
-pub(super) struct Progress {
+pub(super) struct RunProgress {
     bar: ProgressBar,
-    begun: Instant,
+    started_at: Instant,
     /// Runs that have ended.
     pub(super) done: u64,
     /// The totals of all runs.
     pub(super) stats: Stats,
     /// For each counter, the number of runs in which it is above 0.
-    seen: Stats,
+    runs_with: Stats,
 }
 
-impl Progress {
+impl RunProgress {
     pub(super) fn new(world: &str, runs: u64) -> Self {
         let style = ProgressStyle::with_template(STYLE).expect("the template is valid");
         let bar = ProgressBar::new(runs).with_style(style).with_prefix(world.to_owned());
         Self {
             bar,
-            begun: Instant::now(),
+            started_at: Instant::now(),
             done: 0,
             stats: Stats::default(),
-            seen: Stats::default(),
+            runs_with: Stats::default(),
         }
     }
 
@@ -36,7 +36,7 @@ impl Progress {
     pub(super) fn add(&mut self, stats: &Stats) {
         self.done += 1;
         self.stats.add(stats);
-        self.seen.add(&stats.seen());
+        self.runs_with.add(&stats.seen());
         self.bar.set_message(self.rate().to_string());
         self.bar.inc(1);
     }
@@ -48,17 +48,17 @@ impl Progress {
 
     /// Simulated time per real time.
     fn rate(&self) -> u128 {
-        u128::from(self.stats.simulated_ms) / self.begun.elapsed().as_millis().max(1)
+        u128::from(self.stats.simulated_ms) / self.started_at.elapsed().as_millis().max(1)
     }
 
     /// Removes the bar and prints the totals.
     pub(super) fn finish(self, world: &str) {
         self.bar.finish_and_clear();
         let (runs, seconds) = (self.done, self.stats.simulated_ms / 1000);
-        let wall = self.begun.elapsed().as_secs();
+        let wall = self.started_at.elapsed().as_secs();
         let rate = self.rate();
         println!("{world}: {runs} runs, {seconds} s simulated in {wall} s, {rate} simulated s/s");
-        for ((name, sum), (_, seen)) in self.stats.values().zip(self.seen.values()) {
+        for ((name, sum), (_, seen)) in self.stats.values().zip(self.runs_with.values()) {
             let percent = seen * 100 / runs.max(1);
             println!("  {name:<20} {sum:>14}   in {percent:>3} % of the runs");
         }

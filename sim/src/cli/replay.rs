@@ -1,26 +1,26 @@
 //! `replay`: one run with its event log.
 
-use sim::record::Line;
-use sim::runner::Failure;
+use sim::record::TraceLine;
+use sim::runner::FailedRun;
 
-use super::Found;
-use super::source::Source;
+use super::CommandResult;
+use super::source::ScenarioArgs;
 
 /// Run once and print the event log.
 #[derive(clap::Args)]
 pub(crate) struct Replay {
     #[command(flatten)]
-    source: Source,
+    source: ScenarioArgs,
 }
 
 impl Replay {
-    pub(crate) fn run(self) -> Found {
+    pub(crate) fn run(self) -> CommandResult {
         let world = self.source.world;
         let report = world.run(&self.source.scenario()?, true);
-        report.recording.iter().for_each(|recorded| println!("{}", Line(recorded)));
+        report.recording.iter().for_each(|recorded| println!("{}", TraceLine(recorded)));
         let kind = report.violation.as_ref().map(|(_, v)| v.kind);
         if kind.is_some() {
-            println!("\n{}", Failure(world, report));
+            println!("\n{}", FailedRun(world, report));
         } else {
             let scenario = &report.scenario;
             println!("\nseed {}, options:\n{}", scenario.seed, scenario.options);

@@ -2,9 +2,9 @@
 
 use std::path::PathBuf;
 
-use sim::results::{Results as File, Sum};
+use sim::results::{ResultsFile as File, Totals};
 
-use super::Found;
+use super::CommandResult;
 
 /// Add up results files. Each seed of a world counts once.
 #[derive(clap::Args)]
@@ -15,12 +15,12 @@ pub(crate) struct Results {
 }
 
 impl Results {
-    pub(crate) fn run(self) -> Found {
-        let mut sum = Sum::default();
+    pub(crate) fn run(self) -> CommandResult {
+        let mut sum = Totals::default();
         for path in &self.files {
             let (batches, damaged) = File::read(path).map_err(|e| e.to_string())?;
-            for words in damaged {
-                eprintln!("sim: {words}");
+            for message in damaged {
+                eprintln!("sim: {message}");
             }
             batches.iter().for_each(|batch| sum.add(batch));
         }

@@ -4,21 +4,21 @@ use std::path::PathBuf;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use sim::chance::parse_seed;
 use sim::oracle::Kind;
 use sim::report::Report;
-use sim::results::{Finished, Results};
-use sim::runner::{Failure, run_many};
+use sim::results::{FinishedRuns, ResultsFile};
+use sim::rng::parse_seed;
+use sim::runner::{FailedRun, run_many};
 use sim::scenario::Scenario;
-use sim::worlds::World;
+use sim::worlds::WorldKind;
 
-use super::Found;
+use super::CommandResult;
 use super::origin::origin;
-use super::progress::Progress;
-use super::settings::Settings;
+use super::progress::RunProgress;
+use super::settings::Overrides;
 
 /// The real time that an interrupted run loses at most.
-const APPEND_EVERY: Duration = Duration::from_secs(30);
+const APPEND_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Run many seeds.
 #[derive(clap::Args)]
@@ -29,7 +29,7 @@ pub(crate) struct Run {
     /// The first seed: a number, a commit hash, or `next` for the one after the last in the results
     /// file.
     #[arg(long, default_value = "0", value_parser = parse_first)]
-    first: First,
+    first: FirstSeed,
     /// The world to run in: lockstep, world, or both, one after the other.
     #[arg(long, default_value = "lockstep", value_parser = parse_worlds)]
     world: Worlds,
@@ -37,7 +37,7 @@ pub(crate) struct Run {
     #[arg(long)]
     jobs: Option<usize>,
     #[command(flatten)]
-    settings: Settings,
+    settings: Overrides,
     /// Continue after a failure.
     #[arg(long)]
     keep_going: bool,
@@ -47,27 +47,27 @@ pub(crate) struct Run {
 }
 
 #[derive(Clone, Copy)]
-enum First {
+enum FirstSeed {
     Seed(u64),
     Next,
 }
 
-fn parse_first(text: &str) -> Result<First, String> {
-    if text == "next" { Ok(First::Next) } else { parse_seed(text).map(First::Seed) }
+fn parse_first(text: &str) -> Result<FirstSeed, String> {
+    if text == "next" { Ok(FirstSeed::Next) } else { parse_seed(text).map(FirstSeed::Seed) }
 }
 
 fn parse_worlds(text: &str) -> Result<Worlds, String> {
-    let both = || World::ALL.to_vec();
-    let worlds = if text == "both" { both() } else { vec![World::parse(text)?] };
+    let both = || WorldKind::ALL.to_vec();
+    let worlds = if text == "both" { both() } else { vec![WorldKind::parse(text)?] };
     Ok(Worlds(worlds))
 }
 
 /// The worlds to run in, one after the other.
 #[derive(Clone)]
-struct Worlds(Vec<World>);
+struct Worlds(Vec<WorldKind>);
 
 impl Run {
-    pub(crate) fn run(self) -> Found {
+    pub(crate) fn run(self) -> CommandResult {
         let mut results = self.open_results()?;
         let mut worst = None;
         for world in &self.world.0 {
@@ -79,20 +79,20 @@ impl Run {
         Ok(worst)
     }
 
-    fn open_results(&self) -> Result<Option<Results>, String> {
+    fn open_results(&self) -> Result<Option<ResultsFile>, String> {
         let Some(path) = &self.results else { return Ok(None) };
-        let results = Results::open(path).map_err(|e| e.to_string())?;
-        for words in results.damaged() {
-            eprintln!("sim: {words}");
+        let results = ResultsFile::open(path).map_err(|e| e.to_string())?;
+        for message in results.warnings() {
+            eprintln!("sim: {message}");
         }
         Ok(Some(results))
     }
 
-    fn first(&self, world: World, results: Option<&Results>) -> Result<u64, String> {
+    fn first_seed(&self, world: WorldKind, results: Option<&ResultsFile>) -> Result<u64, String> {
         let first = match (self.first, results) {
-            (First::Seed(seed), _) => seed,
-            (First::Next, None) => return Err("--first next needs --results".to_owned()),
-            (First::Next, Some(results)) => {
+            (FirstSeed::Seed(seed), _) => seed,
+            (FirstSeed::Next, None) => return Err("--first next needs --results".to_owned()),
+            (FirstSeed::Next, Some(results)) => {
                 results.next_seed(world.name()).map_err(|e| e.to_string())?
             }
         };
@@ -102,38 +102,39 @@ impl Run {
             .ok_or_else(|| format!("there are fewer than {} seeds from {first} on", self.seeds))
     }
 
-    fn run_in(&self, world: World, results: Option<&mut Results>) -> Found {
-        let first = self.first(world, results.as_deref())?;
+    fn run_in(&self, world: WorldKind, results: Option<&mut ResultsFile>) -> CommandResult {
+        let first = self.first_seed(world, results.as_deref())?;
         self.settings.options(world, first)?;
         let run = |seed| {
             let options = self.settings.options(world, seed).expect("the settings were checked");
             world.run(&Scenario::with(seed, options), false)
         };
-        let origin = || origin(world.name(), self.settings.words());
-        let mut book = results.map(|results| Book::new(results, Finished::new(origin(), first)));
+        let origin = || origin(world.name(), self.settings.assignments());
+        let mut writer =
+            results.map(|results| ResultsWriter::new(results, FinishedRuns::new(origin(), first)));
         let jobs =
             self.jobs.unwrap_or_else(|| thread::available_parallelism().map_or(1, usize::from));
-        let mut progress = Progress::new(world.name(), self.seeds);
-        let (mut worst, mut trouble) = (None, None);
+        let mut progress = RunProgress::new(world.name(), self.seeds);
+        let (mut worst, mut error) = (None, None);
         run_many(first, self.seeds, jobs, &run, &mut |report| {
             progress.add(&report.stats);
-            if let Some(book) = &mut book
-                && let Err(e) = book.add(&report)
+            if let Some(writer) = &mut writer
+                && let Err(e) = writer.add(&report)
             {
-                trouble = Some(e);
+                error = Some(e);
             }
             let kind = report.violation.as_ref().map(|(_, v)| v.kind);
             if kind.is_some() {
-                progress.print(&format!("{}\n", Failure(world, report)));
+                progress.print(&format!("{}\n", FailedRun(world, report)));
             }
             worst = worse(worst, kind);
-            trouble.is_none() && (kind.is_none() || self.keep_going)
+            error.is_none() && (kind.is_none() || self.keep_going)
         });
         progress.finish(world.name());
-        if let Some(book) = book {
-            book.close()?;
+        if let Some(writer) = writer {
+            writer.close()?;
         }
-        trouble.map_or(Ok(worst), Err)
+        error.map_or(Ok(worst), Err)
     }
 }
 
@@ -144,14 +145,14 @@ fn worse(one: Option<Kind>, other: Option<Kind>) -> Option<Kind> {
 }
 
 /// Finished runs that are not yet in the results file.
-struct Book<'a> {
-    results: &'a mut Results,
-    finished: Finished,
+struct ResultsWriter<'a> {
+    results: &'a mut ResultsFile,
+    finished: FinishedRuns,
     since: Instant,
 }
 
-impl<'a> Book<'a> {
-    fn new(results: &'a mut Results, finished: Finished) -> Self {
+impl<'a> ResultsWriter<'a> {
+    fn new(results: &'a mut ResultsFile, finished: FinishedRuns) -> Self {
         Self { results, finished, since: Instant::now() }
     }
 
@@ -162,7 +163,7 @@ impl<'a> Book<'a> {
     fn add(&mut self, report: &Report) -> Result<(), String> {
         let stats = &report.stats;
         self.finished.add(report.scenario.seed, stats.simulated_ms, report.violation.is_some());
-        if self.since.elapsed() < APPEND_EVERY {
+        if self.since.elapsed() < APPEND_INTERVAL {
             return Ok(());
         }
         if let Some(batch) = self.finished.take(self.wall_ms()) {

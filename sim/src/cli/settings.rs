@@ -1,11 +1,11 @@
 //! Options of runs that the user sets.
 
 use sim::options::Options;
-use sim::worlds::World;
+use sim::worlds::WorldKind;
 
 /// `--set`, and the environment.
 #[derive(clap::Args)]
-pub(super) struct Settings {
+pub(super) struct Overrides {
     /// Set an option of every run. SIM_NAME=VALUE in the environment does the same.
     #[arg(long = "set", value_name = "NAME=VALUE", value_parser = parse)]
     set: Vec<(String, String)>,
@@ -17,28 +17,28 @@ fn parse(text: &str) -> Result<(String, String), String> {
     Ok((name.to_owned(), value.to_owned()))
 }
 
-impl Settings {
+impl Overrides {
     /// The options of a seed in a world, with the user's changes. A change that fails for one seed
     /// fails for all.
-    pub(super) fn options(&self, world: World, seed: u64) -> Result<Options, String> {
+    pub(super) fn options(&self, world: WorldKind, seed: u64) -> Result<Options, String> {
         let mut options = world.options(seed);
-        self.change(&mut options)?;
+        self.apply(&mut options)?;
         Ok(options)
     }
 
     /// Applies the changes to these options.
-    pub(super) fn change(&self, options: &mut Options) -> Result<(), String> {
+    pub(super) fn apply(&self, options: &mut Options) -> Result<(), String> {
         options.set_from_environment()?;
         self.set.iter().try_for_each(|(name, value)| options.set(name, value))
     }
 
     /// All changes, as NAME=VALUE.
-    pub(super) fn words(&self) -> Vec<String> {
-        let of = |name: &&str| {
+    pub(super) fn assignments(&self) -> Vec<String> {
+        let from_env = |name: &&str| {
             let value = std::env::var(format!("SIM_{}", name.to_uppercase())).ok()?;
             Some(format!("{name}={value}"))
         };
         let set = self.set.iter().map(|(name, value)| format!("{name}={value}"));
-        Options::NAMES.iter().filter_map(of).chain(set).collect()
+        Options::NAMES.iter().filter_map(from_env).chain(set).collect()
     }
 }

@@ -2,14 +2,14 @@
 
 use std::path::PathBuf;
 
-use super::source::Source;
-use super::{Found, write};
+use super::source::ScenarioArgs;
+use super::{CommandResult, write};
 
 /// Reduce a failing run: fewer faults, options and members, and less time.
 #[derive(clap::Args)]
 pub(crate) struct Shrink {
     #[command(flatten)]
-    source: Source,
+    source: ScenarioArgs,
     /// File for the scenario. Default: standard output.
     #[arg(short, long, value_name = "FILE")]
     output: Option<PathBuf>,
@@ -19,13 +19,13 @@ pub(crate) struct Shrink {
 }
 
 impl Shrink {
-    pub(crate) fn run(self) -> Found {
+    pub(crate) fn run(self) -> CommandResult {
         let scenario = self.source.scenario()?;
         let run = |scenario: &_| self.source.world.run(scenario, false);
         // A member that panics does so in every run, and would fill the terminal.
         std::panic::set_hook(Box::new(|_| {}));
         let shrunk =
-            sim::shrink::shrink(&scenario, &run, self.tries, &mut |words| eprintln!("{words}"));
+            sim::shrink::shrink(&scenario, &run, self.tries, &mut |message| eprintln!("{message}"));
         let _ = std::panic::take_hook();
         let Some(shrunk) = shrunk else { return Err("this run breaks no promise".to_owned()) };
         let (runs, oracle, seed) = (shrunk.runs, shrunk.oracle, shrunk.scenario.seed);

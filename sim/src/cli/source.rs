@@ -2,28 +2,28 @@
 
 use std::path::Path;
 
-use sim::chance::parse_seed;
 use sim::regression::Regression;
+use sim::rng::parse_seed;
 use sim::scenario::Scenario;
-use sim::worlds::World;
+use sim::worlds::WorldKind;
 
 use super::read;
-use super::settings::Settings;
+use super::settings::Overrides;
 
 /// A seed or a file, and the world.
 #[derive(clap::Args)]
-pub(super) struct Source {
+pub(super) struct ScenarioArgs {
     /// A seed (a number or a commit hash), or a file with a scenario or a regression.
     #[arg(value_name = "SEED|FILE")]
     source: String,
     /// The world to run in.
-    #[arg(long, default_value_t, value_parser = World::parse)]
-    pub(super) world: World,
+    #[arg(long, default_value_t, value_parser = WorldKind::parse)]
+    pub(super) world: WorldKind,
     #[command(flatten)]
-    settings: Settings,
+    settings: Overrides,
 }
 
-impl Source {
+impl ScenarioArgs {
     /// The scenario of this run, with the user's options.
     pub(super) fn scenario(&self) -> Result<Scenario, String> {
         if let Ok(seed) = parse_seed(&self.source) {
@@ -36,7 +36,7 @@ impl Source {
             Ok(scenario) => scenario,
             Err(_) => Scenario::from_json(&text).map_err(|e| format!("{}: {e}", self.source))?,
         };
-        self.settings.change(&mut scenario.options)?;
+        self.settings.apply(&mut scenario.options)?;
         Ok(scenario)
     }
 }

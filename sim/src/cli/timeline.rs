@@ -2,21 +2,21 @@
 
 use std::path::PathBuf;
 
-use super::source::Source;
-use super::{Found, write};
+use super::source::ScenarioArgs;
+use super::{CommandResult, write};
 
 /// Run once and draw the events in an HTML file for the browser.
 #[derive(clap::Args)]
 pub(crate) struct Timeline {
     #[command(flatten)]
-    source: Source,
+    source: ScenarioArgs,
     /// File for the drawing.
     #[arg(short, long, value_name = "FILE.html")]
     output: PathBuf,
 }
 
 impl Timeline {
-    pub(crate) fn run(self) -> Found {
+    pub(crate) fn run(self) -> CommandResult {
         let world = self.source.world;
         let report = world.run(&self.source.scenario()?, true);
         let html = sim::timeline::html(world.name(), &report);

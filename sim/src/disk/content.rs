@@ -5,14 +5,14 @@
 
 /// The content of a file.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Content {
+pub(super) struct FileContent {
     /// Everything up to the last written byte.
     written: Vec<u8>,
     /// In bytes. Everything after `written` is zero.
     len: u64,
 }
 
-impl Content {
+impl FileContent {
     /// How long the file is, in bytes.
     pub(super) const fn len(&self) -> u64 {
         self.len
@@ -44,11 +44,11 @@ impl Content {
 
 #[cfg(test)]
 mod tests {
-    use super::Content;
+    use super::FileContent;
 
     #[test]
-    fn what_was_not_written_is_zero() {
-        let mut content = Content::default();
+    fn unwritten_bytes_read_as_zero() {
+        let mut content = FileContent::default();
         content.resize(6);
         content.put(1, b"ab");
         assert_eq!(content.clone().into_bytes(), b"\0ab\0\0\0");

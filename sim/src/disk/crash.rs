@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 
 use super::file::survivors;
 use super::system::{FileSystem, parent};
-use crate::chance::Chance;
+use crate::rng::SimRng;
 
 /// What a power loss destroyed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Damage {
+pub struct CrashDamage {
     /// Unsynced writes that were lost.
     pub writes_dropped: u64,
     /// Writes that survived in part.
@@ -22,18 +22,18 @@ impl FileSystem {
     /// but does not become durable.
     pub fn kill(&mut self) {
         self.end_process();
-        self.collect();
+        self.collect_garbage();
     }
 
     /// Cuts the power: data that is not durable survives only by chance.
-    pub fn lose_power(&mut self, chance: &mut Chance) -> Damage {
+    pub fn lose_power(&mut self, rng: &mut SimRng) -> CrashDamage {
         self.kill();
-        let mut damage = Damage::default();
+        let mut damage = CrashDamage::default();
         let pending = std::mem::take(&mut self.pending);
-        let kept: BTreeSet<usize> = survivors(pending.len(), chance).into_iter().collect();
-        damage.entries_dropped = (pending.len() - kept.len()) as u64;
+        let surviving: BTreeSet<usize> = survivors(pending.len(), rng).into_iter().collect();
+        damage.entries_dropped = (pending.len() - surviving.len()) as u64;
         for (at, change) in pending.into_iter().enumerate() {
-            if kept.contains(&at) {
+            if surviving.contains(&at) {
                 self.make_durable(change);
             }
         }
@@ -41,11 +41,11 @@ impl FileSystem {
         self.names.clone_from(&self.durable_names);
         self.dirs.clone_from(&self.durable_dirs);
         for file in self.files.values_mut() {
-            let (dropped, torn) = file.crash(chance);
+            let (dropped, torn) = file.crash(rng);
             damage.writes_dropped += dropped;
             damage.writes_torn += torn;
         }
-        self.collect();
+        self.collect_garbage();
         damage
     }
 

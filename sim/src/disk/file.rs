@@ -2,8 +2,8 @@
 
 use bytes::Bytes;
 
-use super::content::Content;
-use crate::chance::Chance;
+use super::content::FileContent;
+use crate::rng::SimRng;
 
 /// A write that is not synced yet.
 #[derive(Clone, Debug)]
@@ -15,7 +15,7 @@ pub(super) struct Write {
 }
 
 #[derive(Clone, Debug)]
-enum Pending {
+enum PendingChange {
     Write(Write),
     Len(u64),
 }
@@ -25,13 +25,13 @@ enum Pending {
 #[derive(Debug, Default)]
 pub(super) struct File {
     len: u64,
-    durable: Content,
-    pending: Vec<Pending>,
+    durable: FileContent,
+    pending: Vec<PendingChange>,
     /// Set by a failed sync: the content that the process still sees, although it never reaches the
     /// disk.
-    shown: Option<Content>,
+    page_cache: Option<FileContent>,
     /// Whether durable bytes were changed behind the back of the process.
-    damaged: bool,
+    corrupt: bool,
 }
 
 impl File {
@@ -41,11 +41,11 @@ impl File {
 
     /// What the process reads.
     pub(super) fn content(&self) -> Vec<u8> {
-        self.seen().into_bytes()
+        self.visible().into_bytes()
     }
 
-    fn seen(&self) -> Content {
-        let mut content = self.shown.as_ref().unwrap_or(&self.durable).clone();
+    fn visible(&self) -> FileContent {
+        let mut content = self.page_cache.as_ref().unwrap_or(&self.durable).clone();
         self.pending.iter().for_each(|change| apply(&mut content, change));
         content
     }
@@ -56,98 +56,99 @@ impl File {
 
     pub(super) fn durable_copy(&self) -> Self {
         let durable = self.durable.clone();
-        Self { len: durable.len(), durable, damaged: self.damaged, ..Self::default() }
+        Self { len: durable.len(), durable, corrupt: self.corrupt, ..Self::default() }
     }
 
     /// Changes durable bytes, which the process then sees too. Returns the result of `change`.
-    pub(super) fn damage(&mut self, change: impl FnOnce(&mut [u8]) -> bool) -> bool {
+    pub(super) fn corrupt(&mut self, change: impl FnOnce(&mut [u8]) -> bool) -> bool {
         let before = self.durable();
         let mut after = before.clone();
         let changed = change(&mut after);
         let differing = before.iter().zip(&after).enumerate().filter(|(_, (old, new))| old != new);
         for (at, (_, new)) in differing {
             self.durable.put(at as u64, &[*new]);
-            if let Some(shown) = &mut self.shown {
-                shown.put(at as u64, &[*new]);
+            if let Some(page_cache) = &mut self.page_cache {
+                page_cache.put(at as u64, &[*new]);
             }
         }
-        self.damaged |= changed;
+        self.corrupt |= changed;
         changed
     }
 
-    /// Whether [`damage`](Self::damage) has ever changed it.
-    pub(super) const fn is_damaged(&self) -> bool {
-        self.damaged
+    /// Whether [`corrupt`](Self::corrupt) has ever changed it.
+    pub(super) const fn is_corrupt(&self) -> bool {
+        self.corrupt
     }
 
     pub(super) fn write(&mut self, write: Write) {
         self.len = self.len.max(write.at + write.bytes.len() as u64);
-        self.pending.push(Pending::Write(write));
+        self.pending.push(PendingChange::Write(write));
     }
 
     /// Extends the file with zeros, or cuts it.
     pub(super) fn resize(&mut self, len: u64) {
         self.len = len;
-        self.pending.push(Pending::Len(len));
+        self.pending.push(PendingChange::Len(len));
     }
 
     pub(super) fn sync(&mut self) {
         for change in std::mem::take(&mut self.pending) {
             apply(&mut self.durable, &change);
-            if let Some(shown) = &mut self.shown {
-                apply(shown, &change);
+            if let Some(page_cache) = &mut self.page_cache {
+                apply(page_cache, &change);
             }
         }
     }
 
     /// Lets a sync fail: some pending changes reach the disk. The others never will, although the
     /// process still reads them.
-    pub(super) fn forget_pending(&mut self, chance: &mut Chance) {
-        self.shown = Some(self.seen());
+    pub(super) fn fail_sync(&mut self, rng: &mut SimRng) {
+        self.page_cache = Some(self.visible());
         for change in std::mem::take(&mut self.pending) {
-            if chance.coin() {
+            if rng.coin() {
                 apply(&mut self.durable, &change);
             }
         }
     }
 
     /// Cuts the power. Returns the numbers of lost and of torn writes.
-    pub(super) fn crash(&mut self, chance: &mut Chance) -> (u64, u64) {
+    pub(super) fn crash(&mut self, rng: &mut SimRng) -> (u64, u64) {
         let pending = std::mem::take(&mut self.pending);
         let total = pending.len();
-        let mut kept = survivors(total, chance);
-        let torn = (!kept.is_empty() && chance.coin()).then(|| kept[chance.index(kept.len())]);
-        kept.sort_unstable();
+        let mut surviving = survivors(total, rng);
+        let torn =
+            (!surviving.is_empty() && rng.coin()).then(|| surviving[rng.index(surviving.len())]);
+        surviving.sort_unstable();
         let mut tears = 0;
-        for at in &kept {
+        for at in &surviving {
             match &pending[*at] {
-                Pending::Write(write) if Some(*at) == torn && write.bytes.len() > 1 => {
-                    let cut = 1 + chance.index(write.bytes.len() - 1);
+                PendingChange::Write(write) if Some(*at) == torn && write.bytes.len() > 1 => {
+                    let cut = 1 + rng.index(write.bytes.len() - 1);
                     self.durable.put(write.at, &write.bytes[..cut]);
                     tears += 1;
                 }
                 change => apply(&mut self.durable, change),
             }
         }
-        self.shown = None;
+        self.page_cache = None;
         self.len = self.durable.len();
-        ((total - kept.len()) as u64, tears)
+        ((total - surviving.len()) as u64, tears)
     }
 }
 
-fn apply(content: &mut Content, change: &Pending) {
+fn apply(content: &mut FileContent, change: &PendingChange) {
     match change {
-        Pending::Write(write) => content.put(write.at, &write.bytes),
-        Pending::Len(len) => content.resize(*len),
+        PendingChange::Write(write) => content.put(write.at, &write.bytes),
+        PendingChange::Len(len) => content.resize(*len),
     }
 }
 
 /// Which of `total` ordered changes survive a power loss: none, all, a prefix or any subset.
-pub(super) fn survivors(total: usize, chance: &mut Chance) -> Vec<usize> {
-    match chance.below(4) {
+pub(super) fn survivors(total: usize, rng: &mut SimRng) -> Vec<usize> {
+    match rng.below(4) {
         0 => Vec::new(),
-        1 => (0..chance.index(total + 1)).collect(),
-        2 => (0..total).filter(|_| chance.coin()).collect(),
+        1 => (0..rng.index(total + 1)).collect(),
+        2 => (0..total).filter(|_| rng.coin()).collect(),
         _ => (0..total).collect(),
     }
 }

@@ -20,19 +20,19 @@ const SECTOR: usize = 512;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Rot {
     /// The kind of file.
-    pub file: Kind,
+    pub file: FileKind,
     /// Which file of that kind, counted from the newest. The oldest one if there are fewer.
     pub age: usize,
     /// The place, in millionths of the part that is proven to be durable.
     pub place_ppm: u64,
     /// The kind of damage.
-    pub damage: Damage,
+    pub damage: Corruption,
 }
 
 /// Kinds of files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Kind {
+pub enum FileKind {
     /// A segment of the log.
     Log,
     /// A snapshot.
@@ -46,7 +46,7 @@ pub enum Kind {
 /// A kind of damage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Damage {
+pub enum Corruption {
     /// One bit has changed.
     Flip,
     /// A sector is zero.
@@ -55,8 +55,8 @@ pub enum Damage {
     Misplaced,
 }
 
-impl Kind {
-    fn holds(self, path: &str) -> bool {
+impl FileKind {
+    fn matches(self, path: &str) -> bool {
         match self {
             Self::Log => parent(path) == "quorate/wal" && path.ends_with(".wal"),
             Self::Snapshot => parent(path) == "quorate/snap" && path.ends_with(".snap"),
@@ -66,37 +66,37 @@ impl Kind {
     }
 
     /// The files of this kind, oldest first.
-    pub(super) fn find(self, names: &BTreeMap<Arc<str>, Inode>) -> Vec<Inode> {
-        names.iter().filter(|(path, _)| self.holds(path)).map(|(_, inode)| *inode).collect()
+    pub(super) fn inodes(self, names: &BTreeMap<Arc<str>, Inode>) -> Vec<Inode> {
+        names.iter().filter(|(path, _)| self.matches(path)).map(|(_, inode)| *inode).collect()
     }
 }
 
 impl Rot {
     /// The index of the damaged file, out of `files`.
-    fn choose(&self, files: usize) -> Option<usize> {
+    fn file_index(&self, files: usize) -> Option<usize> {
         files.checked_sub(1).map(|newest| newest - self.age.min(newest))
     }
 
-    /// Damages `content`, of which only the first `proven` bytes may be hit. Returns whether it has
+    /// Damages `content`, of which only the first `durable_len` bytes may be hit. Returns whether it has
     /// changed.
-    fn strike(&self, content: &mut [u8], proven: usize) -> bool {
-        let proven = proven.min(content.len());
-        if proven == 0 {
+    fn corrupt(&self, content: &mut [u8], durable_len: usize) -> bool {
+        let durable_len = durable_len.min(content.len());
+        if durable_len == 0 {
             return false;
         }
-        let at = (proven as u64 * self.place_ppm.min(999_999) / 1_000_000) as usize;
-        if self.damage == Damage::Flip {
+        let at = (durable_len as u64 * self.place_ppm.min(999_999) / 1_000_000) as usize;
+        if self.damage == Corruption::Flip {
             content[at] ^= 1 << (self.place_ppm % 8);
             return true;
         }
         let start = at / SECTOR * SECTOR;
-        let end = (start + SECTOR).min(proven);
-        let elsewhere = if start >= SECTOR { start - SECTOR } else { SECTOR.min(content.len()) };
+        let end = (start + SECTOR).min(durable_len);
+        let source = if start >= SECTOR { start - SECTOR } else { SECTOR.min(content.len()) };
         let mut changed = false;
         for step in 0..end - start {
             let byte = match self.damage {
-                Damage::Zero => 0,
-                _ => content.get(elsewhere + step).copied().unwrap_or(0),
+                Corruption::Zero => 0,
+                _ => content.get(source + step).copied().unwrap_or(0),
             };
             changed |= std::mem::replace(&mut content[start + step], byte) != byte;
         }
@@ -106,14 +106,14 @@ impl Rot {
 
 impl FileSystem {
     /// Damages durable data for good. Returns whether anything has changed.
-    pub fn rot(&mut self, rot: &Rot) -> bool {
-        let files: Vec<Inode> = rot.file.find(&self.durable_names);
-        let Some(at) = rot.choose(files.len()) else { return false };
+    pub fn corrupt(&mut self, rot: &Rot) -> bool {
+        let files: Vec<Inode> = rot.file.inodes(&self.durable_names);
+        let Some(at) = rot.file_index(files.len()) else { return false };
         let next = files.get(at + 1).and_then(|next| self.files.get(next));
         let next = next.map(File::durable);
         let Some(file) = self.files.get_mut(&files[at]) else { return false };
-        let proven = proven(rot.file, &file.durable(), next.as_deref());
-        file.damage(|content| rot.strike(content, proven))
+        let durable_len = durable_len(rot.file, &file.durable(), next.as_deref());
+        file.corrupt(|content| rot.corrupt(content, durable_len))
     }
 
     /// Makes the next read of a file of this kind return wrong data.
@@ -132,19 +132,20 @@ impl FileSystem {
     }
 
     /// Cancels a read that was to return wrong data.
-    pub const fn read_right(&mut self) {
+    pub const fn cancel_misread(&mut self) {
         self.misread = None;
     }
 
     /// What a read of the file at `path` returns, given its `content`.
-    pub(super) fn reading(&mut self, path: &str, mut content: Vec<u8>) -> Vec<u8> {
-        let Some(rot) = self.misread.filter(|rot| rot.file.holds(path)) else { return content };
-        let files = rot.file.find(&self.names);
-        let chosen = rot.choose(files.len()).filter(|at| self.names.get(path) == files.get(*at));
+    pub(super) fn apply_misread(&mut self, path: &str, mut content: Vec<u8>) -> Vec<u8> {
+        let Some(rot) = self.misread.filter(|rot| rot.file.matches(path)) else { return content };
+        let files = rot.file.inodes(&self.names);
+        let chosen =
+            rot.file_index(files.len()).filter(|at| self.names.get(path) == files.get(*at));
         let Some(at) = chosen else { return content };
         let next = files.get(at + 1).and_then(|next| self.files.get(next)).map(File::content);
-        let proven = proven(rot.file, &content, next.as_deref());
-        if rot.strike(&mut content, proven) {
+        let durable_len = durable_len(rot.file, &content, next.as_deref());
+        if rot.corrupt(&mut content, durable_len) {
             self.misreads += 1;
             self.misread_files.extend(files.get(at));
         }
@@ -155,51 +156,51 @@ impl FileSystem {
 
 /// How many bytes of a file were certainly durable. For a segment of the log, the next segment says
 /// so, or the segment itself.
-fn proven(kind: Kind, content: &[u8], next: Option<&[u8]>) -> usize {
+fn durable_len(kind: FileKind, content: &[u8], next: Option<&[u8]>) -> usize {
     match (kind, next) {
-        (Kind::Log, Some(next)) => number(next, segment::PREVIOUS_END) as usize,
-        (Kind::Log, None) => segment::mark(content),
+        (FileKind::Log, Some(next)) => read_u64(next, segment::PREV_END_OFFSET) as usize,
+        (FileKind::Log, None) => segment::durable_mark(content),
         _ => content.len(),
     }
 }
 
 /// The newest snapshots that a segment of the log names, oldest first, each by term and index.
-pub(super) fn marks(segment: &[u8]) -> Vec<(u64, u64)> {
-    segment::marks(segment)
+pub(super) fn snapshot_marks(segment: &[u8]) -> Vec<(u64, u64)> {
+    segment::snapshot_marks(segment)
 }
 
-fn number(bytes: &[u8], at: usize) -> u64 {
+fn read_u64(bytes: &[u8], at: usize) -> u64 {
     let bytes = bytes.get(at..at + 8).and_then(|bytes| bytes.try_into().ok());
     bytes.map_or(0, u64::from_le_bytes)
 }
 
 /// The format of a segment, as far as it shows what was durable.
 mod segment {
-    use super::number;
+    use super::read_u64;
 
-    const HEADER: usize = 256;
-    const SALT: usize = 40;
+    const HEADER_BYTES: usize = 256;
+    const SALT_OFFSET: usize = 40;
     /// The offset in a header of the length of the previous segment.
-    pub(super) const PREVIOUS_END: usize = 96;
+    pub(super) const PREV_END_OFFSET: usize = 96;
     /// The offset in a header of the number of snapshot marks. The marks follow.
-    const MARKS: usize = 104;
-    const BATCH: usize = 32;
-    const MARK: usize = 16;
-    const RECORD: usize = 12;
+    const MARKS_OFFSET: usize = 104;
+    const BATCH_HEADER: usize = 32;
+    const MARK_OFFSET: usize = 16;
+    const RECORD_HEADER: usize = 12;
     /// The kinds of records that name a snapshot: the member's own, or one from the leader.
     const SAVED: u8 = 3;
     const INSTALLED: u8 = 4;
 
-    fn half(bytes: &[u8], at: usize) -> Option<u32> {
+    fn read_u32(bytes: &[u8], at: usize) -> Option<u32> {
         Some(u32::from_le_bytes(bytes.get(at..at + 4)?.try_into().ok()?))
     }
 
     /// The highest offset up to which a batch in the segment claims that the segment was durable.
-    pub(super) fn mark(file: &[u8]) -> usize {
-        let salt = number(file, SALT);
-        let (mut at, mut mark) = (HEADER, HEADER.min(file.len()));
-        while let Some(len) = batch(file, at, salt) {
-            mark = mark.max(number(file, at + MARK) as usize);
+    pub(super) fn durable_mark(file: &[u8]) -> usize {
+        let salt = read_u64(file, SALT_OFFSET);
+        let (mut at, mut mark) = (HEADER_BYTES, HEADER_BYTES.min(file.len()));
+        while let Some(len) = batch_len(file, at, salt) {
+            mark = mark.max(read_u64(file, at + MARK_OFFSET) as usize);
             at += len;
         }
         mark
@@ -207,25 +208,25 @@ mod segment {
 
     /// The snapshots that the header and the batches name, oldest first. The log does not reach back
     /// to what was before a snapshot from the leader.
-    pub(super) fn marks(file: &[u8]) -> Vec<(u64, u64)> {
-        let mark = |at: usize| (number(file, at), number(file, at + 8));
-        let count = number(file, MARKS).min(3) as usize;
-        let mut marks: Vec<_> = (0..count).map(|n| mark(MARKS + 8 + 16 * n)).collect();
-        let (mut at, salt) = (HEADER, number(file, SALT));
-        while let Some(len) = batch(file, at, salt) {
-            let end = at + BATCH + half(file, at + 8).unwrap_or(0) as usize;
-            let mut record = at + BATCH;
+    pub(super) fn snapshot_marks(file: &[u8]) -> Vec<(u64, u64)> {
+        let mark = |at: usize| (read_u64(file, at), read_u64(file, at + 8));
+        let count = read_u64(file, MARKS_OFFSET).min(3) as usize;
+        let mut marks: Vec<_> = (0..count).map(|n| mark(MARKS_OFFSET + 8 + 16 * n)).collect();
+        let (mut at, salt) = (HEADER_BYTES, read_u64(file, SALT_OFFSET));
+        while let Some(len) = batch_len(file, at, salt) {
+            let end = at + BATCH_HEADER + read_u32(file, at + 8).unwrap_or(0) as usize;
+            let mut record = at + BATCH_HEADER;
             while record < end {
                 let kind = file.get(record + 8).copied().unwrap_or(0);
                 if kind == INSTALLED {
                     marks.clear();
                 }
                 if matches!(kind, SAVED | INSTALLED) {
-                    let new = mark(record + RECORD);
-                    marks.retain(|known| *known != new);
+                    let new = mark(record + RECORD_HEADER);
+                    marks.retain(|other| *other != new);
                     marks.push(new);
                 }
-                record += RECORD + half(file, record).unwrap_or(0) as usize;
+                record += RECORD_HEADER + read_u32(file, record).unwrap_or(0) as usize;
             }
             at += len;
         }
@@ -233,27 +234,29 @@ mod segment {
     }
 
     /// The length of the batch at an offset, if it is complete.
-    fn batch(file: &[u8], at: usize, salt: u64) -> Option<usize> {
+    fn batch_len(file: &[u8], at: usize, salt: u64) -> Option<usize> {
         let bytes = file.get(at..)?;
-        let body_len = half(bytes, 8)? as usize;
-        let body = bytes.get(BATCH..BATCH + body_len).filter(|_| number(bytes, 0) == salt)?;
+        let body_len = read_u32(bytes, 8)? as usize;
+        let body = bytes
+            .get(BATCH_HEADER..BATCH_HEADER + body_len)
+            .filter(|_| read_u64(bytes, 0) == salt)?;
         let mut crc = crc32fast::Hasher::new();
         crc.update(&(at as u64).to_le_bytes());
-        crc.update(&bytes[..BATCH - 4]);
+        crc.update(&bytes[..BATCH_HEADER - 4]);
         let mut record = 0;
         while record < body.len() {
-            let content = half(body, record)? as usize;
-            let header = body.get(record..record + RECORD)?;
+            let content = read_u32(body, record)? as usize;
+            let header = body.get(record..record + RECORD_HEADER)?;
             crc.update(header);
-            record += RECORD;
-            let whole = crc32fast::hash(body.get(record..record + content)?);
-            if half(header, 4) != Some(whole) {
+            record += RECORD_HEADER;
+            let checksum = crc32fast::hash(body.get(record..record + content)?);
+            if read_u32(header, 4) != Some(checksum) {
                 return None;
             }
             record += content;
         }
-        (half(bytes, BATCH - 4) == Some(crc.finalize()))
-            .then(|| (BATCH + body_len).next_multiple_of(8))
+        (read_u32(bytes, BATCH_HEADER - 4) == Some(crc.finalize()))
+            .then(|| (BATCH_HEADER + body_len).next_multiple_of(8))
     }
 }
 

@@ -13,7 +13,7 @@ use quorate_core::base::disk::{DirEntry, DiskError, DiskErrorKind};
 
 use super::file::{File, Write};
 use super::rot::Rot;
-use crate::chance::Chance;
+use crate::rng::SimRng;
 use quorate_core::base::digest::Digest;
 
 /// The identity of a file, independent of its names.
@@ -25,11 +25,11 @@ pub(crate) const NO_SPACE: &str = "no space left on device";
 /// See [`NO_SPACE`].
 pub(crate) const NO_FILES: &str = "too many open files";
 /// See [`NO_SPACE`].
-pub(crate) const FAILED: &str = "input/output error";
+pub(crate) const IO_ERROR: &str = "input/output error";
 
 /// Who has run out of file descriptors.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Lack {
+pub enum FdExhaustion {
     /// Nobody.
     #[default]
     None,
@@ -43,22 +43,22 @@ pub enum Lack {
 #[derive(Debug, Default)]
 pub struct FileSystem {
     pub(super) files: BTreeMap<Inode, File>,
-    made: u64,
+    next_inode: u64,
     /// The paths of files, as the process sees them.
     pub(super) names: BTreeMap<Arc<str>, Inode>,
     pub(super) durable_names: BTreeMap<Arc<str>, Inode>,
     pub(super) dirs: BTreeSet<Arc<str>>,
     pub(super) durable_dirs: BTreeSet<Arc<str>>,
     /// Changes of directories since their last sync, in order.
-    pub(super) pending: Vec<Change>,
+    pub(super) pending: Vec<DirChange>,
     /// How many times each file is open.
     open: BTreeMap<Inode, u32>,
     locked: bool,
     full: bool,
     no_space: u64,
     /// Who has run out of file descriptors.
-    lack: Lack,
-    unopened: u64,
+    fd_exhaustion: FdExhaustion,
+    failed_opens: u64,
     pub(super) misread: Option<Rot>,
     pub(super) misreads: u64,
     /// The files that the last process has read wrongly.
@@ -67,14 +67,14 @@ pub struct FileSystem {
 
 /// A change of a directory that is not durable yet.
 #[derive(Clone, Debug)]
-pub(super) enum Change {
+pub(super) enum DirChange {
     Dir(Arc<str>),
     Link(Arc<str>, Inode),
     Rename(Arc<str>, Arc<str>, Inode),
     Unlink(Arc<str>),
 }
 
-impl Change {
+impl DirChange {
     /// The directory whose sync makes it durable.
     fn dir(&self) -> &str {
         match self {
@@ -105,31 +105,31 @@ impl FileSystem {
     }
 
     /// Takes away the file descriptors of a process or of the whole system, or gives them back.
-    pub const fn set_lack(&mut self, lack: Lack) {
-        self.lack = lack;
+    pub const fn set_fd_exhaustion(&mut self, fd_exhaustion: FdExhaustion) {
+        self.fd_exhaustion = fd_exhaustion;
     }
 
     /// Whether the process is out of file descriptors.
-    pub const fn has_no_files(&self) -> bool {
-        !matches!(self.lack, Lack::None)
+    pub const fn is_out_of_fds(&self) -> bool {
+        !matches!(self.fd_exhaustion, FdExhaustion::None)
     }
 
     /// How many files could not be opened so far for lack of descriptors.
-    pub const fn unopened_count(&self) -> u64 {
-        self.unopened
+    pub const fn failed_open_count(&self) -> u64 {
+        self.failed_opens
     }
 
-    fn take_descriptor(&mut self) -> Result<(), DiskError> {
-        if self.has_no_files() {
-            self.unopened += 1;
+    fn check_fd(&mut self) -> Result<(), DiskError> {
+        if self.is_out_of_fds() {
+            self.failed_opens += 1;
             return Err(error(DiskErrorKind::NoFiles, format!("open: {NO_FILES}")));
         }
         Ok(())
     }
 
     /// The same for what a running process can do without a new descriptor.
-    fn take_first_descriptor(&mut self) -> Result<(), DiskError> {
-        if self.lack == Lack::System { self.take_descriptor() } else { Ok(()) }
+    fn check_system_fd(&mut self) -> Result<(), DiskError> {
+        if self.fd_exhaustion == FdExhaustion::System { self.check_fd() } else { Ok(()) }
     }
 
     /// Whether nothing here was ever durable.
@@ -153,7 +153,7 @@ impl FileSystem {
     pub fn durable_copy(&self) -> Self {
         Self {
             files: self.files.iter().map(|(inode, file)| (*inode, file.durable_copy())).collect(),
-            made: self.made,
+            next_inode: self.next_inode,
             names: self.durable_names.clone(),
             durable_names: self.durable_names.clone(),
             dirs: self.durable_dirs.clone(),
@@ -165,8 +165,8 @@ impl FileSystem {
     /// Replaces this directory with `other`. The free space and the counters stay.
     pub fn replace(&mut self, other: Self) {
         let (full, no_space, misreads) = (self.full, self.no_space, self.misreads);
-        let (unopened, lack) = (self.unopened, self.lack);
-        *self = Self { full, no_space, misreads, unopened, lack, ..other };
+        let (failed_opens, fd_exhaustion) = (self.failed_opens, self.fd_exhaustion);
+        *self = Self { full, no_space, misreads, failed_opens, fd_exhaustion, ..other };
     }
 
     /// Takes the lock of the data directory.
@@ -174,7 +174,7 @@ impl FileSystem {
     /// # Errors
     /// If it is held already, or no descriptor is left.
     pub fn lock(&mut self) -> Result<(), DiskError> {
-        self.take_first_descriptor()?;
+        self.check_system_fd()?;
         if self.locked {
             return Err(error(DiskErrorKind::Locked, "lock: held by another process"));
         }
@@ -191,7 +191,7 @@ impl FileSystem {
             let part: Arc<str> = Arc::from(&path[..end]);
             end += 1;
             if self.dirs.insert(part.clone()) {
-                self.pending.push(Change::Dir(part));
+                self.pending.push(DirChange::Dir(part));
             }
         }
     }
@@ -220,11 +220,11 @@ impl FileSystem {
     /// # Errors
     /// The file does not exist, or no descriptor is left.
     pub fn read(&mut self, path: &str) -> Result<Bytes, DiskError> {
-        self.take_first_descriptor()?;
+        self.check_system_fd()?;
         let file = self.names.get(path).and_then(|inode| self.files.get(inode));
         let file = file.ok_or_else(|| error(DiskErrorKind::NotFound, "read: no such file"))?;
         let content = file.content();
-        Ok(self.reading(path, content).into())
+        Ok(self.apply_misread(path, content).into())
     }
 
     /// What a file holds, for a look from outside: no fault of reading strikes.
@@ -238,7 +238,7 @@ impl FileSystem {
     /// # Errors
     /// The file exists, its directory does not, or no descriptor is left.
     pub fn create(&mut self, path: &str) -> Result<Inode, DiskError> {
-        self.take_descriptor()?;
+        self.check_fd()?;
         let dir = parent(path);
         if !dir.is_empty() && !self.dirs.contains(dir) {
             return Err(error(DiskErrorKind::NotFound, "create: no such directory"));
@@ -246,11 +246,11 @@ impl FileSystem {
         if self.names.contains_key(path) {
             return Err(error(DiskErrorKind::Other, "create: file exists"));
         }
-        let (path, inode): (Arc<str>, _) = (Arc::from(path), Inode(self.made));
-        self.made += 1;
+        let (path, inode): (Arc<str>, _) = (Arc::from(path), Inode(self.next_inode));
+        self.next_inode += 1;
         self.files.insert(inode, File::default());
         self.names.insert(path.clone(), inode);
-        self.pending.push(Change::Link(path, inode));
+        self.pending.push(DirChange::Link(path, inode));
         self.open.insert(inode, 1);
         Ok(inode)
     }
@@ -260,7 +260,7 @@ impl FileSystem {
     /// # Errors
     /// The file does not exist, or no descriptor is left.
     pub fn open(&mut self, path: &str) -> Result<Inode, DiskError> {
-        self.take_descriptor()?;
+        self.check_fd()?;
         let inode = self.names.get(path).copied();
         let inode = inode.ok_or_else(|| error(DiskErrorKind::NotFound, "open: no such file"))?;
         *self.open.entry(inode).or_default() += 1;
@@ -324,19 +324,19 @@ impl FileSystem {
 
     /// Lets a sync fail, and returns the error. The process still sees what it has written since
     /// the last sync. On the disk, only a random part of that arrives.
-    pub fn fail_sync(&mut self, inode: Option<Inode>, chance: &mut Chance) -> DiskError {
+    pub fn fail_sync(&mut self, inode: Option<Inode>, rng: &mut SimRng) -> DiskError {
         if let Some(file) = inode.and_then(|inode| self.files.get_mut(&inode)) {
-            file.forget_pending(chance);
+            file.fail_sync(rng);
         }
-        error(DiskErrorKind::Other, format!("sync: {FAILED}"))
+        error(DiskErrorKind::Other, format!("sync: {IO_ERROR}"))
     }
 
     /// Lets the sync of a directory fail, and returns the error. Its first changes may have become
     /// durable; the others can still be lost.
-    pub fn fail_sync_dir(&mut self, path: &str, chance: &mut Chance) -> DiskError {
+    pub fn fail_sync_dir(&mut self, path: &str, rng: &mut SimRng) -> DiskError {
         let pending = std::mem::take(&mut self.pending);
         let here = pending.iter().filter(|change| change.dir() == path).count();
-        let mut left = chance.index(here + 1);
+        let mut left = rng.index(here + 1);
         for change in pending {
             if left > 0 && change.dir() == path {
                 self.make_durable(change);
@@ -345,7 +345,7 @@ impl FileSystem {
                 self.pending.push(change);
             }
         }
-        error(DiskErrorKind::Other, format!("sync directory: {FAILED}"))
+        error(DiskErrorKind::Other, format!("sync directory: {IO_ERROR}"))
     }
 
     /// Renames a file, replacing the target.
@@ -357,14 +357,14 @@ impl FileSystem {
             return Err(error(DiskErrorKind::NotFound, "rename: no such file"));
         };
         self.names.insert(to.clone(), inode);
-        self.pending.push(Change::Rename(Arc::from(from), to, inode));
+        self.pending.push(DirChange::Rename(Arc::from(from), to, inode));
         Ok(())
     }
 
     /// Removes a file, if it exists.
     pub fn remove(&mut self, path: Arc<str>) {
         if self.names.remove(&path).is_some() {
-            self.pending.push(Change::Unlink(path));
+            self.pending.push(DirChange::Unlink(path));
         }
     }
 
@@ -377,24 +377,24 @@ impl FileSystem {
                 self.pending.push(change);
             }
         }
-        self.collect();
+        self.collect_garbage();
     }
 
-    pub(super) fn make_durable(&mut self, change: Change) {
+    pub(super) fn make_durable(&mut self, change: DirChange) {
         match change {
-            Change::Dir(path) => {
+            DirChange::Dir(path) => {
                 self.durable_dirs.insert(path);
             }
-            Change::Link(path, inode) => {
+            DirChange::Link(path, inode) => {
                 self.durable_names.insert(path, inode);
             }
-            Change::Rename(from, to, inode) => {
+            DirChange::Rename(from, to, inode) => {
                 if self.durable_names.get(&from) == Some(&inode) {
                     self.durable_names.remove(&from);
                 }
                 self.durable_names.insert(to, inode);
             }
-            Change::Unlink(path) => {
+            DirChange::Unlink(path) => {
                 self.durable_names.remove(&path);
             }
         }
@@ -403,14 +403,14 @@ impl FileSystem {
     /// Ends the process: releases its lock and closes its files.
     pub(super) fn end_process(&mut self) {
         self.locked = false;
-        if self.lack == Lack::Process {
-            self.lack = Lack::None;
+        if self.fd_exhaustion == FdExhaustion::Process {
+            self.fd_exhaustion = FdExhaustion::None;
         }
         self.open.clear();
     }
 
     /// Drops files that no name and no pending change refers to.
-    pub(super) fn collect(&mut self) {
+    pub(super) fn collect_garbage(&mut self) {
         if self.pending.is_empty() {
             let Self { files, names, durable_names, open, .. } = self;
             let used: BTreeSet<Inode> =

@@ -6,8 +6,8 @@ use quorate_core::base::id::MemberId;
 
 use super::HostStates;
 use crate::oracle::Oracles;
-use crate::oracle::configurations::{Configuration, Configurations};
-use crate::plan::{Calm, Fault, Plan};
+use crate::oracle::configurations::{ConfigHistory, Configuration};
+use crate::plan::{Fault, LivenessPlan, Plan};
 
 impl HostStates {
     /// Chooses the hosts that stay healthy: the plan's quorum, if it is a quorum by what each of
@@ -18,45 +18,50 @@ impl HostStates {
     /// Returns `None` if no quorum is left. Either one of two members was removed, and has left
     /// before the other learned that the removal is committed. Or a member that has not formed the
     /// cluster waits for one that is gone.
-    pub(crate) fn choose_quorum(&mut self, calm: &Calm, oracles: &Oracles) -> Option<Vec<usize>> {
-        let known = oracles.ledger().configurations();
-        self.learn(known);
+    pub(crate) fn choose_quorum(
+        &mut self,
+        plan: &LivenessPlan,
+        oracles: &Oracles,
+    ) -> Option<Vec<usize>> {
+        let configs = oracles.ledger().configurations();
+        self.learn_ids(configs);
         if oracles.ledger().last_index() == 0 {
-            return Some((0..self.count()).filter(|host| self[*host].is_first()).collect());
+            return Some((0..self.count()).filter(|host| self[*host].is_initial()).collect());
         }
-        let now = self.latest(known);
-        let members = self.hosts_of(&now.voters);
+        let config = self.latest_config(configs);
+        let members = self.hosts_of(&config.voters);
         let lost = |host: usize| self[host].lost.is_some();
-        let whole: Vec<usize> = members.iter().copied().filter(|host| !lost(*host)).collect();
-        let formed = whole.iter().all(|host| self[*host].formed);
+        let intact: Vec<usize> = members.iter().copied().filter(|host| !lost(*host)).collect();
+        let formed = intact.iter().all(|host| self[*host].formed);
         let (leaving, learners): (Vec<usize>, Vec<usize>) = self
-            .hosts_of(&now.learners)
+            .hosts_of(&config.learners)
             .into_iter()
-            .partition(|host| lost(*host) || self[*host].asked_to_leave);
+            .partition(|host| lost(*host) || self[*host].removal_requested);
         // A member that lags names voters that were removed since.
-        let is_whole = |id: &MemberId| whole.iter().any(|host| self[*host].belongs == Some(*id));
-        let named = |host: &usize| known.at(oracles.came_to(*host));
-        let named = whole.iter().filter_map(named);
-        let all_named_stay = named.flat_map(|then| &then.voters).all(is_whole);
+        let is_intact = |id: &MemberId| intact.iter().any(|host| self[*host].assigned == Some(*id));
+        let named = |host: &usize| configs.at(oracles.max_applied(*host));
+        let named = intact.iter().filter_map(named);
+        let all_named_stay = named.flat_map(|seen| &seen.voters).all(is_intact);
         // A learner that has taken part may be promoted at any moment. A member that has not formed
         // the cluster then waits for its answer too.
-        let all_stay = whole.len() == now.voters.len()
+        let all_stay = intact.len() == config.voters.len()
             && all_named_stay
             && leaving.iter().all(|host| !self[*host].formed)
-            && (0..self.count()).all(|host| !self[host].is_first() || whole.contains(&host));
+            && (0..self.count()).all(|host| !self[host].is_initial() || intact.contains(&host));
         if !formed && !all_stay {
             return None;
         }
         // A member that is behind cannot help the others before they have brought it back.
-        let behind = |host: &usize| self[*host].behind;
-        let chosen = formed.then(|| calm.quorum_of(&members, |host| lost(host) || behind(&host)));
-        let brought_back = whole.iter().copied().filter(behind).collect::<Vec<_>>();
-        let whole: Vec<usize> = whole.into_iter().filter(|host| !behind(host)).collect();
-        let everybody = whole.iter().chain(&learners).copied().collect();
-        let mut candidates = chosen.into_iter().chain([whole, everybody]);
+        let data_lost = |host: &usize| self[*host].data_lost;
+        let chosen =
+            formed.then(|| plan.quorum_of(&members, |host| lost(host) || data_lost(&host)));
+        let recovering = intact.iter().copied().filter(data_lost).collect::<Vec<_>>();
+        let intact: Vec<usize> = intact.into_iter().filter(|host| !data_lost(host)).collect();
+        let all = intact.iter().chain(&learners).copied().collect();
+        let mut candidates = chosen.into_iter().chain([intact, all]);
         let mut healthy = candidates.find(|chosen| self.is_quorum(chosen, oracles))?;
-        let others = learners.into_iter().chain(brought_back);
-        healthy.extend(others.filter(|host| !formed || !calm.down.contains(host)));
+        let others = learners.into_iter().chain(recovering);
+        healthy.extend(others.filter(|host| !formed || !plan.down.contains(host)));
         healthy.sort_unstable();
         healthy.dedup();
         Some(healthy)
@@ -64,44 +69,45 @@ impl HostStates {
 
     /// Drops the hosts that have no vote in the cluster that has formed.
     pub(crate) fn retain_members(&self, hosts: &mut Vec<usize>, oracles: &Oracles) {
-        let Some(now) = oracles.ledger().configurations().latest() else { return };
-        hosts.retain(|host| self[*host].belongs.is_some_and(|id| now.voters.contains(&id)));
+        let Some(config) = oracles.ledger().configurations().latest() else { return };
+        hosts.retain(|host| self[*host].assigned.is_some_and(|id| config.voters.contains(&id)));
     }
 
     /// The configuration by the committed log; before that has one, the first members.
-    fn latest(&self, known: &Configurations) -> Configuration {
-        known.latest().cloned().unwrap_or_else(|| {
-            let first = self.all.iter().filter(|host_state| host_state.is_first());
-            let voters = first.filter_map(|host_state| host_state.belongs).collect();
+    fn latest_config(&self, configs: &ConfigHistory) -> Configuration {
+        configs.latest().cloned().unwrap_or_else(|| {
+            let first = self.all.iter().filter(|host_state| host_state.is_initial());
+            let voters = first.filter_map(|host_state| host_state.assigned).collect();
             Configuration { voters, learners: BTreeSet::new() }
         })
     }
 
     /// The hosts of these members, without members that are not at the URL that the others know.
     fn hosts_of(&self, members: &BTreeSet<MemberId>) -> Vec<usize> {
-        let there = |host: &usize| {
+        let is_member = |host: &usize| {
             let host_state = &self[*host];
-            host_state.is_at_home() && host_state.belongs.is_some_and(|id| members.contains(&id))
+            host_state.has_correct_url()
+                && host_state.assigned.is_some_and(|id| members.contains(&id))
         };
-        (0..self.count()).filter(there).collect()
+        (0..self.count()).filter(is_member).collect()
     }
 
     /// Whether these hosts are a quorum by the latest configuration that each of them has, and
     /// remain one for every outcome of the changes whose outcome is unknown.
     fn is_quorum(&self, chosen: &[usize], oracles: &Oracles) -> bool {
-        let known = oracles.ledger().configurations();
-        let here: Vec<MemberId> = chosen.iter().filter_map(|host| self[*host].belongs).collect();
+        let configs = oracles.ledger().configurations();
+        let ids: Vec<MemberId> = chosen.iter().filter_map(|host| self[*host].assigned).collect();
         let count =
-            |voters: &BTreeSet<MemberId>| here.iter().filter(|id| voters.contains(id)).count();
-        let behind = chosen.iter().filter_map(|host| known.at(oracles.came_to(*host)));
-        if behind.into_iter().any(|then| count(&then.voters) <= then.voters.len() / 2) {
+            |voters: &BTreeSet<MemberId>| ids.iter().filter(|id| voters.contains(id)).count();
+        let applied = chosen.iter().filter_map(|host| configs.at(oracles.max_applied(*host)));
+        if applied.into_iter().any(|seen| count(&seen.voters) <= seen.voters.len() / 2) {
             return false;
         }
-        let Configuration { voters, learners } = self.latest(known);
+        let Configuration { voters, learners } = self.latest_config(configs);
         let mut may_change: Vec<MemberId> = Vec::new();
         for host_state in &self.all {
-            let Some(id) = host_state.belongs else { continue };
-            let may_leave = host_state.asked_to_leave && voters.contains(&id);
+            let Some(id) = host_state.assigned else { continue };
+            let may_leave = host_state.removal_requested && voters.contains(&id);
             let may_be_promoted = host_state.formed && learners.contains(&id);
             may_change.extend((may_leave || may_be_promoted).then_some(id));
         }
@@ -109,8 +115,8 @@ impl HostStates {
         let unknown = self
             .all
             .iter()
-            .filter(|host_state| host_state.joins.is_some() && host_state.belongs.is_none());
-        let unknown = if known.all_quorate() { 0 } else { unknown.count() };
+            .filter(|host_state| host_state.join.is_some() && host_state.assigned.is_none());
+        let unknown = if configs.all_quorate() { 0 } else { unknown.count() };
         (0..1_u32 << may_change.len()).all(|subset| {
             let mut voters = voters.clone();
             for (at, id) in may_change.iter().enumerate().filter(|(at, _)| subset >> at & 1 == 1) {
@@ -127,7 +133,7 @@ impl HostStates {
     /// has not formed yet can lose no member.
     pub(super) fn may_lose(&self, host: usize, oracles: &Oracles) -> bool {
         let is_missing = |host_state: &super::HostState| {
-            host_state.is_first() && !host_state.formed && host_state.lost.is_none()
+            host_state.is_initial() && !host_state.formed && host_state.lost.is_none()
         };
         if oracles.ledger().last_index() == 0
             || !self[host].formed
@@ -136,55 +142,57 @@ impl HostStates {
         {
             return false;
         }
-        self.is_quorum(&self.sound(Some(host), oracles), oracles)
+        self.is_quorum(&self.healthy_voters(Some(host), oracles), oracles)
     }
 
     /// Whether this host may lose its data in a run that may lose the whole cluster. Another voter
     /// must be left that has its data, is not behind, and is on the first list, whose members may
     /// form a cluster again. A member that is not on that list can only warn them, if it does so in
     /// time.
-    pub(super) fn may_end_with(&self, host: usize, oracles: &Oracles) -> bool {
-        let formed = self.all.iter().all(|host_state| !host_state.is_first() || host_state.formed);
-        let here = self[host].formed && !self.is_swapped(host);
-        let is_left = self.sound(Some(host), oracles).iter().any(|left| self[*left].is_first());
-        formed && here && is_left
+    pub(super) fn may_lose_quorum(&self, host: usize, oracles: &Oracles) -> bool {
+        let formed =
+            self.all.iter().all(|host_state| !host_state.is_initial() || host_state.formed);
+        let ids = self[host].formed && !self.is_swapped(host);
+        let is_left =
+            self.healthy_voters(Some(host), oracles).iter().any(|left| self[*left].is_initial());
+        formed && ids && is_left
     }
 
     /// Whether the cluster goes on if another voter is added that never starts.
-    pub(super) fn stands_a_voter(&self, oracles: &Oracles) -> bool {
-        self.is_quorum(&self.sound(None, oracles), oracles)
+    pub(super) fn tolerates_voter(&self, oracles: &Oracles) -> bool {
+        self.is_quorum(&self.healthy_voters(None, oracles), oracles)
     }
 
-    /// The hosts of voters that count and have their data, without `but`.
-    fn sound(&self, but: Option<usize>, oracles: &Oracles) -> Vec<usize> {
-        let now = self.latest(oracles.ledger().configurations());
-        let mut sound = self.hosts_of(&now.voters);
-        sound.retain(|host| {
+    /// The hosts of voters that count and have their data, without `except`.
+    fn healthy_voters(&self, except: Option<usize>, oracles: &Oracles) -> Vec<usize> {
+        let config = self.latest_config(oracles.ledger().configurations());
+        let mut hosts = self.hosts_of(&config.voters);
+        hosts.retain(|host| {
             let host_state = &self[*host];
-            Some(*host) != but
+            Some(*host) != except
                 && host_state.formed
                 && host_state.lost.is_none()
-                && !host_state.behind
+                && !host_state.data_lost
         });
-        sound
+        hosts
     }
 
     /// Whether a quorum remains without this host, made of members that lose no data by the plan
     /// and that nobody asked to leave.
-    pub(super) fn can_spare(&self, host: usize, plan: &Plan, known: &Configurations) -> bool {
-        let mut left = self.latest(known).voters;
-        let goes = |other: usize| other == host || self[other].asked_to_leave;
-        for other in (0..self.count()).filter(|other| goes(*other)) {
-            left.retain(|id| self[other].belongs != Some(*id));
+    pub(super) fn can_spare(&self, host: usize, plan: &Plan, configs: &ConfigHistory) -> bool {
+        let mut left = self.latest_config(configs).voters;
+        let is_leaving = |other: usize| other == host || self[other].removal_requested;
+        for other in (0..self.count()).filter(|other| is_leaving(*other)) {
+            left.retain(|id| self[other].assigned != Some(*id));
         }
-        let rots = |fault: &Fault, other| match fault {
+        let loses_data = |fault: &Fault, other| match fault {
             Fault::Rot { host, .. } | Fault::Wipe { host, .. } | Fault::Restore { host, .. } => {
                 *host == other
             }
             _ => false,
         };
         let mut stays = self.hosts_of(&left);
-        stays.retain(|other| !plan.faults.iter().any(|f| rots(&f.fault, *other)));
+        stays.retain(|other| !plan.faults.iter().any(|f| loses_data(&f.fault, *other)));
         stays.len() > left.len() / 2
     }
 }

@@ -2,14 +2,14 @@
 //! soon.
 
 use quorate_core::base::id::ClientId;
-use quorate_core::interface::{self, Failure, Input, Response, Stamp};
-use quorate_core::store;
+use quorate_core::interface::{self, IndexStamp, Input, RequestFailure, Response};
+use quorate_core::state::v2::store;
 
 use super::event::Event;
 use super::world::{MS, World};
 use crate::machine::Machine;
-use crate::record::{What, Who};
-use crate::workload::{Asked, Outcome};
+use crate::record::{Actor, Traced};
+use crate::workload::{Outcome, V2Op};
 
 /// One client.
 #[derive(Debug)]
@@ -18,13 +18,13 @@ pub(super) struct Client {
     workload: usize,
     number: usize,
     /// How many requests it has made.
-    turn: u64,
+    seq: u64,
     /// The request whose answer it is waiting for.
-    waits: Option<Waits>,
+    pending: Option<InFlight>,
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Waits {
+struct InFlight {
     called: u64,
     host: usize,
     id: ClientId,
@@ -34,281 +34,282 @@ struct Waits {
     /// The requested time to live, in seconds.
     ttl_s: Option<u64>,
     /// Whether a part of the answer was lost. The client then gets no later part either.
-    broken: bool,
+    lost: bool,
     /// When the last part of the answer arrives. The parts of one answer keep their order.
-    last: u64,
+    last_at: u64,
 }
 
 impl Client {
     /// Client `number` of a workload.
     pub(super) const fn new(workload: usize, number: usize) -> Self {
-        Self { workload, number, turn: 0, waits: None }
+        Self { workload, number, seq: 0, pending: None }
     }
 }
 
 impl<M: Machine> World<M> {
     /// Sends a client's next request.
-    pub(super) fn act(&mut self, number: usize) {
-        let over = self.progress && self.healthy.is_some();
-        if self.quiet || over || self.clients[number].waits.is_some() {
+    pub(super) fn send_request(&mut self, number: usize) {
+        let done = self.progress && self.healthy.is_some();
+        if self.clients_paused || done || self.clients[number].pending.is_some() {
             return;
         }
         let host = self.choose_host();
-        let id = self.next_request();
+        let id = self.next_request_id();
         let client = &mut self.clients[number];
-        let chance = &mut self.chances.clients;
-        let asked = self.workloads[client.workload].next(client.number, chance);
-        client.turn += 1;
-        let turn = client.turn;
-        let (watch, quorum, ttl_s) = match &asked {
-            Asked::Keys(request) => (false, true, request.expiry.seconds()),
-            Asked::Read(_) => (false, false, None),
-            Asked::Watch(_) => (true, false, None),
+        let rng = &mut self.rngs.clients;
+        let op = self.workloads[client.workload].next(client.number, rng);
+        client.seq += 1;
+        let seq = client.seq;
+        let (watch, quorum, ttl_s) = match &op {
+            V2Op::Keys(request) => (false, true, request.expiry.seconds()),
+            V2Op::Read(_) => (false, false, None),
+            V2Op::Watch(_) => (true, false, None),
         };
-        let (called, broken, last) = (self.time, false, 0);
-        client.waits = Some(Waits { called, host, id, watch, quorum, ttl_s, broken, last });
-        if let Asked::Watch(request) = &asked {
-            self.oracles.watch_asked(number, request);
+        let (called, lost, last_at) = (self.time, false, 0);
+        client.pending = Some(InFlight { called, host, id, watch, quorum, ttl_s, lost, last_at });
+        if let V2Op::Watch(request) = &op {
+            self.oracles.on_watch(number, request);
         }
-        self.recorder.add(self.time, Who::Client(number), || What::ask(host, &asked));
-        let patience = self.options.client_timeout_ms * if watch { 4 } else { 1 };
-        self.queue.push(self.time + patience * MS, Event::GiveUp { client: number, turn });
-        let wait = self.client_delay();
-        let asked = Box::new(asked);
-        self.queue.push(self.time + wait, Event::Arrive { client: number, turn, host, asked });
+        self.recorder.record(self.time, Actor::Client(number), || Traced::request(host, &op));
+        let timeout = self.options.client_timeout_ms * if watch { 4 } else { 1 };
+        self.queue.push(self.time + timeout * MS, Event::Timeout { client: number, seq });
+        let delay = self.client_delay();
+        let op = Box::new(op);
+        self.queue.push(self.time + delay, Event::Request { client: number, seq, host, op });
     }
 
     fn choose_host(&mut self) -> usize {
-        let drawn = self.chances.clients.index(self.candidates());
-        self.candidate(drawn)
+        let index = self.rngs.clients.index(self.candidate_count());
+        self.candidate(index)
     }
 
     /// How many hosts a client can choose from.
-    pub(super) fn candidates(&self) -> usize {
+    pub(super) fn candidate_count(&self) -> usize {
         self.healthy.as_ref().map_or(self.hosts.len(), Vec::len)
     }
 
-    /// The host that a client chooses by a number below [`candidates`](Self::candidates).
-    pub(super) fn candidate(&self, drawn: usize) -> usize {
+    /// The host that a client chooses by a number below [`candidate_count`](Self::candidate_count).
+    pub(super) fn candidate(&self, index: usize) -> usize {
         match &self.healthy {
-            Some(healthy) => healthy[drawn],
-            None => self.host_states.inhabited(drawn),
+            Some(healthy) => healthy[index],
+            None => self.host_states.next_occupied(index),
         }
     }
 
-    pub(super) const fn next_request(&mut self) -> ClientId {
-        self.requests += 1;
-        ClientId(self.requests)
+    pub(super) const fn next_request_id(&mut self) -> ClientId {
+        self.last_request_id += 1;
+        ClientId(self.last_request_id)
     }
 
     pub(super) fn client_delay(&mut self) -> u64 {
-        MS / 10 + self.chances.clients.wait(MS / 2)
+        MS / 10 + self.rngs.clients.exp_delay(MS / 2)
     }
 
     /// Delivers a request to a host.
-    pub(super) fn arrive(&mut self, number: usize, turn: u64, host: usize, asked: Asked) {
-        let Some(waits) = self.clients[number].waits.filter(|_| self.clients[number].turn == turn)
+    pub(super) fn deliver_request(&mut self, number: usize, seq: u64, host: usize, op: V2Op) {
+        let Some(pending) =
+            self.clients[number].pending.filter(|_| self.clients[number].seq == seq)
         else {
             return;
         };
         let running = self.hosts[host].running.as_mut().filter(|r| r.listening);
         let Some(running) = running else {
-            self.end_soon(number, turn, Outcome::Refused);
+            self.finish_later(number, seq, Outcome::Refused);
             return;
         };
-        if running.paused.is_some() && matches!(asked, Asked::Read(_)) {
+        if running.paused.is_some() && matches!(op, V2Op::Read(_)) {
             return;
         }
-        let request = match asked {
-            Asked::Read(request) => {
-                let shown = running.machine.read(running.view.as_deref(), &request);
-                let outcome = match shown {
+        let request = match op {
+            V2Op::Read(request) => {
+                let read = running.machine.read(running.view.as_deref(), &request);
+                let outcome = match read {
                     None => Outcome::Refused,
-                    Some(shown) => {
+                    Some(read) => {
                         self.stats.plain_reads += 1;
-                        let verdict = self.oracles.shown(host, &request, &shown);
+                        let verdict = self.oracles.on_read(host, &request, &read);
                         self.check(verdict);
-                        Outcome::Answered { result: shown.result, stamp: shown.stamp }
+                        Outcome::Answered { result: read.result, stamp: read.stamp }
                     }
                 };
-                self.end_soon(number, turn, outcome);
+                self.finish_later(number, seq, outcome);
                 return;
             }
-            Asked::Keys(request) => interface::Request::Keys(request),
-            Asked::Watch(request) => interface::Request::Watch(request),
+            V2Op::Keys(request) => interface::Request::Keys(request),
+            V2Op::Watch(request) => interface::Request::Watch(request),
         };
-        running.requests.insert(waits.id, (number, turn));
-        if let Some(process) = self.current(host) {
-            self.input(process, Input::Client { id: waits.id, request });
+        running.requests.insert(pending.id, (number, seq));
+        if let Some(process) = self.process_on(host) {
+            self.deliver_input(process, Input::Client { id: pending.id, request });
         }
     }
 
-    fn end_soon(&mut self, client: usize, turn: u64, outcome: Outcome) {
-        let wait = self.client_delay();
+    fn finish_later(&mut self, client: usize, seq: u64, outcome: Outcome) {
+        let delay = self.client_delay();
         let outcome = Box::new(outcome);
-        self.queue.push(self.time + wait, Event::Ended { client, turn, outcome });
+        self.queue.push(self.time + delay, Event::Response { client, seq, outcome });
     }
 
     /// Sends a node's answer to a client. If it is lost, the client waits in vain.
-    pub(super) fn answer(
+    pub(super) fn send_response(
         &mut self,
         host: usize,
         client: usize,
-        turn: u64,
+        seq: u64,
         response: Response,
         last: bool,
     ) {
         if let Response::Keys { stamp, .. } = &response {
-            self.oracles.acknowledged(host, stamp);
+            self.oracles.on_ack(host, stamp);
         }
-        if self.is_lost(client, turn) {
+        if self.is_lost(client, seq) {
             return;
         }
         let outcome = match response {
             Response::Keys { result, stamp } => Outcome::Answered { result, stamp },
             Response::Event(event) => {
-                let at = self.arrival(client);
+                let at = self.arrival_time(client);
                 let event = Box::new(event);
-                self.queue.push(at, Event::Watched { client, turn, event });
+                self.queue.push(at, Event::WatchEvent { client, seq, event });
                 if !last {
                     return;
                 }
                 Outcome::Unknown
             }
             Response::WatchRefused(error) => {
-                Outcome::Answered { result: Err(error), stamp: Stamp::default() }
+                Outcome::Answered { result: Err(error), stamp: IndexStamp::default() }
             }
             Response::Watching { stamp } if !last => {
-                self.oracles.watch_began(client, stamp.store_index);
+                self.oracles.on_watch_begin(client, stamp.store_index);
                 return;
             }
             Response::Failed(
-                Failure::TooManyRequests
-                | Failure::NoSpace
-                | Failure::NoFiles
-                | Failure::StoreFull
-                | Failure::UnknownMethod,
+                RequestFailure::TooManyRequests
+                | RequestFailure::NoSpace
+                | RequestFailure::NoFiles
+                | RequestFailure::StoreFull
+                | RequestFailure::UnknownMethod,
             ) => Outcome::Refused,
             _ => Outcome::Unknown,
         };
-        let at = self.arrival(client);
+        let at = self.arrival_time(client);
         let outcome = Box::new(outcome);
-        self.queue.push(at, Event::Ended { client, turn, outcome });
+        self.queue.push(at, Event::Response { client, seq, outcome });
     }
 
     /// Whether a part of an answer does not reach its client, because it is lost or the client no
     /// longer waits.
-    fn is_lost(&mut self, client: usize, turn: u64) -> bool {
-        let hit = self.healthy.is_none() && self.chances.clients.hit(self.options.client_loss_ppm);
+    fn is_lost(&mut self, client: usize, seq: u64) -> bool {
+        let hit = self.healthy.is_none() && self.rngs.clients.hit_ppm(self.options.client_loss_ppm);
         let client = &mut self.clients[client];
-        match &mut client.waits {
-            Some(waits) if client.turn == turn => {
-                waits.broken |= hit;
-                waits.broken
+        match &mut client.pending {
+            Some(pending) if client.seq == seq => {
+                pending.lost |= hit;
+                pending.lost
             }
             _ => true,
         }
     }
 
     /// When the next part of an answer reaches a client.
-    fn arrival(&mut self, client: usize) -> u64 {
+    fn arrival_time(&mut self, client: usize) -> u64 {
         let at = self.time + self.client_delay();
-        self.clients[client].waits.as_mut().map_or(at, |waits| {
-            waits.last = at.max(waits.last + 1);
-            waits.last
+        self.clients[client].pending.as_mut().map_or(at, |pending| {
+            pending.last_at = at.max(pending.last_at + 1);
+            pending.last_at
         })
     }
 
     /// Delivers an event of a watch to a client.
-    pub(super) fn watched(&mut self, number: usize, turn: u64, event: &store::Event) {
+    pub(super) fn deliver_event(&mut self, number: usize, seq: u64, event: &store::StoreEvent) {
         let client = &self.clients[number];
-        if client.turn != turn || client.waits.is_none() {
+        if client.seq != seq || client.pending.is_none() {
             return;
         }
         self.stats.watched += 1;
         let verdict = self
             .oracles
-            .saw(event)
-            .and_then(|()| self.oracles.watch_told(number, event))
-            .and_then(|()| self.workloads[client.workload].event(client.number, event));
+            .on_event(event)
+            .and_then(|()| self.oracles.on_watch_event(number, event))
+            .and_then(|()| self.workloads[client.workload].on_event(client.number, event));
         self.check(verdict);
     }
 
     /// Ends a client's request, with its answer or with an unknown outcome.
-    pub(super) fn ended(&mut self, number: usize, turn: u64, outcome: &Outcome) {
+    pub(super) fn finish_request(&mut self, number: usize, seq: u64, outcome: &Outcome) {
         let client = &mut self.clients[number];
-        if client.turn != turn {
+        if client.seq != seq {
             return;
         }
-        let Some(waits) = client.waits.take() else { return };
-        self.recorder.add(self.time, Who::Client(number), || What::answer(outcome));
-        self.count(waits, outcome);
+        let Some(pending) = client.pending.take() else { return };
+        self.recorder.record(self.time, Actor::Client(number), || Traced::response(outcome));
+        self.count_outcome(pending, outcome);
         let client = &self.clients[number];
         let mut verdict = Ok(());
         if let Outcome::Answered { result, stamp } = outcome {
             verdict = match result {
-                Err(error) if waits.watch => self.oracles.watch_refused(number, error),
-                _ => self.oracles.answered(number, waits.quorum, stamp),
+                Err(error) if pending.watch => self.oracles.on_watch_error(number, error),
+                _ => self.oracles.on_response(number, pending.quorum, stamp),
             };
             if let Ok(event) = result {
-                verdict = verdict.and_then(|()| self.oracles.saw(event));
-                if waits.quorum {
-                    let Waits { host, ttl_s, called, .. } = waits;
+                verdict = verdict.and_then(|()| self.oracles.on_event(event));
+                if pending.quorum {
+                    let InFlight { host, ttl_s, called, .. } = pending;
                     verdict =
-                        verdict.and_then(|()| self.oracles.written(host, ttl_s, called, event));
+                        verdict.and_then(|()| self.oracles.on_write(host, ttl_s, called, event));
                 }
             }
         }
-        if waits.watch {
-            self.oracles.watch_over(number);
+        if pending.watch {
+            self.oracles.on_watch_end(number);
         }
-        let work = &mut self.workloads[client.workload];
-        let verdict =
-            verdict.and_then(|()| work.ended(client.number, waits.called, self.time, outcome));
+        let workload = &mut self.workloads[client.workload];
+        let verdict = verdict
+            .and_then(|()| workload.on_outcome(client.number, pending.called, self.time, outcome));
         self.check(verdict);
-        let pause = if self.healthy.is_some() { 50 } else { self.options.think_mean_ms };
-        let wait = self.chances.clients.wait(pause * MS);
-        self.queue.push(self.time + wait, Event::Act(number));
+        let think_ms = if self.healthy.is_some() { 50 } else { self.options.think_mean_ms };
+        let delay = self.rngs.clients.exp_delay(think_ms * MS);
+        self.queue.push(self.time + delay, Event::ClientSend(number));
     }
 
-    fn count(&mut self, waits: Waits, outcome: &Outcome) {
-        if waits.watch {
+    fn count_outcome(&mut self, pending: InFlight, outcome: &Outcome) {
+        if pending.watch {
             self.stats.cleared += u64::from(matches!(outcome, Outcome::Answered { .. }));
-        } else if self.stats.asked(outcome) {
-            self.progress |= self.healthy.is_some() && waits.called >= self.calm_since;
+        } else if self.stats.count_v2(outcome) {
+            self.progress |= self.healthy.is_some() && pending.called >= self.liveness_since;
         }
     }
 
     /// Ends a request at the client's timeout.
-    pub(super) fn give_up(&mut self, number: usize, turn: u64) {
+    pub(super) fn time_out(&mut self, number: usize, seq: u64) {
         let client = &self.clients[number];
-        let Some(waits) = client.waits.filter(|_| client.turn == turn) else { return };
-        if let Some(process) = self.current(waits.host) {
-            let running = self.hosts[waits.host].process(process);
-            if running.is_some_and(|r| r.requests.remove(&waits.id).is_some()) {
-                self.input(process, Input::Gone { id: waits.id });
+        let Some(pending) = client.pending.filter(|_| client.seq == seq) else { return };
+        if let Some(process) = self.process_on(pending.host) {
+            let running = self.hosts[pending.host].process(process);
+            if running.is_some_and(|r| r.requests.remove(&pending.id).is_some()) {
+                self.deliver_input(process, Input::Gone { id: pending.id });
             }
         }
-        self.ended(number, turn, &Outcome::Unknown);
+        self.finish_request(number, seq, &Outcome::Unknown);
     }
 
     /// Ends the requests of all clients.
-    pub(super) fn drop_requests(&mut self) {
+    pub(super) fn abort_v2_requests(&mut self) {
         for number in 0..self.clients.len() {
-            if self.clients[number].waits.is_some() {
-                let turn = self.clients[number].turn;
-                self.give_up(number, turn);
+            if self.clients[number].pending.is_some() {
+                let seq = self.clients[number].seq;
+                self.time_out(number, seq);
             }
         }
     }
 
     /// Describes a client whose watch lacks an event that its member has applied.
-    pub(super) fn watch_due(&self) -> Option<String> {
+    pub(super) fn missing_event(&self) -> Option<String> {
         self.clients.iter().enumerate().find_map(|(number, client)| {
-            let waits = client.waits.filter(|waits| waits.watch)?;
-            let running = self.hosts[waits.host].running.as_ref()?;
+            let pending = client.pending.filter(|pending| pending.watch)?;
+            let running = self.hosts[pending.host].running.as_ref()?;
             let reached = running.machine.history()?.last();
-            let index = self.oracles.watch_due(number, reached)?;
+            let index = self.oracles.missing_event(number, reached)?;
             Some(format!(
                 "client {number} has not received the event at index {index}, which it watches"
             ))
@@ -316,7 +317,7 @@ impl<M: Machine> World<M> {
     }
 
     /// Whether a client is waiting for an answer other than a watch.
-    pub(super) fn clients_wait(&self) -> bool {
-        self.clients.iter().any(|client| client.waits.is_some_and(|waits| !waits.watch))
+    pub(super) fn has_pending_request(&self) -> bool {
+        self.clients.iter().any(|client| client.pending.is_some_and(|pending| !pending.watch))
     }
 }

@@ -3,13 +3,13 @@
 use quorate_core::base::disk::Op;
 use quorate_core::base::http::Call;
 use quorate_core::base::id::{CallId, MemberId};
-use quorate_core::cluster::identity::Introduction;
 use quorate_core::interface::{Input, LinkEvent};
 use quorate_core::raft::{Body, Message};
+use quorate_core::state::cluster::identity::Introduction;
 
-use super::v3::Happening;
-use crate::hosts::{Doom, Later};
-use crate::workload::{Asked, Outcome};
+use super::v3::V3Event;
+use crate::hosts::{FaultEvent, PendingCrash};
+use crate::workload::{Outcome, V2Op};
 use quorate_core::base::digest::Digest;
 
 /// A process: its host, and the number of its start. Events for one process do not reach the next
@@ -22,7 +22,7 @@ pub(super) struct Process {
 
 /// A peer, and the host of its URL. Two members may be listed at the same host.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct To {
+pub(super) struct PeerAddr {
     pub(super) peer: MemberId,
     pub(super) host: usize,
 }
@@ -35,31 +35,31 @@ pub(super) enum Event {
     /// The end of a batch of inputs.
     BatchEnd(Process),
     /// A message reaches a host. `sent` is the time at which it was sent.
-    Deliver { from: Process, to: usize, sent: u64, message: Message, said: Box<Introduction> },
+    Deliver { from: Process, to: usize, sent: u64, message: Message, intro: Box<Introduction> },
     /// The first operations in a disk's queue have ended.
-    DiskEnd(Process),
+    DiskDone(Process),
     /// An input reaches the node: anything except messages and results of disk operations.
     Input(Process, Box<Input>),
     /// The state of a connection changes.
-    Link { process: Process, to: To, event: LinkEvent },
+    Link { process: Process, to: PeerAddr, event: LinkEvent },
     /// A process first tries to connect to a peer.
-    Connect { process: Process, to: To },
+    Connect { process: Process, to: PeerAddr },
     /// A node's call reaches its server.
     Call { from: Process, to: Option<usize>, call: CallId, request: Box<Call> },
     /// A client sends its next request.
-    Act(usize),
+    ClientSend(usize),
     /// A client's request reaches a host.
-    Arrive { client: usize, turn: u64, host: usize, asked: Box<Asked> },
+    Request { client: usize, seq: u64, host: usize, op: Box<V2Op> },
     /// A client receives an answer, or learns that none will come.
-    Ended { client: usize, turn: u64, outcome: Box<Outcome> },
+    Response { client: usize, seq: u64, outcome: Box<Outcome> },
     /// A client receives an event of its watch.
-    Watched { client: usize, turn: u64, event: Box<quorate_core::store::Event> },
+    WatchEvent { client: usize, seq: u64, event: Box<quorate_core::state::v2::store::StoreEvent> },
     /// A client's timeout.
-    GiveUp { client: usize, turn: u64 },
+    Timeout { client: usize, seq: u64 },
     /// Something happens to a client of the v3 API.
-    V3(Happening),
+    V3(V3Event),
     /// A crash that was delayed until a sync or an election.
-    Doom(Process, Doom),
+    Crash(Process, PendingCrash),
     /// A process starts.
     Start(Process),
     /// A process resumes after a pause.
@@ -67,66 +67,66 @@ pub(super) enum Event {
     /// The end of the time for a graceful stop.
     StopDeadline(Process),
     /// An event that the plan has caused.
-    Later(Later),
+    Fault(FaultEvent),
     /// The faults end.
-    Calm,
+    BeginLiveness,
     /// Time to check whether the healthy quorum has converged.
-    Settled,
+    CheckLiveness,
 }
 
 impl Event {
     /// Adds the event to the digest of the run.
-    pub(super) fn trace(&self, digest: &mut Digest) {
+    pub(super) fn add_to_digest(&self, digest: &mut Digest) {
         match self {
-            Self::Deadline(p) => words(digest, 1, p.host),
-            Self::BatchEnd(p) => words(digest, 2, p.host),
+            Self::Deadline(p) => add_event(digest, 1, p.host),
+            Self::BatchEnd(p) => add_event(digest, 2, p.host),
             Self::Deliver { from, to, message, .. } => {
-                words(digest, 3, from.host * 64 + to);
+                add_event(digest, 3, from.host * 64 + to);
                 digest.add(message.term);
-                digest.add(body_number(&message.body));
+                digest.add(body_digest(&message.body));
             }
-            Self::DiskEnd(p) => words(digest, 4, p.host),
-            Self::Input(p, _) => words(digest, 5, p.host),
+            Self::DiskDone(p) => add_event(digest, 4, p.host),
+            Self::Input(p, _) => add_event(digest, 5, p.host),
             Self::Link { process, to, event } => {
-                words(digest, 6, process.host * 64 + to.host);
+                add_event(digest, 6, process.host * 64 + to.host);
                 digest.add(*event as u64);
             }
-            Self::Connect { process, to } => words(digest, 7, process.host * 64 + to.host),
-            Self::Call { from, .. } => words(digest, 8, from.host),
-            Self::Act(client) => words(digest, 9, *client),
-            Self::Arrive { client, host, .. } => words(digest, 10, client * 64 + host),
-            Self::Ended { client, outcome, .. } => {
-                words(digest, 11, *client);
+            Self::Connect { process, to } => add_event(digest, 7, process.host * 64 + to.host),
+            Self::Call { from, .. } => add_event(digest, 8, from.host),
+            Self::ClientSend(client) => add_event(digest, 9, *client),
+            Self::Request { client, host, .. } => add_event(digest, 10, client * 64 + host),
+            Self::Response { client, outcome, .. } => {
+                add_event(digest, 11, *client);
                 if let Outcome::Answered { stamp, .. } = &**outcome {
                     digest.add(stamp.store_index);
                 }
             }
-            Self::Watched { client, event, .. } => {
-                words(digest, 12, *client);
+            Self::WatchEvent { client, event, .. } => {
+                add_event(digest, 12, *client);
                 digest.add(event.index);
             }
-            Self::GiveUp { client, .. } => words(digest, 13, *client),
-            Self::Later(later) => {
-                let (kind, whom) = later.numbers();
-                words(digest, kind, whom);
+            Self::Timeout { client, .. } => add_event(digest, 13, *client),
+            Self::Fault(event) => {
+                let (kind, subject) = event.digest_key();
+                add_event(digest, kind, subject);
             }
-            Self::Start(p) => words(digest, 16, p.host),
-            Self::Resume(p) => words(digest, 17, p.host),
-            Self::StopDeadline(p) => words(digest, 18, p.host),
-            Self::Calm => words(digest, 20, 0),
-            Self::Settled => words(digest, 21, 0),
-            Self::Doom(process, _) => words(digest, 22, process.host),
-            Self::V3(happening) => words(digest, 23, happening.number()),
+            Self::Start(p) => add_event(digest, 16, p.host),
+            Self::Resume(p) => add_event(digest, 17, p.host),
+            Self::StopDeadline(p) => add_event(digest, 18, p.host),
+            Self::BeginLiveness => add_event(digest, 20, 0),
+            Self::CheckLiveness => add_event(digest, 21, 0),
+            Self::Crash(process, _) => add_event(digest, 22, process.host),
+            Self::V3(event) => add_event(digest, 23, event.digest_key()),
         }
     }
 }
 
-fn words(digest: &mut Digest, kind: u64, who: usize) {
-    digest.add(kind << 32 | who as u64);
+fn add_event(digest: &mut Digest, kind: u64, subject: usize) {
+    digest.add(kind << 32 | subject as u64);
 }
 
 /// A number that distinguishes messages of the same term.
-const fn body_number(body: &Body) -> u64 {
+const fn body_digest(body: &Body) -> u64 {
     match body {
         Body::Propose { entries } => entries.len() as u64,
         Body::Append { prev, entries, commit } => {
@@ -149,7 +149,7 @@ const fn body_number(body: &Body) -> u64 {
 
 /// An operation in a disk's queue, and the time at which it ends.
 #[derive(Debug)]
-pub(super) struct Queued {
+pub(super) struct QueuedOp {
     pub(super) end: u64,
     pub(super) op: Op,
 }

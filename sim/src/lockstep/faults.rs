@@ -1,23 +1,25 @@
 //! The part of the faults that differs between the worlds. The kinds of faults, and the times at
 //! which they strike, are shared.
 
-use quorate_core::cluster::record::VERSION;
 use quorate_core::interface::{Input, MembersRequest, Request};
-use quorate_core::store::{Command, Verb};
+use quorate_core::state::cluster::record::VERSION_KEY;
+use quorate_core::state::v2::store::{Command, Verb};
 
 use super::event::{Event, Process};
 use super::world::{MS, World};
 use crate::disk::FileSystem;
-use crate::hosts::{AFTER_ELECTION_US, Doom, Faults as _, Hosts, Later, Parts};
+use crate::external::discovery::DiscoveryFault;
+use crate::hosts::{
+    ELECTION_WINDOW_US, FaultEvent, Hosts, Injector as _, PendingCrash, WorldParts,
+};
 use crate::machine::Machine;
 use crate::oracle::Violation;
-use crate::outside::discovery::Trouble;
 use crate::plan::{Crash, Fault, Moment};
-use crate::record::{What, Who};
+use crate::record::{Actor, Traced};
 
 impl<M: Machine> Hosts for World<M> {
-    fn parts(&mut self) -> Parts<'_> {
-        Parts {
+    fn parts(&mut self) -> WorldParts<'_> {
+        WorldParts {
             options: &self.options,
             plan: &self.plan,
             host_states: &mut self.host_states,
@@ -26,45 +28,45 @@ impl<M: Machine> Hosts for World<M> {
             dns: &mut self.dns,
             certificates: &mut self.certificates,
             stats: &mut self.stats,
-            is_calm: self.healthy.is_some(),
+            in_liveness: self.healthy.is_some(),
         }
     }
 
     fn record_fault(&self, fault: &Fault) {
-        self.recorder.add(self.time, Who::World, || What::Fault(fault.clone()));
+        self.recorder.record(self.time, Actor::World, || Traced::Fault(fault.clone()));
     }
 
-    fn plan_later(&mut self, after_us: u64, later: Later) {
-        self.queue.push(self.time + after_us * 1000, Event::Later(later));
+    fn schedule_fault(&mut self, after_us: u64, event: FaultEvent) {
+        self.queue.push(self.time + after_us * 1000, Event::Fault(event));
     }
 
     fn files(&mut self, host: usize) -> &mut FileSystem {
         self.hosts[host].disk.files()
     }
 
-    fn runs(&self, host: usize) -> bool {
+    fn is_running(&self, host: usize) -> bool {
         self.hosts[host].running.is_some()
     }
 
-    fn leads(&self, host: usize) -> bool {
-        self.hosts[host].running.as_ref().is_some_and(|running| running.leads())
+    fn is_leader(&self, host: usize) -> bool {
+        self.hosts[host].running.as_ref().is_some_and(|running| running.is_leader())
     }
 
-    fn end_process(&mut self, host: usize, by: Crash) {
-        self.end_process(host, by == Crash::Power);
+    fn kill_process(&mut self, host: usize, by: Crash) {
+        self.kill_process(host, by == Crash::Power);
     }
 
     fn lose_power(&mut self, host: usize) {
-        self.hosts[host].disk.lose_power(&mut self.chances.disk);
+        self.hosts[host].disk.lose_power(&mut self.rngs.disk);
     }
 
-    fn plan_start(&mut self, host: usize, down_us: u64) {
-        self.plan_start(host, down_us);
+    fn schedule_start(&mut self, host: usize, down_us: u64) {
+        self.schedule_start(host, down_us);
     }
 
-    fn put_off(&mut self, host: usize, moment: Moment, doom: Doom) -> bool {
+    fn arm_crash(&mut self, host: usize, moment: Moment, crash: PendingCrash) -> bool {
         let running = self.hosts[host].running.as_mut();
-        running.map(|running| running.doomed = Some((moment, doom))).is_some()
+        running.map(|running| running.armed_crash = Some((moment, crash))).is_some()
     }
 
     fn stop(&mut self, host: usize, down_us: u64) {
@@ -75,7 +77,7 @@ impl<M: Machine> Hosts for World<M> {
         self.pause(host, length_us);
     }
 
-    fn jump(&mut self, host: usize, by_ms: i64) {
+    fn jump_clock(&mut self, host: usize, by_ms: i64) {
         self.hosts[host].clock.jump(by_ms * MS as i64);
     }
 
@@ -85,10 +87,10 @@ impl<M: Machine> Hosts for World<M> {
         std::mem::replace(&mut here.full, full) != full
     }
 
-    fn damaged(&mut self, host: usize) {
+    fn on_corruption(&mut self, host: usize) {
         let here = &mut self.hosts[host];
         if let Some(running) = &mut here.running {
-            running.reasons.damaged(&self.host_states[host], here.disk.files());
+            running.reasons.on_corruption(&self.host_states[host], here.disk.files());
         }
     }
 
@@ -97,63 +99,66 @@ impl<M: Machine> Hosts for World<M> {
         running.is_some_and(|running| running.reasons.has_wrong_list())
     }
 
-    fn choose(&mut self, below: usize) -> usize {
-        self.chances.hosts.index(below)
+    fn random_index(&mut self, bound: usize) -> usize {
+        self.rngs.hosts.index(bound)
     }
 
-    fn ask(&mut self, host: usize, number: usize, request: MembersRequest) {
-        let Some(process) = self.current(host) else { return };
-        let (wait, id) = (self.client_delay(), self.next_request());
+    fn request_change(&mut self, host: usize, number: usize, request: MembersRequest) {
+        let Some(process) = self.process_on(host) else { return };
+        let (delay, id) = (self.client_delay(), self.next_request_id());
         if let Some(running) = self.hosts[host].process(process) {
             running.operations.insert(id, number);
         }
         let input = Input::Client { id, request: Request::Members(request) };
-        self.queue.push(self.time + wait, Event::Input(process, Box::new(input)));
+        self.queue.push(self.time + delay, Event::Input(process, Box::new(input)));
     }
 
     fn check(&mut self, verdict: Result<(), Violation>) {
         self.check(verdict);
     }
 
-    fn service(&mut self, trouble: Option<Trouble>) {
-        self.discovery.trouble(trouble);
+    fn set_discovery_fault(&mut self, fault: Option<DiscoveryFault>) {
+        self.discovery.set_fault(fault);
     }
 }
 
 impl<M: Machine> World<M> {
     /// Schedules a crash that was delayed until its member voted or was elected.
-    pub(super) fn took_part_in_election(&mut self, process: Process) {
+    pub(super) fn on_election(&mut self, process: Process) {
         let Some(running) = self.hosts[process.host].process(process) else { return };
-        let doomed = running.doomed.take_if(|(moment, _)| *moment == Moment::NextElection);
-        if let Some((_, doom)) = doomed {
-            let at = self.time + self.chances.hosts.below(AFTER_ELECTION_US * 1000);
-            self.queue.push(at, Event::Doom(process, doom));
+        let armed_crash =
+            running.armed_crash.take_if(|(moment, _)| *moment == Moment::NextElection);
+        if let Some((_, crash)) = armed_crash {
+            let at = self.time + self.rngs.hosts.below(ELECTION_WINDOW_US * 1000);
+            self.queue.push(at, Event::Crash(process, crash));
         }
     }
 
     /// Kills the first member that has formed the cluster, before its peers hear of it.
-    pub(super) fn die_first(&mut self, process: Process) {
+    pub(super) fn crash_first_member(&mut self, process: Process) {
         if self.options.first_death_ms > 0 && self.stats.first_deaths == 0 {
             self.stats.first_deaths = 1;
-            let doom = Doom { by: Crash::Kill, down_us: self.options.first_death_ms * 1000 };
-            self.queue.push(self.time, Event::Doom(process, doom));
+            let crash =
+                PendingCrash { by: Crash::Kill, down_us: self.options.first_death_ms * 1000 };
+            self.queue.push(self.time, Event::Crash(process, crash));
         }
     }
 
     /// Writes the version of etcd 3.5, once the cluster has its own. No client of a real member can.
-    pub(super) fn import(&mut self, process: Process) {
+    pub(super) fn import_version(&mut self, process: Process) {
         if self.options.imported > 0 && self.stats.imports == 0 && self.healthy.is_none() {
             self.stats.imports = 1;
-            let command = Command { value: "3.5.0".into(), ..Command::new(Verb::Put, VERSION) };
-            let input = Input::Client { id: self.next_request(), request: Request::Keys(command) };
+            let command = Command { value: "3.5.0".into(), ..Command::new(Verb::Put, VERSION_KEY) };
+            let input =
+                Input::Client { id: self.next_request_id(), request: Request::Keys(command) };
             self.queue.push(self.time, Event::Input(process, Box::new(input)));
         }
     }
 
     /// Carries out a crash that was delayed until a sync or an election.
-    pub(super) fn doom(&mut self, process: Process, doom: Doom) {
-        if self.healthy.is_none() && self.current(process.host) == Some(process) {
-            self.crash(process.host, doom);
+    pub(super) fn fire_crash(&mut self, process: Process, crash: PendingCrash) {
+        if self.healthy.is_none() && self.process_on(process.host) == Some(process) {
+            self.crash(process.host, crash);
         }
     }
 }

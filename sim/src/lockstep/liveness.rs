@@ -6,41 +6,41 @@ use quorate_core::interface::View;
 
 use super::event::Event;
 use super::world::{MS, World};
-use crate::hosts::calm::{self, Settles};
+use crate::hosts::liveness::{self, Liveness};
 use crate::machine::Machine;
 use crate::oracle::Violation;
-use crate::record::{What, Who};
+use crate::record::{Actor, Traced};
 use crate::workload::Workload;
 
 /// The time between two checks whether the quorum has converged.
-const LOOK: u64 = 50 * MS;
+const POLL_INTERVAL: u64 = 50 * MS;
 
-impl<M: Machine> Settles for World<M> {
+impl<M: Machine> Liveness for World<M> {
     type Node = M;
 
-    fn go_on(&mut self, host: usize) {
-        if let Some(process) = self.current(host) {
+    fn resume_host(&mut self, host: usize) {
+        if let Some(process) = self.process_on(host) {
             self.resume(process);
         }
     }
 
-    fn let_go(&mut self) {
-        self.drop_requests();
-        self.drop_requests_v3();
+    fn abort_requests(&mut self) {
+        self.abort_v2_requests();
+        self.abort_v3_requests();
     }
 
-    fn inspect<T>(&self, host: usize, look: impl FnOnce(&M, Option<&View>) -> T) -> Option<T> {
+    fn inspect<T>(&self, host: usize, f: impl FnOnce(&M, Option<&View>) -> T) -> Option<T> {
         let running = self.hosts[host].running.as_ref()?;
-        Some(look(&running.machine, running.view.as_deref()))
+        Some(f(&running.machine, running.view.as_deref()))
     }
 
     fn now(&self, host: usize) -> Now {
         self.hosts[host].clock.now(self.time)
     }
 
-    fn judge(&mut self, host: usize) -> Result<(), Violation> {
+    fn check_converged(&mut self, host: usize) -> Result<(), Violation> {
         let Some(running) = &self.hosts[host].running else { return Ok(()) };
-        self.oracles.settled(host, &running.machine)
+        self.oracles.on_converged(host, &running.machine)
     }
 
     fn workloads(&mut self) -> &mut Vec<Box<dyn Workload>> {
@@ -48,56 +48,56 @@ impl<M: Machine> Settles for World<M> {
     }
 
     fn progress(&self) -> (bool, bool) {
-        (self.progress, self.clients_wait())
+        (self.progress, self.has_pending_request())
     }
 
-    fn watch_due(&self) -> Option<String> {
-        self.watch_due()
+    fn missing_event(&self) -> Option<String> {
+        self.missing_event()
     }
 }
 
 impl<M: Machine> World<M> {
     /// Ends the faults.
-    pub(super) fn calm(&mut self) {
-        let Some(healthy) = calm::begin(self) else {
+    pub(super) fn begin_liveness(&mut self) {
+        let Some(healthy) = liveness::begin(self) else {
             self.finish_v3(&[]);
-            self.over = true;
+            self.done = true;
             return;
         };
-        self.recorder.add(self.time, Who::World, || What::Calm(healthy.clone()));
-        self.calm_since = self.time;
+        self.recorder.record(self.time, Actor::World, || Traced::Calm(healthy.clone()));
+        self.liveness_since = self.time;
         self.healthy = Some(healthy.clone());
-        self.quiet = true;
-        // Without writers of the v2 API, only `missing_v3` demands a write.
+        self.clients_paused = true;
+        // Without writers of the v2 API, only `unmet_v3` demands a write.
         self.progress |= !self.options.writes_v2() && self.options.writes_v3();
-        calm::put_right(self, &healthy);
-        self.drop_requests();
-        self.drop_requests_v3();
-        self.queue.push(self.time + LOOK, Event::Settled);
+        liveness::heal(self, &healthy);
+        self.abort_v2_requests();
+        self.abort_v3_requests();
+        self.queue.push(self.time + POLL_INTERVAL, Event::CheckLiveness);
     }
 
     /// Ends the run if the quorum has converged, or has run out of time.
-    pub(super) fn settled(&mut self) {
+    pub(super) fn check_liveness(&mut self) {
         if let Some(healthy) = self.healthy.as_mut().filter(|_| self.options.extra > 0) {
             self.host_states.retain_members(healthy, &self.oracles);
         }
         let Some(healthy) = self.healthy.clone() else { return };
-        if self.quiet && self.leader_has_committed(&healthy) {
-            self.quiet = false;
-            (0..self.clients.len()).for_each(|client| self.act(client));
-            self.act_all_v3();
+        if self.clients_paused && self.leader_has_committed(&healthy) {
+            self.clients_paused = false;
+            (0..self.clients.len()).for_each(|client| self.send_request(client));
+            self.send_all_v3();
         }
-        self.rouse_v3();
-        match self.missing(&healthy) {
+        self.wake_idle_v3();
+        match self.unmet_condition(&healthy) {
             None => {
-                self.over = true;
-                calm::finish(self, &healthy);
+                self.done = true;
+                liveness::finish(self, &healthy);
                 self.finish_v3(&healthy);
             }
-            Some(why) if self.time > self.calm_since + self.options.liveness_ms * MS => {
-                self.violate(calm::too_late(&healthy, &why));
+            Some(why) if self.time > self.liveness_since + self.options.liveness_ms * MS => {
+                self.fail(liveness::timeout_violation(&healthy, &why));
             }
-            Some(_) => self.queue.push(self.time + LOOK, Event::Settled),
+            Some(_) => self.queue.push(self.time + POLL_INTERVAL, Event::CheckLiveness),
         }
     }
 
@@ -106,15 +106,16 @@ impl<M: Machine> World<M> {
         let ledger = self.oracles.ledger();
         let last = ledger.get(ledger.last_index()).map(|entry| entry.term);
         let running = |host: &usize| self.hosts[*host].running.as_ref();
-        last.is_some() && healthy.iter().filter_map(running).any(|running| running.leads_in == last)
+        last.is_some()
+            && healthy.iter().filter_map(running).any(|running| running.leader_term == last)
     }
 
     /// Describes what the quorum still lacks.
-    fn missing(&mut self, healthy: &[usize]) -> Option<String> {
-        if !self.quiet {
-            return calm::missing(self, healthy).or_else(|| self.missing_v3(healthy));
+    fn unmet_condition(&mut self, healthy: &[usize]) -> Option<String> {
+        if !self.clients_paused {
+            return liveness::unmet_condition(self, healthy).or_else(|| self.unmet_v3(healthy));
         }
-        let quorum = calm::standings(self, healthy);
+        let quorum = liveness::statuses(self, healthy);
         Some(format!("no leader has committed an entry without requests of clients: {quorum:?}"))
     }
 }

@@ -4,31 +4,31 @@ use std::collections::BTreeSet;
 
 use quorate_core::api::peer;
 use quorate_core::api::v2::read;
-use quorate_core::base::http::{Answer, Call, Head, Reply};
+use quorate_core::base::http::{Call, CallResponse, Reply, RequestHead};
 use quorate_core::base::id::{LogId, MemberId};
-use quorate_core::base::time::{Instant, Now, Wall};
+use quorate_core::base::time::{Instant, Now, WallTime};
 use quorate_core::base::timer::Timer;
-use quorate_core::config::Reached;
-use quorate_core::interface::progress::Hurdle;
+use quorate_core::config::BoundsReached;
+use quorate_core::interface::progress::PromotionBlocker;
 use quorate_core::interface::{Input, Output, Response, View};
-use quorate_core::keyspace;
 use quorate_core::node::Inspection;
+use quorate_core::peer::message::{PeerFrame, decode_message, encode_message};
 use quorate_core::raft::{Entry, Log, Message};
-use quorate_core::store::{Command, Image};
-use quorate_core::wire::message::{Received, decode_message, encode_message};
+use quorate_core::state::v2::store::{Command, StoreImage};
+use quorate_core::state::v3::keyspace;
 use quorate_core::{Config, Node};
 
-use crate::machine::{Machine, RaftStatus, Served, Shown};
+use crate::machine::{Machine, PeerReply, RaftStatus, ReadResponse};
 
 fn log(node: &Node) -> Option<&Log> {
     node.inspect().map(|Inspection { raft, .. }| raft.log())
 }
 
 /// A reply as the client of a call sees it.
-pub(super) fn answer(reply: Reply) -> Answer {
+pub(super) fn to_response(reply: Reply) -> CallResponse {
     let headers = reply.headers.into_iter();
     let headers = headers.map(|(name, value)| (name.to_ascii_lowercase(), value));
-    Answer { status: reply.status, headers: headers.collect(), body: reply.body }
+    CallResponse { status: reply.status, headers: headers.collect(), body: reply.body }
 }
 
 impl Machine for Node {
@@ -44,40 +44,43 @@ impl Machine for Node {
         self.deadline()
     }
 
-    fn read(&self, view: Option<&View>, request: &Command) -> Option<Shown> {
+    fn read(&self, view: Option<&View>, request: &Command) -> Option<ReadResponse> {
         let view = view.filter(|view| read::admit(view))?;
-        let read =
-            quorate_core::api::Read { path: request.path.clone(), recursive: request.recursive };
+        let read = quorate_core::api::LocalRead {
+            path: request.path.clone(),
+            recursive: request.recursive,
+        };
         match read.answer(view) {
-            Response::Keys { result, stamp } => Some(Shown { result, stamp }),
+            Response::Keys { result, stamp } => Some(ReadResponse { result, stamp }),
             other => unreachable!("a read is answered with a node or an error, not {other:?}"),
         }
     }
 
-    fn serve(view: &View, call: &Call) -> Option<Served> {
+    fn serve(view: &View, call: &Call) -> Option<PeerReply> {
         let (_, rest) = call.url.split_once("://")?;
         let (_, target) = rest.split_once('/')?;
         let (path, query) = target.split_once('?').unwrap_or((target, ""));
         let headers = call.headers.iter().map(|(name, value)| (name.to_lowercase(), value.clone()));
-        let head = Head {
+        let head = RequestHead {
             method: call.method,
             path: format!("/{path}"),
             query: query.to_owned(),
             headers: headers.collect(),
         };
         if peer::wants_confirmation(&head, view) {
-            return Some(Served::Confirm);
+            return Some(PeerReply::Confirm);
         }
-        peer::answer(&head, view, Wall::default()).map(|reply| Served::Answer(answer(reply)))
+        peer::handle(&head, view, WallTime::default())
+            .map(|reply| PeerReply::Ready(to_response(reply)))
     }
 
-    fn confirmed(view: &View, answered: &Response) -> Answer {
-        answer(peer::confirmed(view, answered))
+    fn serve_confirmed(view: &View, response: &Response) -> CallResponse {
+        to_response(peer::confirmation_reply(view, response))
     }
 
     fn recode(message: Message) -> Message {
         match decode_message(encode_message(&message)) {
-            Ok(Received::Message(decoded)) => decoded,
+            Ok(PeerFrame::Message(decoded)) => decoded,
             other => panic!("the wire format turns {message:?} into {other:?}"),
         }
     }
@@ -98,38 +101,38 @@ impl Machine for Node {
         log(self)?.get(index)
     }
 
-    fn standing(&self) -> Option<RaftStatus> {
+    fn raft_status(&self) -> Option<RaftStatus> {
         self.inspect().map(|Inspection { raft, .. }| RaftStatus {
             term: raft.term(),
             vote: raft.hard_state().vote,
-            leads: raft.leads(),
+            is_leader: raft.leads(),
             durable: raft.log().durable(),
             commit: raft.commit(),
             applied: raft.applied_index(),
         })
     }
 
-    fn reached(&self) -> Reached {
-        self.inspect().map(|inside| inside.reached).unwrap_or_default()
+    fn limits_reached(&self) -> BoundsReached {
+        self.inspect().map(|inspection| inspection.reached).unwrap_or_default()
     }
 
     fn voters(&self) -> Option<&BTreeSet<MemberId>> {
         self.inspect().map(|Inspection { raft, .. }| &raft.conf().voters)
     }
 
-    fn why_learner(&self, learner: MemberId) -> Option<String> {
+    fn promotion_blocker(&self, learner: MemberId) -> Option<String> {
         let members = self.progress()?.members;
         let member = members.into_iter().find(|member| member.id == learner)?;
         let behind = member.followed.map_or(0, |followed| followed.behind);
-        let hurdle = member.hurdle.map_or("nothing is in its way", Hurdle::words);
-        Some(format!("{behind} entries behind; {hurdle}"))
+        let blocker = member.hurdle.map_or("nothing is in its way", PromotionBlocker::description);
+        Some(format!("{behind} entries behind; {blocker}"))
     }
 
-    fn image(&self) -> Option<&Image> {
-        self.inspect().map(|inside| inside.store)
+    fn image(&self) -> Option<&StoreImage> {
+        self.inspect().map(|inspection| inspection.store)
     }
 
-    fn keys(&self) -> Option<&keyspace::Image> {
-        self.inspect().map(|inside| inside.keys)
+    fn keys(&self) -> Option<&keyspace::KeyspaceImage> {
+        self.inspect().map(|inspection| inspection.keys)
     }
 }

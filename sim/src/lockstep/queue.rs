@@ -11,18 +11,18 @@ const SLOT_BITS: u32 = 24;
 
 /// Events, ordered by time and then by creation.
 #[derive(Debug)]
-pub(super) struct Queue<E> {
+pub(super) struct EventQueue<E> {
     /// The time, the number of the event, and its slot, combined into one number for fast
     /// comparison.
     heap: BinaryHeap<Reverse<u128>>,
     slab: Vec<Option<E>>,
     free: Vec<u32>,
-    made: u64,
+    next_seq: u64,
 }
 
-impl<E> Queue<E> {
+impl<E> EventQueue<E> {
     pub(super) const fn new() -> Self {
-        Self { heap: BinaryHeap::new(), slab: Vec::new(), free: Vec::new(), made: 0 }
+        Self { heap: BinaryHeap::new(), slab: Vec::new(), free: Vec::new(), next_seq: 0 }
     }
 
     pub(super) fn push(&mut self, time: u64, event: E) {
@@ -37,8 +37,8 @@ impl<E> Queue<E> {
             }
         };
         assert!(slot < 1 << SLOT_BITS, "too many events are waiting");
-        self.made += 1;
-        let when = u128::from(time) << 64 | u128::from(self.made << SLOT_BITS);
+        self.next_seq += 1;
+        let when = u128::from(time) << 64 | u128::from(self.next_seq << SLOT_BITS);
         self.heap.push(Reverse(when | u128::from(slot)));
     }
 
@@ -52,11 +52,11 @@ impl<E> Queue<E> {
 
 #[cfg(test)]
 mod tests {
-    use super::Queue;
+    use super::EventQueue;
 
     #[test]
-    fn events_come_by_time_then_by_order() {
-        let mut queue = Queue::new();
+    fn events_pop_by_time_then_insertion_order() {
+        let mut queue = EventQueue::new();
         for (time, name) in [(5, 'c'), (1, 'a'), (5, 'd'), (3, 'b')] {
             queue.push(time, name);
         }

@@ -1,16 +1,16 @@
 //! Tests of the `lockstep` world with a toy member. The sound toy passes, and the intended oracle
 //! finds each unsound one.
 
-mod outside;
+mod external;
 
 use super::toy::{self, Toy};
 use crate::options::Options;
 use crate::oracle::Kind;
-use crate::plan::{Fault, Planned, WrongList};
+use crate::plan::{Fault, TimedFault, WrongList};
 use crate::report::Report;
 use crate::runner;
 use crate::scenario::Scenario;
-use crate::stats::{OF_V3, Stats};
+use crate::stats::{Stats, V3_COUNTERS};
 
 /// Options for the toy. It has no watches and no expiry, and reads its list of members from its
 /// flags. It cannot handle full disks, a lack of file descriptors, lost data or changes of the
@@ -43,10 +43,10 @@ fn run(fault: u8, seed: u64) -> Report {
 }
 
 #[test]
-fn the_sound_toy_passes() {
+fn correct_toy_passes_all_oracles() {
     let mut stats = Stats::default();
     for seed in 0..100 {
-        let report = run(toy::SOUND, seed);
+        let report = run(toy::NO_BUG, seed);
         if let Some((time, violation)) = &report.violation {
             panic!("seed {seed} at {time}: {violation}\n{}", report.scenario.options);
         }
@@ -119,22 +119,22 @@ fn the_sound_toy_passes() {
     ];
     for (name, value) in stats.values() {
         // Nor has the toy the v3 API.
-        let is_unused = unused.contains(&name) || OF_V3.contains(&name);
+        let is_unused = unused.contains(&name) || V3_COUNTERS.contains(&name);
         assert!(value > 0 || is_unused, "{name} never happened");
     }
 }
 
 #[test]
-fn a_seed_gives_the_same_run_again() {
+fn seed_reproduces_the_same_run() {
     for seed in 0..10 {
-        assert_eq!(run(toy::SOUND, seed), run(toy::SOUND, seed));
+        assert_eq!(run(toy::NO_BUG, seed), run(toy::NO_BUG, seed));
     }
-    assert_ne!(run(toy::SOUND, 1).digest, run(toy::SOUND, 2).digest);
+    assert_ne!(run(toy::NO_BUG, 1).digest, run(toy::NO_BUG, 2).digest);
 }
 
 #[test]
-fn the_log_does_not_change_the_run() {
-    let quiet = run(toy::SOUND, 3);
+fn recording_does_not_change_the_run() {
+    let quiet = run(toy::NO_BUG, 3);
     let mut loud = runner::run::<Toy>(&Scenario::with(3, options(3)), true);
     assert!(loud.recording.len() > 1000);
     loud.recording.clear();
@@ -142,8 +142,8 @@ fn the_log_does_not_change_the_run() {
 }
 
 #[test]
-fn a_plan_stays_valid_when_it_is_made_smaller() {
-    toy::FAULT.set(toy::SOUND);
+fn plan_stays_valid_when_shrunk() {
+    toy::FAULT.set(toy::NO_BUG);
     for seed in 0..10 {
         let mut scenario = Scenario::with(seed, Options { members: 5, ..options(seed) });
         let mut alternate = false;
@@ -159,7 +159,7 @@ fn a_plan_stays_valid_when_it_is_made_smaller() {
 }
 
 /// Runs seeds until one of the oracles fires.
-fn found(fault: u8, oracles: &[&str]) {
+fn assert_detected(fault: u8, oracles: &[&str]) {
     let mut fired = Vec::new();
     for seed in 0..200 {
         let Some((_, violation)) = run(fault, seed).violation else { continue };
@@ -172,84 +172,84 @@ fn found(fault: u8, oracles: &[&str]) {
 }
 
 #[test]
-fn two_votes_in_a_term_are_found() {
-    found(toy::VOTES_TWICE, &["durability"]);
+fn two_votes_in_a_term_are_detected() {
+    assert_detected(toy::VOTES_TWICE, &["durability"]);
 }
 
 #[test]
-fn two_leaders_in_a_term_are_found() {
-    found(toy::LEADS_WITHOUT_MAJORITY, &["election_safety"]);
+fn two_leaders_in_a_term_are_detected() {
+    assert_detected(toy::LEADS_WITHOUT_MAJORITY, &["election_safety"]);
 }
 
 #[test]
-fn a_promise_before_the_sync_is_found() {
-    found(toy::SENDS_BEFORE_SYNC, &["durability"]);
+fn message_sent_before_sync_is_detected() {
+    assert_detected(toy::SENDS_BEFORE_SYNC, &["durability"]);
 }
 
 #[test]
-fn a_forgotten_vote_is_found() {
-    found(toy::FORGETS_VOTE, &["durability"]);
+fn forgotten_vote_is_detected() {
+    assert_detected(toy::FORGETS_VOTE, &["durability"]);
 }
 
 #[test]
-fn a_commit_without_a_quorum_is_found() {
-    found(toy::COMMITS_ALONE, &["state_machine_safety"]);
-    found(toy::COMMITS_ALONE, &["leader_completeness"]);
+fn commit_without_quorum_is_detected() {
+    assert_detected(toy::COMMITS_ALONE, &["state_machine_safety"]);
+    assert_detected(toy::COMMITS_ALONE, &["leader_completeness"]);
 }
 
 #[test]
-fn a_read_without_the_log_is_found() {
-    found(toy::READS_LOCALLY, &["linearizability"]);
+fn quorum_read_served_locally_is_detected() {
+    assert_detected(toy::READS_LOCALLY, &["linearizability"]);
 }
 
 #[test]
-fn a_state_machine_of_its_own_is_found() {
-    found(toy::APPLIES_DIFFERENTLY, &["state_equality"]);
-    found(toy::APPLIES_DIFFERENTLY, &["event_history"]);
+fn diverging_state_machine_is_detected() {
+    assert_detected(toy::APPLIES_DIFFERENTLY, &["state_equality"]);
+    assert_detected(toy::APPLIES_DIFFERENTLY, &["event_history"]);
 }
 
 #[test]
-fn a_vote_for_a_short_log_is_found() {
-    found(toy::VOTES_FOR_SHORT_LOGS, &["leader_completeness"]);
+fn vote_for_shorter_log_is_detected() {
+    assert_detected(toy::VOTES_FOR_SHORT_LOGS, &["leader_completeness"]);
 }
 
 #[test]
-fn an_entry_behind_a_gap_is_found() {
-    found(toy::IGNORES_GAPS, &["state_machine_safety"]);
+fn append_after_mismatched_entry_is_detected() {
+    assert_detected(toy::IGNORES_GAPS, &["state_machine_safety"]);
 }
 
 #[test]
-fn an_answer_before_the_commit_is_found() {
-    found(toy::ANSWERS_EARLY, &["acknowledged_writes", "index_history"]);
+fn response_before_commit_is_detected() {
+    assert_detected(toy::REPLIES_EARLY, &["acknowledged_writes", "index_history"]);
 }
 
 #[test]
-fn a_read_that_goes_back_after_a_restart_is_found() {
-    found(toy::READY_AT_ONCE, &["monotonic_reads"]);
+fn stale_read_after_restart_is_detected() {
+    assert_detected(toy::READY_AT_ONCE, &["monotonic_reads"]);
 }
 
 #[test]
-fn a_cluster_that_does_not_elect_is_found() {
-    found(toy::NEVER_CAMPAIGNS_AGAIN, &["liveness"]);
+fn cluster_without_elections_violates_only_liveness() {
+    assert_detected(toy::NEVER_CAMPAIGNS_AGAIN, &["liveness"]);
     let fired = (0..30).filter_map(|seed| run(toy::NEVER_CAMPAIGNS_AGAIN, seed).violation);
     let others = fired.filter(|(_, violation)| violation.kind != Kind::Liveness);
     assert_eq!(others.map(|(_, violation)| violation.to_string()).collect::<Vec<_>>(), [""; 0]);
 }
 
 #[test]
-fn a_failed_sync_that_is_ignored_is_found() {
-    found(toy::IGNORES_FAILED_SYNC, &["fault_halts"]);
+fn ignored_sync_error_is_detected() {
+    assert_detected(toy::IGNORES_FAILED_SYNC, &["fault_halts"]);
 }
 
 #[test]
-fn a_wrong_value_is_found() {
-    found(toy::ANSWERS_WRONG_VALUE, &["index_history"]);
+fn wrong_value_in_response_is_detected() {
+    assert_detected(toy::REPLIES_WRONG_VALUE, &["index_history"]);
 }
 
 /// The next write would sync the file. So a power loss must come soon after a kill.
 #[test]
-fn a_file_that_was_read_but_never_synced_is_found() {
-    let found = (0..200).any(|seed| {
+fn trusting_an_unsynced_file_is_detected() {
+    let detected = (0..200).any(|seed| {
         toy::FAULT.set(toy::TRUSTS_UNSYNCED_FILE);
         let options = Options {
             kill_mean_ms: 500,
@@ -262,13 +262,13 @@ fn a_file_that_was_read_but_never_synced_is_found() {
         let report = runner::run::<Toy>(&Scenario::with(seed, options), false);
         report.violation.is_some_and(|(_, v)| v.oracle == "durability")
     });
-    assert!(found, "the oracle of durability did not fire");
+    assert!(detected, "the oracle of durability did not fire");
 }
 
 /// The toy keeps no record of its peers, so no member can tell another that its data is old.
 #[test]
-fn a_run_in_which_nobody_can_tell_of_an_older_copy_is_over() {
-    toy::FAULT.set(toy::SOUND);
+fn run_ends_without_verdict_if_data_loss_is_undetectable() {
+    toy::FAULT.set(toy::NO_BUG);
     let mut untold = 0;
     for seed in 0..50 {
         let options = Options { old_copy_mean_ms: 3000, ..options(seed) };
@@ -280,59 +280,59 @@ fn a_run_in_which_nobody_can_tell_of_an_older_copy_is_over() {
 }
 
 /// Two of three members lose their data just before the end, so that no quorum is left.
-fn stranded(fault: u8, seed: u64) -> Report {
+fn run_without_quorum(fault: u8, seed: u64) -> Report {
     toy::FAULT.set(fault);
     let options = Options { members: 3, wipe_most: 1, safety_ms: 5000, ..options(seed) };
     let mut scenario = Scenario::with(seed, options);
     let at_us = scenario.options.safety_ms * 1000 - 1;
-    let wipe = |host| Planned { at_us, fault: Fault::Wipe { host, down_us: 1_000_000 } };
+    let wipe = |host| TimedFault { at_us, fault: Fault::Wipe { host, down_us: 1_000_000 } };
     scenario.plan.faults.extend([wipe(0), wipe(1)]);
     runner::run::<Toy>(&scenario, false)
 }
 
 #[test]
-fn what_clients_were_told_is_judged_where_no_quorum_is_left() {
-    let judged = |fault| {
-        let reports = (0..200).map(move |seed| stranded(fault, seed));
+fn client_history_is_checked_when_no_quorum_is_left() {
+    let stranded_runs = |fault| {
+        let reports = (0..200).map(move |seed| run_without_quorum(fault, seed));
         reports.filter(|report| report.stats.stranded > 0)
     };
-    let mut sound = judged(toy::SOUND).peekable();
-    assert!(sound.peek().is_some(), "none was stranded");
-    sound.for_each(|report| assert_eq!(report.violation, None, "{}", report.scenario.seed));
-    let found = judged(toy::READS_LOCALLY).filter_map(|report| report.violation);
-    assert!(found.map(|(_, v)| v.oracle).any(|oracle| oracle == "linearizability"));
+    let mut correct = stranded_runs(toy::NO_BUG).peekable();
+    assert!(correct.peek().is_some(), "none was stranded");
+    correct.for_each(|report| assert_eq!(report.violation, None, "{}", report.scenario.seed));
+    let violations = stranded_runs(toy::READS_LOCALLY).filter_map(|report| report.violation);
+    assert!(violations.map(|(_, v)| v.oracle).any(|oracle| oracle == "linearizability"));
 }
 
 /// The toy forms a cluster without asking other members.
 #[test]
-fn a_cluster_that_forms_from_lists_that_differ_is_found() {
-    toy::FAULT.set(toy::SOUND);
+fn cluster_formed_from_different_lists_is_detected() {
+    toy::FAULT.set(toy::NO_BUG);
     let mut scenario = Scenario::with(1, Options { members: 3, ..options(1) });
     let fault =
         Fault::WrongList { host: 2, list: WrongList::Token, down_us: 0, length_us: 60_000_000 };
-    scenario.plan.faults = vec![Planned { at_us: 0, fault }];
+    scenario.plan.faults = vec![TimedFault { at_us: 0, fault }];
     let report = runner::run::<Toy>(&scenario, false);
     let (_, violation) = report.violation.expect("a violation");
     assert_eq!(violation.oracle, "forms_together");
 }
 
 #[test]
-fn an_entry_that_differs_between_followers_is_found() {
-    found(toy::RENUMBERS_ENTRIES, &["log_matching"]);
+fn entry_differing_between_followers_is_detected() {
+    assert_detected(toy::RENUMBERS_ENTRIES, &["log_matching"]);
 }
 
 #[test]
-fn a_proposal_made_twice_is_found() {
-    found(toy::PROPOSES_TWICE, &["acknowledged_writes"]);
+fn duplicate_proposal_is_detected() {
+    assert_detected(toy::PROPOSES_TWICE, &["acknowledged_writes"]);
 }
 
 #[test]
-fn a_member_that_never_rests_is_found() {
-    found(toy::RUNS_WILD, &["progress"]);
+fn busy_loop_is_detected() {
+    assert_detected(toy::BUSY_LOOPS, &["progress"]);
 }
 
 #[test]
-fn a_panic_is_found_and_leaves_what_was_counted() {
+fn panic_is_reported_with_its_stats() {
     toy::FAULT.set(toy::PANICS);
     let scenario = Scenario::with(1, options(1));
     let [quiet, loud] = [false, true].map(|record| runner::run::<Toy>(&scenario, record));

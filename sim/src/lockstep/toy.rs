@@ -12,20 +12,22 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use quorate_core::Config;
-use quorate_core::base::disk::{Done, FileId, Script, Ticket};
+use quorate_core::base::disk::{DiskOps, FileId, OpResult, Ticket};
 use quorate_core::base::error::Refusal;
-use quorate_core::base::http::{Answer, Call};
+use quorate_core::base::http::{Call, CallResponse};
 use quorate_core::base::id::{ClientId, LogId, MemberId};
 use quorate_core::base::time::{Duration, Instant, Now};
 use quorate_core::base::timer::Timer;
-use quorate_core::cluster::list::InitialCluster;
-use quorate_core::interface::{Exit, Failure, Input, Output, Peer, Request, Response, Stamp, View};
+use quorate_core::interface::{
+    Exit, IndexStamp, Input, Output, Peer, Request, RequestFailure, Response, View,
+};
 use quorate_core::raft::{Entry, Message};
-use quorate_core::store::{self, Command, Event, Image, Store, Verb};
+use quorate_core::state::cluster::list::InitialCluster;
+use quorate_core::state::v2::store::{self, Command, Store, StoreEvent, StoreImage, Verb};
 
-use crate::machine::{Machine, RaftStatus, Served, Shown};
+use crate::machine::{Machine, PeerReply, RaftStatus, ReadResponse};
 
-pub(super) const SOUND: u8 = 0;
+pub(super) const NO_BUG: u8 = 0;
 pub(super) const VOTES_TWICE: u8 = 1;
 pub(super) const SENDS_BEFORE_SYNC: u8 = 2;
 pub(super) const FORGETS_VOTE: u8 = 3;
@@ -34,21 +36,21 @@ pub(super) const READS_LOCALLY: u8 = 5;
 pub(super) const APPLIES_DIFFERENTLY: u8 = 6;
 pub(super) const VOTES_FOR_SHORT_LOGS: u8 = 7;
 pub(super) const IGNORES_GAPS: u8 = 8;
-pub(super) const ANSWERS_EARLY: u8 = 9;
+pub(super) const REPLIES_EARLY: u8 = 9;
 pub(super) const READY_AT_ONCE: u8 = 10;
 pub(super) const NEVER_CAMPAIGNS_AGAIN: u8 = 11;
 pub(super) const IGNORES_FAILED_SYNC: u8 = 12;
-pub(super) const ANSWERS_WRONG_VALUE: u8 = 13;
+pub(super) const REPLIES_WRONG_VALUE: u8 = 13;
 pub(super) const TRUSTS_UNSYNCED_FILE: u8 = 14;
 pub(super) const RENUMBERS_ENTRIES: u8 = 15;
-pub(super) const RUNS_WILD: u8 = 16;
+pub(super) const BUSY_LOOPS: u8 = 16;
 pub(super) const PROPOSES_TWICE: u8 = 17;
 pub(super) const LEADS_WITHOUT_MAJORITY: u8 = 18;
 pub(super) const PANICS: u8 = 19;
 
 thread_local! {
     /// The fault of the toys that this thread creates.
-    pub(super) static FAULT: Cell<u8> = const { Cell::new(SOUND) };
+    pub(super) static FAULT: Cell<u8> = const { Cell::new(NO_BUG) };
 }
 
 #[derive(Debug)]
@@ -57,9 +59,9 @@ pub(super) struct Toy {
     id: MemberId,
     others: Vec<Peer>,
     now: Instant,
-    dice: u64,
-    script: Script,
-    boot: Boot,
+    rng_state: u64,
+    disk_ops: DiskOps,
+    boot: BootPhase,
     file: FileId,
     end: u64,
     term: u64,
@@ -82,13 +84,13 @@ pub(super) struct Toy {
     ready: bool,
     /// The last entry that was in the log at the start. What was shown before may go up to here.
     restored: u64,
-    waiting: BTreeMap<u64, (ClientId, Verb)>,
+    pending: BTreeMap<u64, (ClientId, Verb)>,
     failed: bool,
     fault: u8,
 }
 
 #[derive(Debug, PartialEq, Eq)]
-enum Boot {
+enum BootPhase {
     New,
     Listing,
     Reading,
@@ -111,10 +113,10 @@ struct Progress {
 
 impl Toy {
     fn random(&mut self, bound: u64) -> u64 {
-        self.dice ^= self.dice << 13;
-        self.dice ^= self.dice >> 7;
-        self.dice ^= self.dice << 17;
-        self.dice % bound
+        self.rng_state ^= self.rng_state << 13;
+        self.rng_state ^= self.rng_state >> 7;
+        self.rng_state ^= self.rng_state << 17;
+        self.rng_state % bound
     }
 
     fn last(&self) -> u64 {
@@ -125,26 +127,26 @@ impl Toy {
         index.checked_sub(1).and_then(|at| self.entries.get(at as usize)).map_or(0, |e| e.term)
     }
 
-    fn client(&mut self, id: ClientId, request: Request, out: &mut Vec<Output>) {
+    fn handle_request(&mut self, id: ClientId, request: Request, out: &mut Vec<Output>) {
         let Request::Keys(request) = request else {
-            let response = Response::Failed(Failure::UnknownMethod);
+            let response = Response::Failed(RequestFailure::UnknownMethod);
             out.push(Output::Reply { id, response: Box::new(response), last: true });
             return;
         };
         if self.fault == READS_LOCALLY && request.verb == Verb::Get {
-            let shown = self.shown(&request);
-            let response = Response::Keys { result: shown.result, stamp: shown.stamp };
+            let read = self.read_local(&request);
+            let response = Response::Keys { result: read.result, stamp: read.stamp };
             out.push(Output::Reply { id, response: Box::new(response), last: true });
             return;
         }
         let number = self.random(u64::MAX - 1) + 1;
         let entry = log::entry(self.id.0, number, &request);
-        self.waiting.insert(number, (id, request.verb));
-        if self.fault == ANSWERS_EARLY && request.verb == Verb::Post {
-            let mut guess = self.store.clone();
+        self.pending.insert(number, (id, request.verb));
+        if self.fault == REPLIES_EARLY && request.verb == Verb::Post {
+            let mut speculative = self.store.clone();
             let command = log::command(&entry.data);
-            let result = guess.apply(&command).result;
-            self.answer(number, &command, result, out);
+            let result = speculative.apply(&command).result;
+            self.reply(number, &command, result, out);
         }
         if self.fault == PROPOSES_TWICE && request.verb == Verb::Post {
             self.propose(vec![entry.clone()]);
@@ -158,7 +160,7 @@ impl Toy {
         }
         assert!(self.fault != PANICS || self.commit < 20, "twenty are too many");
         out.push(Output::Note(quorate_core::base::note::Note::Committed {
-            last: self.at(self.commit),
+            last: self.log_id(self.commit),
         }));
         while self.applied < self.commit {
             self.applied += 1;
@@ -173,47 +175,48 @@ impl Toy {
             }
             let result = self.store.apply(&command).result;
             if origin == self.id.0 {
-                self.answer(number, &command, result, out);
+                self.reply(number, &command, result, out);
             }
         }
         self.ready |= self.applied >= self.restored && self.term_at(self.applied) == self.term;
-        let (last, store_index) = (self.at(self.applied), self.store.as_image().index());
+        let (last, store_index) = (self.log_id(self.applied), self.store.as_image().index());
         out.push(Output::Note(quorate_core::base::note::Note::Applied { last, store_index }));
     }
 
-    fn answer(
+    fn reply(
         &mut self,
         number: u64,
         command: &Command,
-        result: Option<Result<Event, store::Error>>,
+        result: Option<Result<StoreEvent, store::StoreError>>,
         out: &mut Vec<Output>,
     ) {
-        let Some((id, _)) = self.waiting.remove(&number) else { return };
+        let Some((id, _)) = self.pending.remove(&number) else { return };
         let Some(mut result) = result else { return };
-        if self.fault == ANSWERS_WRONG_VALUE
+        if self.fault == REPLIES_WRONG_VALUE
             && command.verb == Verb::Get
             && let Ok(event) = &mut result
             && event.node.value.is_some()
         {
             event.node.value = Some(bytes::Bytes::from_static(b"77777"));
         }
-        let stamp = Stamp { store_index: self.store.as_image().index(), ..Stamp::default() };
+        let stamp =
+            IndexStamp { store_index: self.store.as_image().index(), ..IndexStamp::default() };
         let response = Box::new(Response::Keys { result, stamp });
         out.push(Output::Reply { id, response, last: true });
     }
 
-    const fn at(&self, index: u64) -> LogId {
+    const fn log_id(&self, index: u64) -> LogId {
         let term = if index == 0 { 0 } else { self.entries.as_slice()[index as usize - 1].term };
         LogId { term, index }
     }
 
-    fn shown(&self, request: &Command) -> Shown {
+    fn read_local(&self, request: &Command) -> ReadResponse {
         let image = self.store.as_image();
-        let stamp = Stamp { store_index: image.index(), ..Stamp::default() };
-        Shown { result: image.read(&request.path, request.recursive), stamp }
+        let stamp = IndexStamp { store_index: image.index(), ..IndexStamp::default() };
+        ReadResponse { result: image.read(&request.path, request.recursive), stamp }
     }
 
-    fn done(&mut self, done: Done, out: &mut Vec<Output>) {
+    fn handle_disk_result(&mut self, done: OpResult, out: &mut Vec<Output>) {
         if let Err(error) = &done.result
             && self.fault != IGNORES_FAILED_SYNC
         {
@@ -221,8 +224,8 @@ impl Toy {
             out.push(Output::Halt(Exit::Fault(Refusal::new(error.message.as_str()))));
             return;
         }
-        if self.boot == Boot::Running {
-            self.synced(done.ticket, out);
+        if self.boot == BootPhase::Running {
+            self.on_synced(done.ticket, out);
         } else {
             self.boot_step(done, out);
         }
@@ -231,10 +234,10 @@ impl Toy {
 
 impl Machine for Toy {
     /// It sends everything again that has no answer yet.
-    const IS_SPARING: bool = false;
+    const AVOIDS_RESENDS: bool = false;
 
     fn has_log(&self) -> bool {
-        self.boot == Boot::Running
+        self.boot == BootPhase::Running
     }
 
     fn new(config: Config, seed: [u8; 32], now: Now) -> Self {
@@ -248,9 +251,9 @@ impl Machine for Toy {
             id,
             others,
             now: now.mono,
-            dice: u64::from_le_bytes([seed[0], seed[1], seed[2], seed[3], seed[4], 1, 2, 3]),
-            script: Script::default(),
-            boot: Boot::New,
+            rng_state: u64::from_le_bytes([seed[0], seed[1], seed[2], seed[3], seed[4], 1, 2, 3]),
+            disk_ops: DiskOps::default(),
+            boot: BootPhase::New,
             file: FileId(0),
             end: 0,
             term: 0,
@@ -272,7 +275,7 @@ impl Machine for Toy {
             store: Store::new(),
             ready: FAULT.get() == READY_AT_ONCE,
             restored: 0,
-            waiting: BTreeMap::new(),
+            pending: BTreeMap::new(),
             failed: false,
             fault: FAULT.get(),
             config,
@@ -283,22 +286,24 @@ impl Machine for Toy {
         assert!(now.mono >= self.now, "the monotonic clock went back");
         self.now = now.mono;
         match input {
-            Input::Wake if self.boot == Boot::New => self.boot_begin(),
-            Input::Wake if self.boot == Boot::Running => self.tick(out),
-            Input::Peer { message, .. } if self.boot == Boot::Running => self.step(message, out),
-            Input::Client { id, request } => self.client(id, request, out),
-            Input::Disk(done) => self.done(done, out),
+            Input::Wake if self.boot == BootPhase::New => self.begin_boot(),
+            Input::Wake if self.boot == BootPhase::Running => self.tick(out),
+            Input::Peer { message, .. } if self.boot == BootPhase::Running => {
+                self.step(message, out)
+            }
+            Input::Client { id, request } => self.handle_request(id, request, out),
+            Input::Disk(done) => self.handle_disk_result(done, out),
             Input::Stop => out.push(Output::Halt(Exit::Stopped { lines: Vec::new() })),
             _ => {}
         }
-        out.extend(self.script.drain().map(Output::Disk));
+        out.extend(self.disk_ops.drain().map(Output::Disk));
     }
 
     fn deadline(&self) -> Option<(Instant, Timer)> {
-        if self.boot != Boot::Running {
+        if self.boot != BootPhase::Running {
             return None;
         }
-        if self.fault == RUNS_WILD && self.commit > 3 {
+        if self.fault == BUSY_LOOPS && self.commit > 3 {
             return Some((self.now, Timer::Flush));
         }
         match self.role {
@@ -307,15 +312,15 @@ impl Machine for Toy {
         }
     }
 
-    fn read(&self, _view: Option<&View>, request: &Command) -> Option<Shown> {
-        self.ready.then(|| self.shown(request))
+    fn read(&self, _view: Option<&View>, request: &Command) -> Option<ReadResponse> {
+        self.ready.then(|| self.read_local(request))
     }
 
-    fn serve(_view: &View, _call: &Call) -> Option<Served> {
+    fn serve(_view: &View, _call: &Call) -> Option<PeerReply> {
         None
     }
 
-    fn confirmed(_: &View, _: &Response) -> Answer {
+    fn serve_confirmed(_: &View, _: &Response) -> CallResponse {
         unreachable!("the toy serves no request that needs confirmation")
     }
 
@@ -324,25 +329,25 @@ impl Machine for Toy {
     }
 
     fn last(&self) -> LogId {
-        self.at(Self::last(self))
+        self.log_id(Self::last(self))
     }
 
     fn entry(&self, index: u64) -> Option<&Entry> {
         self.entries.get((index as usize).checked_sub(1)?)
     }
 
-    fn standing(&self) -> Option<RaftStatus> {
+    fn raft_status(&self) -> Option<RaftStatus> {
         let leads = matches!(self.role, Role::Leader(_));
         let (term, commit, applied) = (self.term, self.commit, self.applied);
         let vote = Some(self.vote).filter(|vote| vote.0 != 0);
-        Some(RaftStatus { term, vote, leads, durable: self.durable, commit, applied })
+        Some(RaftStatus { term, vote, is_leader: leads, durable: self.durable, commit, applied })
     }
 
     fn voters(&self) -> Option<&BTreeSet<MemberId>> {
         None
     }
 
-    fn image(&self) -> Option<&Image> {
+    fn image(&self) -> Option<&StoreImage> {
         Some(self.store.as_image())
     }
 }

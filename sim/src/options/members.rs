@@ -1,13 +1,13 @@
 //! How the cluster begins, how members are added, and followers that run out of room.
 
 use super::Options;
-use crate::chance::{Chance, Stream};
+use crate::rng::{RngStream, SimRng};
 
 impl Options {
     /// Draws from a stream of its own, so that all other options of a seed stay as they are.
     pub(super) fn draw_members(&mut self, seed: u64) {
-        let mut chance = Chance::new(seed, Stream::Members);
-        let mut one_in = |runs| chance.below(runs) == 0;
+        let mut rng = SimRng::new(seed, RngStream::Members);
+        let mut one_in = |runs| rng.below(runs) == 0;
         let grows = self.change_mean_ms > 0 && self.spares > 0;
         self.manual_learners = u64::from(one_in(4) && grows);
         self.imported = u64::from(one_in(6) && grows);

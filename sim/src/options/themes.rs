@@ -1,7 +1,7 @@
 //! Themes: sets of options that lead into a corner which independent draws hardly ever reach.
 
 use super::Options;
-use crate::chance::Chance;
+use crate::rng::SimRng;
 
 /// The options that a theme replaces, each with the values to choose from.
 type Theme = &'static [(&'static str, &'static [u64])];
@@ -100,31 +100,32 @@ const JOINS: Theme = &[("spares", &[2]), ("change_mean_ms", &[2000]), ("twin_mea
 impl Options {
     /// Gives a fifth of the runs checkpoints with tiny segments, except runs that already have small ones.
     /// Those runs have few faults of bootstrap, so some of the others get more.
-    pub(super) fn draw_checkpoints(&mut self, c: &mut Chance) {
-        if c.below(5) == 0 && self.log_bytes == 0 {
-            self.follow(CHECKPOINTS, c);
-            self.follow(CHECKPOINT_FAULTS[c.index(CHECKPOINT_FAULTS.len())], c);
-        } else if c.below(7) == 0 && self.discovery == 0 {
-            self.follow(JOINS, c);
+    pub(super) fn draw_checkpoints(&mut self, rng: &mut SimRng) {
+        if rng.below(5) == 0 && self.log_bytes == 0 {
+            self.apply_theme(CHECKPOINTS, rng);
+            self.apply_theme(CHECKPOINT_FAULTS[rng.index(CHECKPOINT_FAULTS.len())], rng);
+        } else if rng.below(7) == 0 && self.discovery == 0 {
+            self.apply_theme(JOINS, rng);
             // Where members are isolated at all, it happens so often that some peer usually lags.
             self.isolate_mean_ms = self.isolate_mean_ms.min(3000);
         }
     }
 
     /// Separates faults that the other draws always bring together. Gives half of the runs a theme.
-    pub(super) fn draw_corners(&mut self, c: &mut Chance) {
-        self.election_ms = self.heartbeat_ms * [5, 10, 10, 20][c.index(4)];
-        self.no_files_anywhere = c.below(2);
-        self.dir_sync_error_ppm = if c.coin() { [200, 1000, 3000, 10_000][c.index(4)] } else { 0 };
-        self.snapshot_news_ms = [0, 0, 1000, 5000][c.index(4)];
-        if c.coin() {
-            self.follow(THEMES[c.index(THEMES.len())], c);
+    pub(super) fn draw_corner_cases(&mut self, rng: &mut SimRng) {
+        self.election_ms = self.heartbeat_ms * [5, 10, 10, 20][rng.index(4)];
+        self.no_files_anywhere = rng.below(2);
+        self.dir_sync_error_ppm =
+            if rng.coin() { [200, 1000, 3000, 10_000][rng.index(4)] } else { 0 };
+        self.snapshot_news_ms = [0, 0, 1000, 5000][rng.index(4)];
+        if rng.coin() {
+            self.apply_theme(THEMES[rng.index(THEMES.len())], rng);
         }
     }
 
-    fn follow(&mut self, theme: Theme, c: &mut Chance) {
+    fn apply_theme(&mut self, theme: Theme, rng: &mut SimRng) {
         for (name, values) in theme {
-            let value = values[c.index(values.len())];
+            let value = values[rng.index(values.len())];
             if let Some(field) = self.field(name) {
                 *field = value;
             }
@@ -136,30 +137,30 @@ impl Options {
 mod tests {
     use super::{CHECKPOINT_FAULTS, CHECKPOINTS, JOINS, Options, THEMES, Theme};
 
-    fn follows(options: &Options, theme: Theme) -> bool {
+    fn has_theme(options: &Options, theme: Theme) -> bool {
         theme.iter().all(|(name, values)| {
-            let value = options.values().find(|(known, _)| known == name);
+            let value = options.values().find(|(option, _)| option == name);
             values.contains(&value.expect("the name of an option").1)
         })
     }
 
     #[test]
-    fn themes_name_options_and_each_is_drawn() {
+    fn every_theme_names_valid_options_and_is_drawn() {
         let all: Vec<Options> = (0..400).map(Options::draw).collect();
         for theme in THEMES {
-            let count = all.iter().filter(|options| follows(options, theme)).count();
+            let count = all.iter().filter(|options| has_theme(options, theme)).count();
             assert!(count > 20, "{theme:?} in {count} of 400 runs");
         }
     }
 
     #[test]
-    fn joins_and_each_fault_of_checkpoints_are_drawn() {
+    fn join_and_checkpoint_themes_are_drawn() {
         let all: Vec<Options> = (0..2000).map(Options::draw).collect();
-        let with_segments = || all.iter().filter(|options| follows(options, CHECKPOINTS));
+        let with_segments = || all.iter().filter(|options| has_theme(options, CHECKPOINTS));
         for theme in CHECKPOINT_FAULTS {
-            let count = with_segments().filter(|options| follows(options, theme)).count();
+            let count = with_segments().filter(|options| has_theme(options, theme)).count();
             assert!(count > 40, "{theme:?} in {count} of 2,000 runs");
         }
-        assert!(all.iter().filter(|options| follows(options, JOINS)).count() > 100);
+        assert!(all.iter().filter(|options| has_theme(options, JOINS)).count() > 100);
     }
 }

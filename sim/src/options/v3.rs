@@ -1,18 +1,18 @@
 //! The clients of the v3 API. Half of the runs have some.
 
 use super::Options;
-use crate::chance::Chance;
+use crate::rng::SimRng;
 
 impl Options {
     /// Draws the clients of the v3 API.
-    pub(super) fn draw_v3(&mut self, c: &mut Chance) {
-        self.v3_registers = c.between(2, 3);
-        self.v3_counters = [0, 2][c.index(2)];
-        self.v3_leases = c.between(1, 3);
-        self.v3_historians = c.below(2);
-        self.v3_watchers = c.between(1, 3);
-        self.v3_checkpoint_s = [0, 0, 1, 2][c.index(4)];
-        if c.coin() {
+    pub(super) fn draw_v3(&mut self, rng: &mut SimRng) {
+        self.v3_registers = rng.between(2, 3);
+        self.v3_counters = [0, 2][rng.index(2)];
+        self.v3_leases = rng.between(1, 3);
+        self.v3_historians = rng.below(2);
+        self.v3_watchers = rng.between(1, 3);
+        self.v3_checkpoint_s = [0, 0, 1, 2][rng.index(4)];
+        if rng.coin() {
             *self = std::mem::take(self).without_v3();
         }
     }

@@ -21,10 +21,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use quorate_core::base::id::{CallId, ClusterId, MemberId};
-use quorate_core::cluster::Cluster;
-use quorate_core::entry::conf_change::ConfChange;
 use quorate_core::interface::{Exit, View};
 use quorate_core::raft::EntryKind;
+use quorate_core::state::cluster::Cluster;
+use quorate_core::state::entry::conf_change::ConfChange;
 
 use super::Violation;
 use crate::machine::Machine;
@@ -34,108 +34,111 @@ const NAME: &str = "bootstrap";
 /// What the oracle knows about the starts of all members.
 #[derive(Debug)]
 pub struct Bootstrap {
-    members: Vec<Start>,
+    members: Vec<BootState>,
 }
 
 #[derive(Debug, Default)]
-struct Start {
+struct BootState {
     /// The member and cluster that it has decided to be.
-    is: Option<(MemberId, ClusterId)>,
+    identity: Option<(MemberId, ClusterId)>,
     /// Whether its directory holds a durable log.
-    data: bool,
+    has_data: bool,
     /// Whether it impersonates another host's member.
     twin: bool,
-    /// The answers that this process has received; `coming` has those that are still on their way.
-    heard: Vec<MemberReport>,
-    coming: BTreeMap<CallId, MemberReport>,
+    /// The answers that this process has received; `in_flight` has those that are still on their way.
+    reports: Vec<MemberReport>,
+    in_flight: BTreeMap<CallId, MemberReport>,
     /// The last committed index at the time of each request.
-    asked: BTreeMap<CallId, u64>,
+    commit_at_call: BTreeMap<CallId, u64>,
     /// How many answers it had when it decided to join: those before it asked for a version.
-    sufficed: Option<usize>,
+    decided_after: Option<usize>,
     /// The members that had data when this process started.
-    before: BTreeSet<MemberId>,
+    had_data: BTreeSet<MemberId>,
 }
 
 /// A member's answer to a starting member.
 #[derive(Clone, Debug)]
 struct MemberReport {
-    by: Option<MemberId>,
+    from: Option<MemberId>,
     cluster: Option<ClusterId>,
     formed: bool,
     /// Whether it knew all committed entries when it was asked.
-    is_new: bool,
+    is_current: bool,
     /// The members that it lists.
-    lists: Arc<Cluster>,
+    members: Arc<Cluster>,
 }
 
 impl MemberReport {
     /// Whether it lists `member` as started; absent if it does not list it.
-    fn started(&self, member: MemberId) -> Option<bool> {
-        self.lists.members.get(&member).map(|member| !member.client_urls.is_empty())
+    fn has_started(&self, member: MemberId) -> Option<bool> {
+        self.members.members.get(&member).map(|member| !member.client_urls.is_empty())
     }
 }
 
 impl Bootstrap {
     pub(super) fn new(members: usize) -> Self {
-        Self { members: (0..members).map(|_| Start::default()).collect() }
+        Self { members: (0..members).map(|_| BootState::default()).collect() }
     }
 
     /// A member starts.
-    pub(super) fn started(&mut self, node: usize) {
-        let others = self.members.iter().filter(|start| start.data && !start.twin);
-        let before = others.filter_map(|start| Some(start.is?.0)).collect();
+    pub(super) fn on_start(&mut self, node: usize) {
+        let others = self.members.iter().filter(|start| start.has_data && !start.twin);
+        let had_data = others.filter_map(|start| Some(start.identity?.0)).collect();
         let start = &mut self.members[node];
-        let Start { is, data, twin, .. } = *start;
-        *start = Start { is, data, twin, before, ..Start::default() };
+        let BootState { identity, has_data, twin, .. } = *start;
+        *start = BootState { identity, has_data, twin, had_data, ..BootState::default() };
     }
 
     /// The directories of two members are swapped.
-    pub(super) fn swapped(&mut self, a: usize, b: usize) {
+    pub(super) fn on_swap(&mut self, a: usize, b: usize) {
         self.members.swap(a, b);
     }
 
     /// The next process on this host will impersonate another host's member. Its data is not that
     /// member's.
-    pub(super) fn twin(&mut self, node: usize) {
+    pub(super) fn on_twin(&mut self, node: usize) {
         self.members[node].twin = true;
     }
 
     /// A host's member and its data are gone.
-    pub(super) fn vacated(&mut self, node: usize) {
-        self.members[node] = Start::default();
+    pub(super) fn on_vacate(&mut self, node: usize) {
+        self.members[node] = BootState::default();
     }
 
     /// A member's directory now holds other data, or none.
-    pub(super) fn replaced(&mut self, node: usize) {
-        self.members[node].data = false;
+    pub(super) fn on_replace(&mut self, node: usize) {
+        self.members[node].has_data = false;
     }
 
     /// A member asks another one for its member list. `committed` is the last committed index.
-    pub(super) fn asks(&mut self, node: usize, call: CallId, committed: u64) {
-        self.members[node].asked.insert(call, committed);
+    pub(super) fn on_members_call(&mut self, node: usize, call: CallId, committed: u64) {
+        self.members[node].commit_at_call.insert(call, committed);
     }
 
     /// A member asks another one for its version. A joining member has then heard enough from the
     /// members.
-    pub(super) fn asks_version(&mut self, node: usize) {
+    pub(super) fn on_version_call(&mut self, node: usize) {
         let start = &mut self.members[node];
-        start.sufficed.get_or_insert(start.heard.len());
+        start.decided_after.get_or_insert(start.reports.len());
     }
 
     /// A member answers a request for its member list, from `view`.
-    pub(super) fn said(&mut self, to: usize, call: CallId, view: &View) {
+    pub(super) fn on_members_reply(&mut self, to: usize, call: CallId, view: &View) {
         let start = &mut self.members[to];
         let (by, cluster, formed) = (view.member, view.cluster_id, view.formed);
-        let is_new = start.asked.remove(&call).is_some_and(|asked| asked <= view.applied);
-        let lists = Arc::clone(&view.cluster);
-        start.coming.insert(call, MemberReport { by, cluster, formed, is_new, lists });
+        let is_current =
+            start.commit_at_call.remove(&call).is_some_and(|commit| commit <= view.applied);
+        let members = Arc::clone(&view.cluster);
+        start
+            .in_flight
+            .insert(call, MemberReport { from: by, cluster, formed, is_current, members });
     }
 
     /// A call of a member was answered, or has failed.
-    pub(super) fn answered(&mut self, node: usize, call: CallId, came: bool) {
+    pub(super) fn on_call_end(&mut self, node: usize, call: CallId, received: bool) {
         let start = &mut self.members[node];
-        if let Some(said) = start.coming.remove(&call).filter(|_| came) {
-            start.heard.push(said);
+        if let Some(report) = start.in_flight.remove(&call).filter(|_| received) {
+            start.reports.push(report);
         }
     }
 
@@ -143,19 +146,20 @@ impl Bootstrap {
     ///
     /// # Errors
     /// If it treats its directory as empty although that holds data.
-    pub(super) fn decided(
+    pub(super) fn on_boot(
         &mut self,
         node: usize,
-        is: (MemberId, ClusterId),
+        identity: (MemberId, ClusterId),
         restart: bool,
     ) -> Result<(), Violation> {
         let start = &mut self.members[node];
-        if start.data && !restart {
-            let detail = format!("{} starts as a new member, but its directory holds a log", is.0);
+        if start.has_data && !restart {
+            let detail =
+                format!("{} starts as a new member, but its directory holds a log", identity.0);
             return Err(Violation::safety(NAME, node, detail));
         }
-        start.is = Some(is);
-        start.data |= restart;
+        start.identity = Some(identity);
+        start.has_data |= restart;
         Ok(())
     }
 
@@ -163,62 +167,70 @@ impl Bootstrap {
     ///
     /// # Errors
     /// If the answers that it has received did not allow that.
-    pub(super) fn formed<M: Machine>(&mut self, node: usize, machine: &M) -> Result<(), Violation> {
+    pub(super) fn on_formed<M: Machine>(
+        &mut self,
+        node: usize,
+        machine: &M,
+    ) -> Result<(), Violation> {
         let start = &mut self.members[node];
-        start.data = true;
-        let Some((own, cluster)) = start.is else {
+        start.has_data = true;
+        let Some((own_id, cluster)) = start.identity else {
             return Err(Violation::safety(NAME, node, "forms before it has an ID".to_owned()));
         };
-        let others: Vec<MemberId> = listed(machine).filter(|id| *id != own).collect();
-        start.entitled(own, cluster, &others).map_err(|cause| {
-            let heard: Vec<_> = start.heard.iter().map(|said| (said.by, said.formed)).collect();
-            let detail = format!("{own} forms {cluster}, although {cause}; it heard {heard:?}");
+        let others: Vec<MemberId> = initial_members(machine).filter(|id| *id != own_id).collect();
+        start.may_form(own_id, cluster, &others).map_err(|cause| {
+            let reports: Vec<_> =
+                start.reports.iter().map(|report| (report.from, report.formed)).collect();
+            let detail =
+                format!("{own_id} forms {cluster}, although {cause}; it heard {reports:?}");
             Violation::safety(NAME, node, detail)
         })
     }
 
     /// A member has applied entries.
-    pub(super) fn applied(&mut self, node: usize) {
-        self.members[node].data = true;
+    pub(super) fn on_apply(&mut self, node: usize) {
+        self.members[node].has_data = true;
     }
 
     /// A member joins a cluster: its log is durable, and still empty.
     ///
     /// # Errors
     /// If no member that can know it has said that this one was added and has never started.
-    pub(super) fn joined(&mut self, node: usize) -> Result<(), Violation> {
+    pub(super) fn on_joined(&mut self, node: usize) -> Result<(), Violation> {
         let start = &self.members[node];
-        let Some((own, cluster)) = start.is else {
+        let Some((own_id, cluster)) = start.identity else {
             return Err(Violation::safety(NAME, node, "joins before it has an ID".to_owned()));
         };
         // Answers that arrive after the decision do not count.
-        let heard = &start.heard[..start.sufficed.unwrap_or(start.heard.len())];
-        let takes_in = |said: &MemberReport| {
-            said.formed && said.cluster == Some(cluster) && said.started(own) == Some(false)
+        let reports = &start.reports[..start.decided_after.unwrap_or(start.reports.len())];
+        let is_ok = |report: &MemberReport| {
+            report.formed
+                && report.cluster == Some(cluster)
+                && report.has_started(own_id) == Some(false)
         };
         // A learner has never counted a vote or acknowledgement: no voter becomes a learner.
-        let by_all = |all: &MemberReport| {
-            let mut others = all.lists.iter().filter(|member| member.id != own);
+        let all_confirm = |all: &MemberReport| {
+            let mut others = all.members.iter().filter(|member| member.id != own_id);
             // A member without data has not counted any either.
-            let empty = |said: &MemberReport| !said.formed && said.cluster == Some(cluster);
-            let speaks = |said: &MemberReport| takes_in(said) || empty(said);
-            let by = |id| heard.iter().any(|said| said.by == Some(id) && speaks(said));
-            others.all(|member| all.is_new && member.learner || by(member.id))
+            let empty = |report: &MemberReport| !report.formed && report.cluster == Some(cluster);
+            let confirms = |report: &MemberReport| is_ok(report) || empty(report);
+            let by = |id| reports.iter().any(|report| report.from == Some(id) && confirms(report));
+            others.all(|member| all.is_current && member.learner || by(member.id))
         };
-        let suffices = |said: &&MemberReport| {
-            let learner = said.lists.members.get(&own).is_some_and(|member| member.learner);
-            if learner { said.is_new } else { by_all(said) }
+        let suffices = |report: &&MemberReport| {
+            let learner = report.members.members.get(&own_id).is_some_and(|member| member.learner);
+            if learner { report.is_current } else { all_confirm(report) }
         };
-        let taken_in: Vec<&MemberReport> = heard.iter().filter(|said| takes_in(said)).collect();
-        if taken_in.iter().any(suffices) {
+        let accepting: Vec<&MemberReport> = reports.iter().filter(|report| is_ok(report)).collect();
+        if accepting.iter().any(suffices) {
             return Ok(());
         }
-        let cause = if taken_in.is_empty() {
+        let cause = if accepting.is_empty() {
             "no member said that it was added"
         } else {
             "those that said so may lag"
         };
-        let detail = format!("{own} joins {cluster}, although {cause}");
+        let detail = format!("{own_id} joins {cluster}, although {cause}");
         Err(Violation::safety(NAME, node, detail))
     }
 
@@ -226,11 +238,11 @@ impl Bootstrap {
     ///
     /// # Errors
     /// If it gives no reason, or no remedy.
-    pub(super) fn halted(&self, node: usize, exit: &Exit) -> Result<(), Violation> {
+    pub(super) fn on_halt(&self, node: usize, exit: &Exit) -> Result<(), Violation> {
         let (Exit::Refused(refusal) | Exit::Fault(refusal)) = exit else { return Ok(()) };
-        let said = |text: &String| !text.trim().is_empty();
-        let remedy = !refusal.hints.is_empty() && refusal.hints.iter().all(said);
-        if said(&refusal.message) && (remedy || matches!(exit, Exit::Fault(_))) {
+        let non_empty = |text: &String| !text.trim().is_empty();
+        let remedy = !refusal.hints.is_empty() && refusal.hints.iter().all(non_empty);
+        if non_empty(&refusal.message) && (remedy || matches!(exit, Exit::Fault(_))) {
             return Ok(());
         }
         let detail = format!("exits without a cause or a remedy: {exit:?}");
@@ -238,50 +250,51 @@ impl Bootstrap {
     }
 }
 
-impl Start {
+impl BootState {
     /// Whether its answers allowed it to form at any one moment. Later answers do not count: the
     /// cluster may have removed it since, before it ever took part.
-    fn entitled(
+    fn may_form(
         &self,
-        own: MemberId,
+        own_id: MemberId,
         cluster: ClusterId,
         others: &[MemberId],
     ) -> Result<(), String> {
-        let by = |heard: usize| self.entitled_by(&self.heard[..heard], own, cluster, others);
-        let last = by(self.heard.len());
-        if (0..self.heard.len()).any(|heard| by(heard).is_ok()) { Ok(()) } else { last }
+        let by = |len: usize| self.may_form_with(&self.reports[..len], own_id, cluster, others);
+        let last = by(self.reports.len());
+        if (0..self.reports.len()).any(|len| by(len).is_ok()) { Ok(()) } else { last }
     }
 
-    fn entitled_by(
+    fn may_form_with(
         &self,
-        heard: &[MemberReport],
-        own: MemberId,
+        reports: &[MemberReport],
+        own_id: MemberId,
         cluster: ClusterId,
         others: &[MemberId],
     ) -> Result<(), String> {
-        let refused = |said: &&MemberReport| {
-            said.formed && (said.cluster != Some(cluster) || said.started(own) != Some(false))
+        let refused = |report: &&MemberReport| {
+            report.formed
+                && (report.cluster != Some(cluster) || report.has_started(own_id) != Some(false))
         };
-        if let Some(said) = heard.iter().find(refused) {
-            let (by, in_its_list) = (said.by, said.started(own));
-            return Err(format!("{by:?} refuses it (listed as started: {in_its_list:?})"));
+        if let Some(report) = reports.iter().find(refused) {
+            let (by, started) = (report.from, report.has_started(own_id));
+            return Err(format!("{by:?} refuses it (listed as started: {started:?})"));
         }
-        let spoke = |id: MemberId| {
-            heard.iter().any(|said| said.by == Some(id) && said.cluster == Some(cluster))
+        let replied = |id: MemberId| {
+            reports.iter().any(|report| report.from == Some(id) && report.cluster == Some(cluster))
         };
-        let by_all = |said: &MemberReport| {
-            let mut voters = said.lists.iter().filter(|member| !member.learner);
-            voters.all(|member| member.id == own || spoke(member.id))
+        let all_confirm = |report: &MemberReport| {
+            let mut voters = report.members.iter().filter(|member| !member.learner);
+            voters.all(|member| member.id == own_id || replied(member.id))
         };
-        let mut formed = heard.iter().filter(|said| said.formed).peekable();
+        let mut formed = reports.iter().filter(|report| report.formed).peekable();
         if formed.peek().is_some() {
-            let lacks = "the members that accept it list others, which did not answer";
-            return if formed.any(by_all) { Ok(()) } else { Err(lacks.to_owned()) };
+            let error = "the members that accept it list others, which did not answer";
+            return if formed.any(all_confirm) { Ok(()) } else { Err(error.to_owned()) };
         }
-        if let Some(with_data) = others.iter().find(|id| self.before.contains(id)) {
-            return Err(format!("{with_data} has data, and no member with data accepted {own}"));
+        if let Some(with_data) = others.iter().find(|id| self.had_data.contains(id)) {
+            return Err(format!("{with_data} has data, and no member with data accepted {own_id}"));
         }
-        match others.iter().find(|id| !spoke(**id)) {
+        match others.iter().find(|id| !replied(**id)) {
             Some(missing) => Err(format!("{missing} did not confirm that it is empty")),
             None => Ok(()),
         }
@@ -289,7 +302,7 @@ impl Start {
 }
 
 /// The members in the first entries of a log.
-pub(super) fn listed<M: Machine>(machine: &M) -> impl Iterator<Item = MemberId> + '_ {
+pub(super) fn initial_members<M: Machine>(machine: &M) -> impl Iterator<Item = MemberId> + '_ {
     let first = (1..).map_while(|index| machine.entry(index));
     let changes = first.take_while(|entry| entry.kind == EntryKind::ConfChange);
     changes.filter_map(|entry| ConfChange::decode(entry.data.clone()).ok()).map(|c| c.node)

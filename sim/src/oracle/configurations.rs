@@ -8,14 +8,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_core::base::id::{LogId, MemberId};
 use quorate_core::base::url::Url;
-use quorate_core::cluster::json::Context;
-use quorate_core::cluster::record::{VERSION, member_of_attributes};
-use quorate_core::entry::conf_change::{ConfChange, ConfChangeKind};
 use quorate_core::raft::{Entry, EntryKind};
-use quorate_core::store::{Command, Verb};
+use quorate_core::state::cluster::json::ConfChangeContext;
+use quorate_core::state::cluster::record::{VERSION_KEY, member_of_attributes};
+use quorate_core::state::entry::conf_change::{ConfChange, ConfChangeKind};
+use quorate_core::state::v2::store::{Command, Verb};
 
 /// The most learners at a time: once all members are Quorate, and before that.
-const MOST_LEARNERS: [usize; 2] = [8, 1];
+const MAX_LEARNERS: [usize; 2] = [8, 1];
 
 /// The voters and the learners.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -28,13 +28,13 @@ pub struct Configuration {
 
 /// The configurations of a run.
 #[derive(Debug, Default)]
-pub struct Configurations {
+pub struct ConfigHistory {
     /// The index of the last entry that was processed.
     last: u64,
     /// Committed entries that cannot be processed yet, because no member has shown an earlier one.
-    waiting: BTreeMap<u64, Entry>,
+    out_of_order: BTreeMap<u64, Entry>,
     /// Each configuration, with the index of the entry that made it.
-    steps: Vec<(u64, Configuration)>,
+    configs: Vec<(u64, Configuration)>,
     /// The peer URLs of the current members.
     urls: BTreeMap<MemberId, Vec<Url>>,
     /// The removed members, with the index of the entry that removed each.
@@ -46,18 +46,18 @@ pub struct Configurations {
     /// Whether the cluster has a version.
     has_version: bool,
     /// The entry with the nonce, if it came before the version and v3 is not enabled yet.
-    founded_without_v3: Option<LogId>,
+    nonce_without_v3: Option<LogId>,
 }
 
-impl Configurations {
+impl ConfigHistory {
     /// An entry is committed. Each is reported once.
-    pub(super) fn committed(&mut self, entry: &Entry) {
+    pub(super) fn on_commit(&mut self, entry: &Entry) {
         if entry.index != self.last + 1 {
-            self.waiting.insert(entry.index, entry.clone());
+            self.out_of_order.insert(entry.index, entry.clone());
             return;
         }
         self.process(entry);
-        while let Some(next) = self.waiting.remove(&(self.last + 1)) {
+        while let Some(next) = self.out_of_order.remove(&(self.last + 1)) {
             self.process(&next);
         }
     }
@@ -67,28 +67,34 @@ impl Configurations {
         match entry.kind {
             EntryKind::Normal => {
                 self.has_version =
-                    self.has_version || command_with(entry, VERSION.as_bytes()).is_some();
-                if !self.all_quorate && says_quorate(entry) {
+                    self.has_version || command_with(entry, VERSION_KEY.as_bytes()).is_some();
+                if !self.all_quorate && is_nonce_entry(entry) {
                     self.all_quorate = true;
-                    self.founded_without_v3 = Some(entry.id()).filter(|_| !self.has_version);
+                    self.nonce_without_v3 = Some(entry.id()).filter(|_| !self.has_version);
                 }
-                self.founded_without_v3.take_if(|_| enables_v3(entry));
+                self.nonce_without_v3.take_if(|_| enables_v3(entry));
                 // A publication has no effect if its member is not in the cluster.
-                let member = published(entry).filter(|member| self.contains(*member));
+                let member = published_member(entry).filter(|member| self.contains(*member));
                 self.publications.extend(member.map(|member| (entry.index, member)));
             }
             EntryKind::ConfChange => {
                 let Ok(change) = ConfChange::decode(entry.data.clone()) else { return };
-                let mut now = self.steps.last().map(|(_, step)| step.clone()).unwrap_or_default();
-                if self.takes_effect(&change, &mut now, entry.index) {
-                    self.steps.push((entry.index, now));
+                let mut config =
+                    self.configs.last().map(|(_, last)| last.clone()).unwrap_or_default();
+                if self.apply_change(&change, &mut config, entry.index) {
+                    self.configs.push((entry.index, config));
                 }
             }
         }
     }
 
     /// Applies a change. Returns whether it changed the voters or learners.
-    fn takes_effect(&mut self, change: &ConfChange, now: &mut Configuration, index: u64) -> bool {
+    fn apply_change(
+        &mut self,
+        change: &ConfChange,
+        config: &mut Configuration,
+        index: u64,
+    ) -> bool {
         let id = change.node;
         if self.removed.contains_key(&id) {
             return false;
@@ -96,30 +102,30 @@ impl Configurations {
         let Ok((urls, promote)) = context(change) else { return false };
         match change.kind {
             ConfChangeKind::RemoveNode => {
-                let there = now.voters.remove(&id) || now.learners.remove(&id);
-                if there {
+                let removed = config.voters.remove(&id) || config.learners.remove(&id);
+                if removed {
                     self.urls.remove(&id);
                     self.removed.insert(id, index);
                 }
-                there
+                removed
             }
             ConfChangeKind::UpdateNode => {
-                if self.urls.contains_key(&id) && !self.is_taken(id, &urls) {
+                if self.urls.contains_key(&id) && !self.is_url_taken(id, &urls) {
                     self.urls.insert(id, urls);
                 }
                 false
             }
-            _ if promote => now.learners.remove(&id) && now.voters.insert(id),
-            _ if self.urls.contains_key(&id) || self.is_taken(id, &urls) => false,
+            _ if promote => config.learners.remove(&id) && config.voters.insert(id),
+            _ if self.urls.contains_key(&id) || self.is_url_taken(id, &urls) => false,
             ConfChangeKind::AddNode if !self.all_quorate => {
                 self.urls.insert(id, urls);
-                now.voters.insert(id)
+                config.voters.insert(id)
             }
             ConfChangeKind::AddNode | ConfChangeKind::AddLearner => {
-                let fits = now.learners.len() < MOST_LEARNERS[usize::from(!self.all_quorate)];
+                let fits = config.learners.len() < MAX_LEARNERS[usize::from(!self.all_quorate)];
                 if fits {
                     self.urls.insert(id, urls);
-                    now.learners.insert(id);
+                    config.learners.insert(id);
                 }
                 fits
             }
@@ -127,7 +133,7 @@ impl Configurations {
     }
 
     /// Whether another member has one of these URLs.
-    fn is_taken(&self, id: MemberId, urls: &[Url]) -> bool {
+    fn is_url_taken(&self, id: MemberId, urls: &[Url]) -> bool {
         let mut others = self.urls.iter().filter(|(other, _)| **other != id);
         others.any(|(_, theirs)| theirs.iter().any(|url| urls.contains(url)))
     }
@@ -137,20 +143,20 @@ impl Configurations {
         if index > self.last {
             return None;
         }
-        self.steps.iter().rev().find(|(from, _)| *from <= index).map(|(_, step)| step)
+        self.configs.iter().rev().find(|(from, _)| *from <= index).map(|(_, config)| config)
     }
 
     /// The configuration after all that is known to be committed.
     pub fn latest(&self) -> Option<&Configuration> {
-        self.steps.last().filter(|_| self.waiting.is_empty()).map(|(_, step)| step)
+        self.configs.last().filter(|_| self.out_of_order.is_empty()).map(|(_, config)| config)
     }
 
     /// The number of voters before and after each effective change. Leaves out the first `listed`
     /// entries, with which every log of the cluster begins.
-    pub fn voters(&self, listed: u64) -> impl Iterator<Item = [usize; 2]> {
-        let count = |(_, step): &(u64, Configuration)| step.voters.len();
-        let later = self.steps.windows(2).filter(move |steps| steps[1].0 > listed);
-        later.map(move |steps| [count(&steps[0]), count(&steps[1])])
+    pub fn voter_counts(&self, listed: u64) -> impl Iterator<Item = [usize; 2]> {
+        let count = |(_, config): &(u64, Configuration)| config.voters.len();
+        let later = self.configs.windows(2).filter(move |configs| configs[1].0 > listed);
+        later.map(move |configs| [count(&configs[0]), count(&configs[1])])
     }
 
     /// Members and their peer URLs, after all that is known to be committed.
@@ -165,7 +171,7 @@ impl Configurations {
 
     /// Whether a member has a vote, after all that is known to be committed.
     pub fn is_voter(&self, member: MemberId) -> bool {
-        self.steps.last().is_some_and(|(_, now)| now.voters.contains(&member))
+        self.configs.last().is_some_and(|(_, config)| config.voters.contains(&member))
     }
 
     /// Whether the removal of a member is committed.
@@ -178,12 +184,12 @@ impl Configurations {
     pub fn publication(&self, member: MemberId, index: u64) -> Option<u64> {
         let of_member = |(at, of): &&(u64, MemberId)| *of == member && *at <= index;
         let last = self.publications.iter().rev().find(of_member);
-        self.waiting.is_empty().then_some(last.map_or(0, |(at, _)| *at))
+        self.out_of_order.is_empty().then_some(last.map_or(0, |(at, _)| *at))
     }
 
     /// The entry with which the first leader wrote the nonce, as long as v3 is not enabled.
-    pub const fn founded_without_v3(&self) -> Option<LogId> {
-        self.founded_without_v3
+    pub const fn nonce_without_v3(&self) -> Option<LogId> {
+        self.nonce_without_v3
     }
 
     /// Whether the log says that all members are Quorate. Then new members start as learners.
@@ -192,7 +198,7 @@ impl Configurations {
     }
 }
 
-fn says_quorate(entry: &Entry) -> bool {
+fn is_nonce_entry(entry: &Entry) -> bool {
     command_with(entry, b"QUORATE").is_some_and(|command| command.verb == Verb::Quorate)
 }
 
@@ -201,7 +207,7 @@ fn enables_v3(entry: &Entry) -> bool {
 }
 
 /// The member whose name and client URLs the entry publishes.
-fn published(entry: &Entry) -> Option<MemberId> {
+fn published_member(entry: &Entry) -> Option<MemberId> {
     let command = command_with(entry, b"/attributes")?;
     member_of_attributes(&command.path).filter(|_| command.verb == Verb::Put)
 }
@@ -217,8 +223,8 @@ fn context(change: &ConfChange) -> Result<(Vec<Url>, bool), ()> {
     if change.context.is_empty() {
         return Ok((Vec::new(), false));
     }
-    match Context::decode(&change.context) {
-        Ok(Context { member, promote }) if member.id == change.node => {
+    match ConfChangeContext::decode(&change.context) {
+        Ok(ConfChangeContext { member, promote }) if member.id == change.node => {
             Ok((member.peer_urls, promote))
         }
         _ => Err(()),
@@ -228,13 +234,13 @@ fn context(change: &ConfChange) -> Result<(Vec<Url>, bool), ()> {
 #[cfg(test)]
 mod tests {
     use quorate_core::base::member::Member;
-    use quorate_core::cluster::record::attributes_path;
+    use quorate_core::state::cluster::record::attributes_path;
 
     use super::*;
 
     #[derive(Default)]
     struct Log {
-        known: Configurations,
+        history: ConfigHistory,
         index: u64,
         /// Whether the next entries are not shown.
         hides: bool,
@@ -248,7 +254,7 @@ mod tests {
             if self.hides {
                 self.hidden.push(entry);
             } else {
-                self.known.committed(&entry);
+                self.history.on_commit(&entry);
             }
         }
 
@@ -259,21 +265,21 @@ mod tests {
             let member = Member { id, name, peer_urls, client_urls, learner: false };
             let context = match kind {
                 ConfChangeKind::RemoveNode => String::new(),
-                _ => Context { member, promote }.encode(),
+                _ => ConfChangeContext { member, promote }.encode(),
             };
             let change = ConfChange { id: 1, kind, node: id, context: context.into() };
             self.push(EntryKind::ConfChange, change.encode());
         }
 
         fn latest(&self) -> (Vec<u64>, Vec<u64>) {
-            let now = self.known.latest().expect("a configuration");
+            let config = self.history.latest().expect("a configuration");
             let numbers = |ids: &BTreeSet<MemberId>| ids.iter().map(|id| id.0).collect();
-            (numbers(&now.voters), numbers(&now.learners))
+            (numbers(&config.voters), numbers(&config.learners))
         }
     }
 
     #[test]
-    fn an_entry_that_is_shown_late_only_delays_what_comes_after_it() {
+    fn late_entry_delays_only_later_configurations() {
         use ConfChangeKind::AddNode;
         let mut log = Log::default();
         log.change(AddNode, 1, "http://a:1", false);
@@ -281,16 +287,16 @@ mod tests {
         log.change(AddNode, 2, "http://b:1", false);
         log.hides = false;
         log.change(AddNode, 3, "http://c:1", false);
-        assert_eq!(log.known.at(1).map(|then| then.voters.len()), Some(1));
-        assert!(log.known.at(2).is_none() && log.known.at(3).is_none());
-        assert_eq!(log.known.latest(), None);
+        assert_eq!(log.history.at(1).map(|config| config.voters.len()), Some(1));
+        assert!(log.history.at(2).is_none() && log.history.at(3).is_none());
+        assert_eq!(log.history.latest(), None);
         let hidden = std::mem::take(&mut log.hidden);
-        hidden.iter().for_each(|entry| log.known.committed(entry));
+        hidden.iter().for_each(|entry| log.history.on_commit(entry));
         assert_eq!(log.latest(), (vec![1, 2, 3], vec![]));
     }
 
     #[test]
-    fn learners_become_voters_and_contradictions_count_for_nothing() {
+    fn valid_changes_apply_and_conflicting_ones_are_ignored() {
         use ConfChangeKind::{AddLearner, AddNode, RemoveNode, UpdateNode};
         let mut log = Log::default();
         log.change(AddNode, 1, "http://a:1", false);
@@ -314,18 +320,18 @@ mod tests {
         log.change(RemoveNode, 1, "", false);
         log.change(AddNode, 1, "http://e:1", false);
         assert_eq!(log.latest(), (vec![2], vec![3]), "who was removed never comes back");
-        assert!(log.known.was_removed(MemberId(1)) && log.known.all_quorate());
+        assert!(log.history.was_removed(MemberId(1)) && log.history.all_quorate());
         let urls: Vec<&str> =
-            log.known.members().flat_map(|(_, urls)| urls).map(Url::as_str).collect();
+            log.history.members().flat_map(|(_, urls)| urls).map(Url::as_str).collect();
         assert_eq!(urls, ["http://b:1", "http://d:1"]);
-        let counts: Vec<[usize; 2]> = log.known.voters(0).collect();
+        let counts: Vec<[usize; 2]> = log.history.voter_counts(0).collect();
         assert_eq!(counts[counts.len() - 4..], [[1, 2], [2, 2], [2, 2], [2, 1]]);
-        let before = log.known.at(2).expect("known");
+        let before = log.history.at(2).expect("known");
         assert!(before.voters.contains(&MemberId(1)) && before.learners.contains(&MemberId(2)));
     }
 
     #[test]
-    fn a_member_is_published_once_it_is_in_the_cluster() {
+    fn publication_counts_only_after_the_member_is_added() {
         let mut log = Log::default();
         let publish = |log: &mut Log, id| {
             let command = Command::new(Verb::Put, attributes_path(MemberId(id)));
@@ -333,7 +339,7 @@ mod tests {
         };
         publish(&mut log, 1);
         log.change(ConfChangeKind::AddNode, 1, "http://a:1", false);
-        let newest = |log: &Log, id, index| log.known.publication(MemberId(id), index);
+        let newest = |log: &Log, id, index| log.history.publication(MemberId(id), index);
         assert_eq!(newest(&log, 1, 9), Some(0), "it was not there yet");
         publish(&mut log, 1);
         publish(&mut log, 1);

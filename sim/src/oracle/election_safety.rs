@@ -20,7 +20,7 @@ impl ElectionSafety {
     /// # Errors
     /// If the term already had a leader, even the same member: after a restart it must campaign in
     /// a new term.
-    pub fn leads(&mut self, node: usize, term: u64) -> Result<(), Violation> {
+    pub fn on_elected(&mut self, node: usize, term: u64) -> Result<(), Violation> {
         match self.leaders.insert(term, node) {
             None => Ok(()),
             Some(other) => {
@@ -34,12 +34,12 @@ impl ElectionSafety {
     ///
     /// # Errors
     /// If it speaks as the leader of a term that it did not win.
-    pub fn sent(&self, node: usize, message: &Message) -> Result<(), Violation> {
-        let leads = matches!(
+    pub fn on_send(&self, node: usize, message: &Message) -> Result<(), Violation> {
+        let as_leader = matches!(
             message.body,
             Body::Append { .. } | Body::Heartbeat { .. } | Body::Snapshot(_)
         );
-        if !leads || self.leaders.get(&message.term) == Some(&node) {
+        if !as_leader || self.leaders.get(&message.term) == Some(&node) {
             return Ok(());
         }
         let winner = self.leaders.get(&message.term);

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use quorate_core::store::{Action, Event, History};
+use quorate_core::state::v2::store::{Action, StoreEvent, StoreHistory};
 
 use super::Violation;
 
@@ -15,21 +15,21 @@ const NAME: &str = "event_history";
 #[derive(Debug)]
 pub struct EventHistory {
     /// The event of each store index, from 1 on; absent where no member showed it in time.
-    events: Vec<Option<Arc<Event>>>,
+    events: Vec<Option<Arc<StoreEvent>>>,
     /// The index up to which each member's events were compared.
     compared: Vec<u64>,
 }
 
 /// Whether an event is sent to a watcher.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Concern {
+pub enum Delivery {
     /// It must be.
     Must,
     /// It may be. etcd's rules are wider for past events than for live ones, and it is not known
     /// here what was below a directory that was deleted or expired.
     May,
     /// It must not be.
-    No,
+    Never,
 }
 
 impl EventHistory {
@@ -38,12 +38,12 @@ impl EventHistory {
     }
 
     /// The directories of two members are swapped.
-    pub(super) fn swapped(&mut self, a: usize, b: usize) {
+    pub(super) fn on_swap(&mut self, a: usize, b: usize) {
         self.compared.swap(a, b);
     }
 
     /// The member on a host, and all that was its, is gone.
-    pub(super) fn vacated(&mut self, node: usize) {
+    pub(super) fn on_vacate(&mut self, node: usize) {
         self.compared[node] = 0;
     }
 
@@ -53,7 +53,7 @@ impl EventHistory {
     }
 
     /// The true event of a store index, if it is known.
-    pub fn event(&self, index: u64) -> Option<&Event> {
+    pub fn event(&self, index: u64) -> Option<&StoreEvent> {
         let at = usize::try_from(index.checked_sub(1)?).ok()?;
         self.events.get(at)?.as_deref()
     }
@@ -63,11 +63,11 @@ impl EventHistory {
     ///
     /// # Errors
     /// If one of its events differs from that of the first member to reach that index.
-    pub(super) fn applied(
+    pub(super) fn on_apply(
         &mut self,
         node: usize,
         store_index: u64,
-        history: &History,
+        history: &StoreHistory,
     ) -> Result<Option<u64>, Violation> {
         let from = self.compared[node].max(history.start() - 1);
         let mut expired = None;
@@ -82,14 +82,19 @@ impl EventHistory {
         Ok(expired)
     }
 
-    fn compare(&mut self, node: usize, index: u64, event: &Arc<Event>) -> Result<(), Violation> {
+    fn compare(
+        &mut self,
+        node: usize,
+        index: u64,
+        event: &Arc<StoreEvent>,
+    ) -> Result<(), Violation> {
         let at = index as usize - 1;
         if self.events.len() <= at {
             self.events.resize(at + 1, None);
         }
         match &self.events[at] {
-            Some(known) if **known != **event => {
-                let detail = format!("the event is {event:?} here and {known:?} elsewhere");
+            Some(first) if **first != **event => {
+                let detail = format!("the event is {event:?} here and {first:?} elsewhere");
                 Err(Violation::safety(NAME, node, detail).at(index))
             }
             Some(_) => Ok(()),
@@ -102,20 +107,20 @@ impl EventHistory {
 }
 
 /// Whether `event` concerns a watcher of `path`, which may be `recursive`.
-pub fn concern(event: &Event, path: &str, recursive: bool) -> Concern {
+pub fn delivery(event: &StoreEvent, path: &str, recursive: bool) -> Delivery {
     let changed = event.node.path.as_str();
     if event.refresh {
-        return Concern::No;
+        return Delivery::Never;
     }
     let below = changed.strip_prefix(path).filter(|rest| rest.starts_with('/'));
     match below {
-        Some(rest) if recursive && rest.contains("/_") => Concern::May,
-        Some(_) if recursive => Concern::Must,
-        _ if changed == path => Concern::Must,
+        Some(rest) if recursive && rest.contains("/_") => Delivery::May,
+        Some(_) if recursive => Delivery::Must,
+        _ if changed == path => Delivery::Must,
         _ => {
-            let ended = matches!(event.action, Action::Delete | Action::Expire) && event.node.dir;
-            let above = ended && path.starts_with(changed);
-            if above { Concern::May } else { Concern::No }
+            let removed = matches!(event.action, Action::Delete | Action::Expire) && event.node.dir;
+            let above = removed && path.starts_with(changed);
+            if above { Delivery::May } else { Delivery::Never }
         }
     }
 }
@@ -123,7 +128,7 @@ pub fn concern(event: &Event, path: &str, recursive: bool) -> Concern {
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
-    use quorate_core::store::{Command, Store, Verb};
+    use quorate_core::state::v2::store::{Command, Store, Verb};
 
     use super::*;
 
@@ -139,11 +144,11 @@ mod tests {
 
     fn applied(events: &mut EventHistory, node: usize, store: &Store) -> Result<(), Violation> {
         let image = store.as_image();
-        events.applied(node, image.index(), image.history()).map(|_| ())
+        events.on_apply(node, image.index(), image.history()).map(|_| ())
     }
 
     #[test]
-    fn a_change_that_differs_is_found_in_whatever_steps_it_came() {
+    fn diverging_event_is_detected_for_any_batching() {
         let mut events = EventHistory::new(3);
         assert_eq!(applied(&mut events, 0, &store(&["x"])), Ok(()));
         assert_eq!(applied(&mut events, 0, &store(&["x", "y", "z"])), Ok(()));
@@ -153,14 +158,14 @@ mod tests {
     }
 
     #[test]
-    fn what_happened_above_or_beside_a_key_concerns_only_some() {
+    fn event_matches_only_its_key_and_recursive_parents() {
         let store = store(&["x"]);
         let event = store.as_image().history().event(1).expect("it was written");
-        let concerns = |path, recursive| concern(event, path, recursive);
-        assert_eq!(concerns("/1/a", false), Concern::Must);
-        assert_eq!(concerns("/1", true), Concern::Must);
-        assert_eq!(concerns("/1", false), Concern::No);
-        assert_eq!(concerns("/1/ab", true), Concern::No);
-        assert_eq!(concerns("/1/a/b", true), Concern::No);
+        let delivers = |path, recursive| delivery(event, path, recursive);
+        assert_eq!(delivers("/1/a", false), Delivery::Must);
+        assert_eq!(delivers("/1", true), Delivery::Must);
+        assert_eq!(delivers("/1", false), Delivery::Never);
+        assert_eq!(delivers("/1/ab", true), Delivery::Never);
+        assert_eq!(delivers("/1/a/b", true), Delivery::Never);
     }
 }

@@ -4,9 +4,9 @@
 
 use quorate_core::base::id::LogId;
 use quorate_core::base::note::Note;
-use quorate_core::entry::request::Request;
-use quorate_core::messages::log::Proposal;
+use quorate_core::proto::log::Proposal;
 use quorate_core::raft::{Body, Entry, EntryKind, Message};
+use quorate_core::state::entry::request::EntryRequest;
 
 use super::Violation;
 use crate::machine::Machine;
@@ -15,7 +15,7 @@ const NAME: &str = "full_disk";
 
 /// How often a follower must have ignored its next entries. It may ignore some for other reasons:
 /// it does not know the leader yet, or is just asking the disk for space again.
-const IGNORED: u32 = 3;
+const MIN_IGNORED_APPENDS: u32 = 3;
 
 /// What the members have done with the appends of their leaders.
 #[derive(Debug)]
@@ -34,7 +34,7 @@ struct Follower {
     /// Whether it was sent a snapshot. It takes no entries while it installs one.
     has_snapshot: bool,
     /// Whether it has responded to a heartbeat since it last ignored entries.
-    responds: bool,
+    responded: bool,
     ignored: u32,
 }
 
@@ -44,12 +44,12 @@ impl FullDisk {
     }
 
     /// A member starts.
-    pub(super) fn started(&mut self, node: usize) {
+    pub(super) fn on_start(&mut self, node: usize) {
         self.followers[node] = Follower::default();
     }
 
     /// A member emitted a note.
-    pub(super) fn noted(&mut self, node: usize, note: &Note) {
+    pub(super) fn on_note(&mut self, node: usize, note: &Note) {
         let follower = &mut self.followers[node];
         match note {
             Note::DiskFull { .. } | Note::NoFiles { .. } => follower.is_full = true,
@@ -59,7 +59,7 @@ impl FullDisk {
     }
 
     /// A message is about to reach a member.
-    pub(super) fn delivered(&mut self, node: usize, message: &Message) {
+    pub(super) fn on_deliver(&mut self, node: usize, message: &Message) {
         let follower = &mut self.followers[node];
         match &message.body {
             Body::Append { prev, entries, .. } if !entries.is_empty() => {
@@ -71,15 +71,15 @@ impl FullDisk {
     }
 
     /// A member has handled an input.
-    pub(super) fn handled<M: Machine>(&mut self, node: usize, machine: &M) {
+    pub(super) fn on_handled<M: Machine>(&mut self, node: usize, machine: &M) {
         let (follower, last) = (&mut self.followers[node], machine.last());
         if follower.last != last {
             *follower = Follower { is_full: follower.is_full, last, ..Follower::default() };
         }
         let Some(append) = follower.append.take() else { return };
-        let is_next = machine.standing().is_some_and(|now| append == (now.term, last));
+        let is_next = machine.raft_status().is_some_and(|raft| append == (raft.term, last));
         if is_next && follower.is_full && !follower.has_snapshot {
-            follower.ignored += u32::from(std::mem::take(&mut follower.responds));
+            follower.ignored += u32::from(std::mem::take(&mut follower.responded));
         }
     }
 
@@ -87,12 +87,13 @@ impl FullDisk {
     ///
     /// # Errors
     /// It forwards a write that it cannot apply.
-    pub(super) fn sent(&mut self, node: usize, message: &Message) -> Result<(), Violation> {
+    pub(super) fn on_send(&mut self, node: usize, message: &Message) -> Result<(), Violation> {
         let follower = &mut self.followers[node];
         match &message.body {
-            Body::HeartbeatResponse { .. } => follower.responds = true,
+            Body::HeartbeatResponse { .. } => follower.responded = true,
             Body::Propose { entries }
-                if follower.ignored >= IGNORED && entries.iter().any(is_of_client) =>
+                if follower.ignored >= MIN_IGNORED_APPENDS
+                    && entries.iter().any(is_client_write) =>
             {
                 let detail = "forwards a write, but has no room for the next entries".to_owned();
                 return Err(Violation::safety(NAME, node, detail).at(follower.last.index));
@@ -103,11 +104,11 @@ impl FullDisk {
     }
 }
 
-fn is_of_client(entry: &Entry) -> bool {
+fn is_client_write(entry: &Entry) -> bool {
     entry.kind == EntryKind::Normal
-        && match Request::decode(&entry.data) {
-            Ok(Request::V2(command)) => command.path.starts_with("/1/"),
-            Ok(Request::V3(request)) => {
+        && match EntryRequest::decode(&entry.data) {
+            Ok(EntryRequest::V2(command)) => command.path.starts_with("/1/"),
+            Ok(EntryRequest::V3(request)) => {
                 matches!(request.proposal, Some(Proposal::Put(_) | Proposal::Txn(_)))
             }
             Err(_) => false,

@@ -8,11 +8,11 @@
 use std::collections::BTreeMap;
 
 use quorate_core::base::id::MemberId;
-use quorate_core::cluster::boots::Known;
-use quorate_core::cluster::identity::Incarnation;
+use quorate_core::state::cluster::boots::KnownPeer;
+use quorate_core::state::cluster::identity::Incarnation;
 
 use super::Violation;
-use super::configurations::Configurations;
+use super::configurations::ConfigHistory;
 
 const NAME: &str = "incarnations";
 
@@ -28,12 +28,12 @@ impl Incarnations {
     }
 
     /// The directories of two members are swapped.
-    pub(super) fn swapped(&mut self, a: usize, b: usize) {
+    pub(super) fn on_swap(&mut self, a: usize, b: usize) {
         self.members.swap(a, b);
     }
 
     /// The directory of a member holds other data than before, or none.
-    pub(super) fn replaced(&mut self, node: usize) {
+    pub(super) fn on_replace(&mut self, node: usize) {
         self.members[node].clear();
     }
 
@@ -41,58 +41,59 @@ impl Incarnations {
     ///
     /// # Errors
     /// If it has forgotten one that it knew, or shows another in its place.
-    pub(super) fn shown(
+    pub(super) fn on_publish(
         &mut self,
         node: usize,
-        peers: &BTreeMap<MemberId, Known>,
-        known: &Configurations,
+        peers: &BTreeMap<MemberId, KnownPeer>,
+        configs: &ConfigHistory,
     ) -> Result<(), Violation> {
         if peers.is_empty() {
             return Ok(());
         }
         let before = &mut self.members[node];
-        before.retain(|peer, _| !known.was_removed(*peer));
+        before.retain(|peer, _| !configs.was_removed(*peer));
         for (peer, incarnation) in &*before {
-            let now = peers.get(peer).map(|known| known.incarnation);
-            if now != Some(*incarnation) {
+            let current = peers.get(peer).map(|record| record.incarnation);
+            if current != Some(*incarnation) {
                 let detail =
-                    format!("knew {peer} by the incarnation {incarnation}, and now by {now:?}");
+                    format!("knew {peer} by the incarnation {incarnation}, and now by {current:?}");
                 return Err(Violation::safety(NAME, node, detail));
             }
         }
-        before.extend(peers.iter().map(|(peer, known)| (*peer, known.incarnation)));
+        before.extend(peers.iter().map(|(peer, record)| (*peer, record.incarnation)));
         Ok(())
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use quorate_core::cluster::boots::Evidence;
+    use quorate_core::state::cluster::boots::PeerHistory;
 
     use super::*;
 
-    fn peers(known: &[(u64, u8)]) -> BTreeMap<MemberId, Known> {
-        let known = known.iter().map(|(peer, byte)| {
+    fn peers(list: &[(u64, u8)]) -> BTreeMap<MemberId, KnownPeer> {
+        let records = list.iter().map(|(peer, byte)| {
             let incarnation = Incarnation::new(&[*byte; 32]);
-            (MemberId(*peer), Known { incarnation, past: Evidence::default() })
+            (MemberId(*peer), KnownPeer { incarnation, past: PeerHistory::default() })
         });
-        known.collect()
+        records.collect()
     }
 
     #[test]
-    fn a_peer_that_is_forgotten_or_taken_for_another_is_found() {
-        let (mut oracle, known) = (Incarnations::new(2), Configurations::default());
-        let mut shows = |node, list: &[(u64, u8)]| oracle.shown(node, &peers(list), &known);
-        assert_eq!(shows(0, &[(2, 20)]), Ok(()));
-        assert_eq!(shows(0, &[(2, 20), (3, 30)]), Ok(()));
-        assert_eq!(shows(0, &[]), Ok(()), "it is started anew, and has read nothing yet");
-        assert_eq!(shows(1, &[(3, 31)]), Ok(()), "one may be mistaken");
-        assert!(shows(0, &[(2, 20)]).is_err(), "the third is forgotten");
-        assert!(shows(0, &[(2, 20), (3, 31)]).is_err(), "the third is another one");
-        oracle.swapped(0, 1);
-        assert_eq!(oracle.shown(0, &peers(&[(3, 31)]), &known), Ok(()));
-        assert!(oracle.shown(1, &peers(&[(3, 30)]), &known).is_err());
-        oracle.replaced(1);
-        assert_eq!(oracle.shown(1, &peers(&[(3, 32)]), &known), Ok(()));
+    fn forgotten_or_changed_incarnation_is_detected() {
+        let (mut oracle, configs) = (Incarnations::new(2), ConfigHistory::default());
+        let mut publish =
+            |node, list: &[(u64, u8)]| oracle.on_publish(node, &peers(list), &configs);
+        assert_eq!(publish(0, &[(2, 20)]), Ok(()));
+        assert_eq!(publish(0, &[(2, 20), (3, 30)]), Ok(()));
+        assert_eq!(publish(0, &[]), Ok(()), "it is started anew, and has read nothing yet");
+        assert_eq!(publish(1, &[(3, 31)]), Ok(()), "one may be mistaken");
+        assert!(publish(0, &[(2, 20)]).is_err(), "the third is forgotten");
+        assert!(publish(0, &[(2, 20), (3, 31)]).is_err(), "the third is another one");
+        oracle.on_swap(0, 1);
+        assert_eq!(oracle.on_publish(0, &peers(&[(3, 31)]), &configs), Ok(()));
+        assert!(oracle.on_publish(1, &peers(&[(3, 30)]), &configs).is_err());
+        oracle.on_replace(1);
+        assert_eq!(oracle.on_publish(1, &peers(&[(3, 32)]), &configs), Ok(()));
     }
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use quorate_core::store::{Event, NodeView};
+use quorate_core::state::v2::store::{NodeView, StoreEvent};
 
 use super::{Kind, Violation};
 use quorate_core::base::digest::Digest;
@@ -20,18 +20,18 @@ impl IndexHistory {
     ///
     /// # Errors
     /// If another client saw something else at one of its indexes.
-    pub fn saw(&mut self, event: &Event) -> Result<(), Violation> {
-        self.node(&event.node)?;
-        event.prev.as_ref().map_or(Ok(()), |prev| self.node(prev))
+    pub fn on_event(&mut self, event: &StoreEvent) -> Result<(), Violation> {
+        self.check_node(&event.node)?;
+        event.prev.as_ref().map_or(Ok(()), |prev| self.check_node(prev))
     }
 
-    fn node(&mut self, node: &NodeView) -> Result<(), Violation> {
+    fn check_node(&mut self, node: &NodeView) -> Result<(), Violation> {
         if let Some(value) = &node.value {
             let mut digest = Digest::default();
             digest.add_bytes(node.path.as_bytes());
             digest.add_bytes(value);
-            let known = *self.seen.entry(node.modified_index).or_insert_with(|| digest.value());
-            if known != digest.value() {
+            let first = *self.seen.entry(node.modified_index).or_insert_with(|| digest.value());
+            if first != digest.value() {
                 let detail = format!(
                     "{} has the value {value:?}, but a client saw another change at this index",
                     node.path
@@ -45,6 +45,6 @@ impl IndexHistory {
                 });
             }
         }
-        node.nodes.iter().try_for_each(|child| self.node(child))
+        node.nodes.iter().try_for_each(|child| self.check_node(child))
     }
 }

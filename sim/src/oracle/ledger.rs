@@ -8,7 +8,7 @@ use quorate_core::base::id::LogId;
 use quorate_core::raft::{Entry, EntryKind};
 
 use super::Violation;
-use super::configurations::Configurations;
+use super::configurations::ConfigHistory;
 use crate::machine::Machine;
 use quorate_core::base::digest::Digest;
 
@@ -31,14 +31,14 @@ pub struct Committed {
 #[derive(Debug)]
 pub struct Ledger {
     entries: Vec<Option<Committed>>,
-    configurations: Configurations,
+    configurations: ConfigHistory,
     committed: Vec<u64>,
     /// The highest index that each member reported as committed, or knew as committed at its first
     /// turn.
     reported: Vec<Option<u64>>,
     applied: Vec<u64>,
     /// The highest index that each member ever applied, across restarts.
-    reached: Vec<u64>,
+    max_applied: Vec<u64>,
 }
 
 /// The digest of an entry's kind and data.
@@ -53,16 +53,16 @@ impl Ledger {
     pub(super) fn new(members: usize) -> Self {
         Self {
             entries: Vec::new(),
-            configurations: Configurations::default(),
+            configurations: ConfigHistory::default(),
             committed: vec![0; members],
             reported: vec![None; members],
             applied: vec![0; members],
-            reached: vec![0; members],
+            max_applied: vec![0; members],
         }
     }
 
     /// The configurations that the committed entries make.
-    pub const fn configurations(&self) -> &Configurations {
+    pub const fn configurations(&self) -> &ConfigHistory {
         &self.configurations
     }
 
@@ -81,22 +81,22 @@ impl Ledger {
         self.applied[node]
     }
 
-    pub(super) fn reached(&self, node: usize) -> u64 {
-        self.reached[node]
+    pub(super) fn max_applied(&self, node: usize) -> u64 {
+        self.max_applied[node]
     }
 
     /// The directories of two members are swapped.
-    pub(super) fn swapped(&mut self, a: usize, b: usize) {
-        self.reached.swap(a, b);
+    pub(super) fn on_swap(&mut self, a: usize, b: usize) {
+        self.max_applied.swap(a, b);
     }
 
     /// A host's member and its data are gone.
-    pub(super) fn vacated(&mut self, node: usize) {
-        self.started(node);
-        self.reached[node] = 0;
+    pub(super) fn on_vacate(&mut self, node: usize) {
+        self.on_start(node);
+        self.max_applied[node] = 0;
     }
 
-    pub(super) fn started(&mut self, node: usize) {
+    pub(super) fn on_start(&mut self, node: usize) {
         self.committed[node] = 0;
         self.reported[node] = None;
         self.applied[node] = 0;
@@ -106,13 +106,13 @@ impl Ledger {
     ///
     /// # Errors
     /// If it has applied more than it has reported as committed.
-    pub(super) fn had_turn<M: Machine>(
+    pub(super) fn on_turn<M: Machine>(
         &mut self,
         node: usize,
         machine: &M,
     ) -> Result<(), Violation> {
-        let Some(now) = machine.standing() else { return Ok(()) };
-        let (reported, applied) = (*self.reported[node].get_or_insert(now.commit), now.applied);
+        let Some(raft) = machine.raft_status() else { return Ok(()) };
+        let (reported, applied) = (*self.reported[node].get_or_insert(raft.commit), raft.applied);
         if applied <= reported {
             return Ok(());
         }
@@ -125,7 +125,7 @@ impl Ledger {
     ///
     /// # Errors
     /// If its log has another entry there than another member has committed.
-    pub(super) fn committed<M: Machine>(
+    pub(super) fn on_commit<M: Machine>(
         &mut self,
         node: usize,
         last: LogId,
@@ -137,7 +137,7 @@ impl Ledger {
             return Err(Violation::safety(NAME, node, detail).at(last.index));
         }
         self.committed[node] = last.index;
-        self.report(node, last.index);
+        self.record_reported(node, last.index);
         self.compare(node, from, last, last.term, machine)
     }
 
@@ -146,7 +146,7 @@ impl Ledger {
     /// # Errors
     /// If it applied another entry than another member, or one that is not in its log, or went
     /// back.
-    pub(super) fn applied<M: Machine>(
+    pub(super) fn on_apply<M: Machine>(
         &mut self,
         node: usize,
         last: LogId,
@@ -158,9 +158,9 @@ impl Ledger {
             return Err(Violation::safety(NAME, node, detail).at(last.index));
         }
         self.applied[node] = last.index;
-        self.reached[node] = self.reached[node].max(last.index);
+        self.max_applied[node] = self.max_applied[node].max(last.index);
         // One batch of applied entries may end before the commit index.
-        let commit = machine.standing().and_then(|standing| machine.entry(standing.commit));
+        let commit = machine.raft_status().and_then(|status| machine.entry(status.commit));
         let committed_in = commit.map_or(last.term, |entry| entry.term);
         self.compare(node, from, last, committed_in, machine)
     }
@@ -169,23 +169,23 @@ impl Ledger {
     ///
     /// # Errors
     /// If its last entry is not the committed one.
-    pub(super) fn installed(&mut self, node: usize, last: LogId) -> Result<(), Violation> {
-        let known = self.get(last.index);
-        if known.is_none_or(|k| k.term != last.term) {
+    pub(super) fn on_install(&mut self, node: usize, last: LogId) -> Result<(), Violation> {
+        let committed = self.get(last.index);
+        if committed.is_none_or(|k| k.term != last.term) {
             let detail = format!(
-                "the snapshot ends with an entry of term {}, but {known:?} is committed",
+                "the snapshot ends with an entry of term {}, but {committed:?} is committed",
                 last.term
             );
             return Err(Violation::safety(NAME, node, detail).at(last.index));
         }
         self.committed[node] = self.committed[node].max(last.index);
-        self.report(node, last.index);
+        self.record_reported(node, last.index);
         self.applied[node] = self.applied[node].max(last.index);
-        self.reached[node] = self.reached[node].max(last.index);
+        self.max_applied[node] = self.max_applied[node].max(last.index);
         Ok(())
     }
 
-    fn report(&mut self, node: usize, index: u64) {
+    fn record_reported(&mut self, node: usize, index: u64) {
         self.reported[node] = self.reported[node].map(|before| before.max(index));
     }
 
@@ -206,15 +206,15 @@ impl Ledger {
             };
             let (term, digest) = (entry.term, entry_digest(entry));
             match self.get(index) {
-                Some(known) if (known.term, known.digest) != (term, digest) => {
+                Some(committed) if (committed.term, committed.digest) != (term, digest) => {
                     let detail = format!(
-                        "the entry has term {term} ({digest:x}), but {known:x?} is committed"
+                        "the entry has term {term} ({digest:x}), but {committed:x?} is committed"
                     );
                     return Err(Violation::safety(NAME, node, detail).at(index));
                 }
                 Some(_) => {}
                 None => {
-                    self.configurations.committed(entry);
+                    self.configurations.on_commit(entry);
                     self.insert(index, Committed { term, digest, committed_in });
                 }
             }
@@ -236,23 +236,23 @@ mod tests {
     use quorate_core::raft::EntryKind;
 
     use super::*;
-    use crate::oracle::double::Double;
+    use crate::oracle::fake::FakeNode;
 
     #[test]
-    fn an_entry_that_is_applied_before_it_is_reported_as_committed_is_found() {
-        let (mut ledger, mut member) = (Ledger::new(1), Double::default());
+    fn apply_before_reported_commit_is_detected() {
+        let (mut ledger, mut member) = (Ledger::new(1), FakeNode::default());
         (1..=5).for_each(|_| member.push(1, EntryKind::Normal, ""));
-        (member.standing.commit, member.standing.applied) = (3, 3);
-        assert_eq!(ledger.had_turn(0, &member), Ok(()), "it started with that");
-        (member.standing.commit, member.standing.applied) = (5, 4);
-        assert!(ledger.had_turn(0, &member).is_err());
-        assert_eq!(ledger.committed(0, LogId { term: 1, index: 4 }, &member), Ok(()));
-        assert_eq!(ledger.had_turn(0, &member), Ok(()));
-        member.standing.applied = 5;
-        assert!(ledger.had_turn(0, &member).is_err());
-        assert_eq!(ledger.installed(0, LogId { term: 1, index: 4 }), Ok(()));
-        assert!(ledger.had_turn(0, &member).is_err(), "the snapshot is older");
-        ledger.started(0);
-        assert_eq!(ledger.had_turn(0, &member), Ok(()));
+        (member.status.commit, member.status.applied) = (3, 3);
+        assert_eq!(ledger.on_turn(0, &member), Ok(()), "it started with that");
+        (member.status.commit, member.status.applied) = (5, 4);
+        assert!(ledger.on_turn(0, &member).is_err());
+        assert_eq!(ledger.on_commit(0, LogId { term: 1, index: 4 }, &member), Ok(()));
+        assert_eq!(ledger.on_turn(0, &member), Ok(()));
+        member.status.applied = 5;
+        assert!(ledger.on_turn(0, &member).is_err());
+        assert_eq!(ledger.on_install(0, LogId { term: 1, index: 4 }), Ok(()));
+        assert!(ledger.on_turn(0, &member).is_err(), "the snapshot is older");
+        ledger.on_start(0);
+        assert_eq!(ledger.on_turn(0, &member), Ok(()));
     }
 }

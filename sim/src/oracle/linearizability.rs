@@ -21,7 +21,7 @@ mod tests;
 
 /// What a client asked of a register. Values are unique numbers; 0 means absent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Ask {
+pub enum RegOp {
     /// Read with `quorum=true`.
     Read,
     /// Write unconditionally.
@@ -38,7 +38,7 @@ pub enum Ask {
 
 /// What was answered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Answer {
+pub enum RegRet {
     /// The value and the index of its last change; 0 and 0 if absent. `at` is the store index of
     /// the read.
     Found {
@@ -69,9 +69,9 @@ pub struct Operation {
     /// When the client asked.
     pub called: u64,
     /// When the client knew the answer, and what it was; `None` if it never learned it.
-    pub returned: Option<(u64, Answer)>,
+    pub returned: Option<(u64, RegRet)>,
     /// What it asked.
-    pub ask: Ask,
+    pub ask: RegOp,
 }
 
 /// What the search found.
@@ -89,15 +89,15 @@ pub enum Verdict {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Register {
     value: u64,
-    modified: Modified,
+    modified: ModIndex,
     /// The store index has come at least this far.
-    reached: u64,
+    min_index: u64,
 }
 
 /// The index of the last change.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Modified {
-    Is(u64),
+enum ModIndex {
+    Exact(u64),
     /// The change was never answered. Until a read shows its index, only these bounds are known.
     Within {
         /// The index is above this one,
@@ -105,28 +105,28 @@ enum Modified {
         /// at most this one,
         ceiling: u64,
         /// and none of these: a comparison with them has failed.
-        not: BTreeSet<u64>,
+        excluded: BTreeSet<u64>,
     },
 }
 
-impl Modified {
+impl ModIndex {
     fn may_be(&self, index: u64) -> bool {
         match self {
-            Self::Is(own) => *own == index,
-            Self::Within { floor, ceiling, not } => {
-                index > *floor && index <= *ceiling && !not.contains(&index)
+            Self::Exact(exact) => *exact == index,
+            Self::Within { floor, ceiling, excluded } => {
+                index > *floor && index <= *ceiling && !excluded.contains(&index)
             }
         }
     }
 
-    /// What is known once `asked` was refused at the store index `at`. `None` if no index is left.
-    fn refused(mut self, asked: Ask, at: u64) -> Option<Self> {
-        if let Self::Within { floor, ceiling, not } = &mut self {
+    /// What is known once `op` was refused at the store index `at`. `None` if no index is left.
+    fn after_refusal(mut self, op: RegOp, at: u64) -> Option<Self> {
+        if let Self::Within { floor, ceiling, excluded } = &mut self {
             *ceiling = at.min(*ceiling);
-            if let Ask::SwapIndex(index, _) = asked {
-                not.insert(index);
+            if let RegOp::SwapIndex(index, _) = op {
+                excluded.insert(index);
             }
-            (*floor + 1..=*ceiling).find(|index| !not.contains(index))?;
+            (*floor + 1..=*ceiling).find(|index| !excluded.contains(index))?;
         }
         Some(self)
     }
@@ -134,11 +134,11 @@ impl Modified {
 
 impl Register {
     pub(crate) const fn absent() -> Self {
-        Self { value: 0, modified: Modified::Is(0), reached: 0 }
+        Self { value: 0, modified: ModIndex::Exact(0), min_index: 0 }
     }
 
-    fn changed(value: u64, modified: Modified, reached: u64) -> Self {
-        Self { value, modified: if value == 0 { Modified::Is(0) } else { modified }, reached }
+    fn after_write(value: u64, modified: ModIndex, min_index: u64) -> Self {
+        Self { value, modified: if value == 0 { ModIndex::Exact(0) } else { modified }, min_index }
     }
 
     /// The register after an operation, or `None` if the register does not explain the answer. Also
@@ -146,126 +146,127 @@ impl Register {
     /// the order.
     pub(crate) fn step(&self, operation: &Operation) -> Option<Self> {
         // A change comes after the one that it was compared with.
-        let reached = match operation.ask {
-            Ask::SwapIndex(index, _) => self.reached.max(index),
-            _ => self.reached,
+        let min_index = match operation.ask {
+            RegOp::SwapIndex(index, _) => self.min_index.max(index),
+            _ => self.min_index,
         };
-        let Some((_, answer)) = operation.returned else {
-            let not = BTreeSet::new();
-            let modified = Modified::Within { floor: reached, ceiling: u64::MAX, not };
+        let Some((_, result)) = operation.returned else {
+            let excluded = BTreeSet::new();
+            let modified = ModIndex::Within { floor: min_index, ceiling: u64::MAX, excluded };
             // Its index is unknown, but it took one.
-            let value = self.write(operation.ask)?;
-            return Some(Self::changed(value, modified, reached + 1));
+            let value = self.value_after(operation.ask)?;
+            return Some(Self::after_write(value, modified, min_index + 1));
         };
-        match answer {
-            Answer::Found { value, modified, at } => {
+        match result {
+            RegRet::Found { value, modified, at } => {
                 let explained = self.value == value
                     && self.modified.may_be(modified)
-                    && at >= self.reached
+                    && at >= self.min_index
                     && at >= modified;
-                (operation.ask == Ask::Read && explained).then_some(Self {
+                (operation.ask == RegOp::Read && explained).then_some(Self {
                     value,
-                    modified: Modified::Is(modified),
-                    reached: at,
+                    modified: ModIndex::Exact(modified),
+                    min_index: at,
                 })
             }
-            Answer::Done { at, before } => {
-                let value = self.write(operation.ask)?;
-                let explained = at > reached && before.is_none_or(|b| b == self.value);
-                explained.then_some(Self::changed(value, Modified::Is(at), at))
+            RegRet::Done { at, before } => {
+                let value = self.value_after(operation.ask)?;
+                let explained = at > min_index && before.is_none_or(|b| b == self.value);
+                explained.then_some(Self::after_write(value, ModIndex::Exact(at), at))
             }
-            Answer::Refused { at } => {
+            RegRet::Refused { at } => {
                 // A comparison with an unknown index may well fail.
-                let unknown = matches!(operation.ask, Ask::SwapIndex(..))
-                    && matches!(self.modified, Modified::Within { .. });
-                if at < self.reached || self.write(operation.ask).is_some() && !unknown {
+                let unknown = matches!(operation.ask, RegOp::SwapIndex(..))
+                    && matches!(self.modified, ModIndex::Within { .. });
+                if at < self.min_index || self.value_after(operation.ask).is_some() && !unknown {
                     return None;
                 }
-                let modified = self.modified.clone().refused(operation.ask, at)?;
-                Some(Self { reached: at, modified, ..*self })
+                let modified = self.modified.clone().after_refusal(operation.ask, at)?;
+                Some(Self { min_index: at, modified, ..*self })
             }
         }
     }
 
     /// The value after a write, if its condition holds.
-    fn write(&self, ask: Ask) -> Option<u64> {
+    fn value_after(&self, ask: RegOp) -> Option<u64> {
         match ask {
-            Ask::Read => None,
-            Ask::Set(value) => Some(value),
-            Ask::Create(value) => (self.value == 0).then_some(value),
-            Ask::SwapValue(old, value) => (self.value == old && old != 0).then_some(value),
-            Ask::SwapIndex(index, value) => {
+            RegOp::Read => None,
+            RegOp::Set(value) => Some(value),
+            RegOp::Create(value) => (self.value == 0).then_some(value),
+            RegOp::SwapValue(old, value) => (self.value == old && old != 0).then_some(value),
+            RegOp::SwapIndex(index, value) => {
                 (self.value != 0 && self.modified.may_be(index)).then_some(value)
             }
-            Ask::Delete => (self.value != 0).then_some(0),
+            RegOp::Delete => (self.value != 0).then_some(0),
         }
     }
 }
 
 impl Operation {
     /// The sort key of an operation: its store index, and changes before the reads that saw them.
-    const fn place(&self) -> (u64, bool, u64) {
+    const fn sort_key(&self) -> (u64, bool, u64) {
         match self.returned {
             None => (u64::MAX, true, self.called),
-            Some((_, Answer::Done { at, .. })) => (at, false, self.called),
-            Some((_, Answer::Found { at, .. } | Answer::Refused { at })) => (at, true, self.called),
+            Some((_, RegRet::Done { at, .. })) => (at, false, self.called),
+            Some((_, RegRet::Found { at, .. } | RegRet::Refused { at })) => (at, true, self.called),
         }
     }
 
     const fn value(&self) -> Option<u64> {
         match self.ask {
-            Ask::Set(value)
-            | Ask::Create(value)
-            | Ask::SwapValue(_, value)
-            | Ask::SwapIndex(_, value) => Some(value),
-            Ask::Read | Ask::Delete => None,
+            RegOp::Set(value)
+            | RegOp::Create(value)
+            | RegOp::SwapValue(_, value)
+            | RegOp::SwapIndex(_, value) => Some(value),
+            RegOp::Read | RegOp::Delete => None,
         }
     }
 }
 
 /// Judges the history of one key, visiting at most `budget` states. Values must be unique.
 pub fn check(history: &[Operation], budget: usize) -> Verdict {
-    let shown: BTreeMap<u64, u64> = history
+    let read_at: BTreeMap<u64, u64> = history
         .iter()
         .filter_map(|o| match o.returned {
-            Some((_, Answer::Found { value, modified, .. })) => Some((value, modified)),
+            Some((_, RegRet::Found { value, modified, .. })) => Some((value, modified)),
             _ => None,
         })
         .collect();
-    let (mut answered, mut unknown) = (Vec::new(), Vec::new());
+    let (mut completed, mut unknown) = (Vec::new(), Vec::new());
     for operation in history {
-        let index = operation.value().and_then(|value| shown.get(&value));
+        let index = operation.value().and_then(|value| read_at.get(&value));
         match (operation.returned, index) {
-            (Some(_), _) => answered.push(*operation),
+            (Some(_), _) => completed.push(*operation),
             (None, Some(at)) => {
-                let answer = Answer::Done { at: *at, before: None };
-                answered.push(Operation { returned: Some((u64::MAX, answer)), ..*operation });
+                let result = RegRet::Done { at: *at, before: None };
+                completed.push(Operation { returned: Some((u64::MAX, result)), ..*operation });
             }
-            (None, None) if operation.ask == Ask::Read => {}
+            (None, None) if operation.ask == RegOp::Read => {}
             (None, None) => unknown.push(*operation),
         }
     }
-    answered.sort_by_key(Operation::place);
+    completed.sort_by_key(Operation::sort_key);
     let returned = |o: &Operation| o.returned.map_or(u64::MAX, |r| r.0);
     let mut called = 0;
-    for operation in &answered {
+    for operation in &completed {
         called = called.max(operation.called);
         if returned(operation) < called {
             return Verdict::Violated;
         }
     }
-    let mut horizons: Vec<u64> = answered.iter().map(returned).collect();
+    let mut horizons: Vec<u64> = completed.iter().map(returned).collect();
     for at in (1..horizons.len()).rev() {
         horizons[at - 1] = horizons[at - 1].min(horizons[at]);
     }
     let used = vec![false; unknown.len()];
-    let mut search = Search { answered, unknown, horizons, used, visited: BTreeSet::new(), budget };
+    let mut search =
+        Search { completed, unknown, horizons, used, visited: BTreeSet::new(), budget };
     search.run(Register::absent())
 }
 
 struct Search {
     /// In their fixed order.
-    answered: Vec<Operation>,
+    completed: Vec<Operation>,
     /// For each answered operation, the earliest time at which it or a later one returned. What is
     /// placed before it must have been called by then.
     horizons: Vec<u64>,
@@ -278,32 +279,32 @@ struct Search {
 /// A point of the search: the register before the answered operation `next`, and the unknown
 /// operation that led here. `tried` counts the ways on that were tried: first without an unknown
 /// operation, then with each of them.
-struct Point {
+struct SearchNode {
     register: Register,
     next: usize,
-    by: Option<usize>,
+    via: Option<usize>,
     tried: usize,
 }
 
 impl Search {
     fn run(&mut self, register: Register) -> Verdict {
-        let mut path = vec![Point { register, next: 0, by: None, tried: 0 }];
-        while let Some(point) = path.last_mut() {
-            if point.next == self.answered.len() {
+        let mut path = vec![SearchNode { register, next: 0, via: None, tried: 0 }];
+        while let Some(node) = path.last_mut() {
+            if node.next == self.completed.len() {
                 return Verdict::Linearizable;
             }
             if self.visited.len() > self.budget {
                 return Verdict::Undecided;
             }
-            let tried = point.tried;
-            point.tried += 1;
+            let tried = node.tried;
+            node.tried += 1;
             if tried > self.unknown.len() {
-                if let Some(Point { by: Some(by), .. }) = path.pop() {
-                    self.used[by] = false;
+                if let Some(SearchNode { via: Some(via), .. }) = path.pop() {
+                    self.used[via] = false;
                 }
                 continue;
             }
-            if let Some(new) = self.follow(point, tried.checked_sub(1)) {
+            if let Some(new) = self.expand(node, tried.checked_sub(1)) {
                 path.push(new);
             }
         }
@@ -312,27 +313,27 @@ impl Search {
 
     /// The point after the next answered operation, or after an unknown one before it. `None` if
     /// the register does not explain the operation, or if the search was there before.
-    fn follow(&mut self, point: &Point, unknown: Option<usize>) -> Option<Point> {
+    fn expand(&mut self, node: &SearchNode, unknown: Option<usize>) -> Option<SearchNode> {
         let (operation, next) = match unknown {
-            None => (&self.answered[point.next], point.next + 1),
+            None => (&self.completed[node.next], node.next + 1),
             Some(at) => {
                 let operation = &self.unknown[at];
                 // This would hide the unknown write before it. The order without that one is tried
                 // too.
-                let hides = matches!(operation.ask, Ask::Set(_) | Ask::Delete);
-                let late = operation.called > self.horizons[point.next];
-                if self.used[at] || late || hides && point.by.is_some() {
+                let overwrites = matches!(operation.ask, RegOp::Set(_) | RegOp::Delete);
+                let late = operation.called > self.horizons[node.next];
+                if self.used[at] || late || overwrites && node.via.is_some() {
                     return None;
                 }
-                (operation, point.next)
+                (operation, node.next)
             }
         };
-        let register = point.register.step(operation)?;
+        let register = node.register.step(operation)?;
         if let Some(at) = unknown {
             self.used[at] = true;
         }
         if self.visited.insert((next, self.used.clone(), register.clone())) {
-            return Some(Point { register, next, by: unknown, tried: 0 });
+            return Some(SearchNode { register, next, via: unknown, tried: 0 });
         }
         if let Some(at) = unknown {
             self.used[at] = false;

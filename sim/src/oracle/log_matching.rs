@@ -31,22 +31,22 @@ impl LogMatching {
     ///
     /// # Errors
     /// If it carries or acknowledges an entry that differs from what was seen at its position.
-    pub fn sent<M: Machine>(
+    pub fn on_send<M: Machine>(
         &mut self,
         node: usize,
         machine: &M,
         message: &Message,
     ) -> Result<(), Violation> {
         match &message.body {
-            Body::Append { prev, entries, .. } => self.appended(node, *prev, entries),
+            Body::Append { prev, entries, .. } => self.on_append(node, *prev, entries),
             Body::Appended { index } | Body::Held { index } => {
-                self.acknowledged(node, machine, *index)
+                self.check_ack(node, machine, *index)
             }
             _ => Ok(()),
         }
     }
 
-    fn acknowledged<M: Machine>(
+    fn check_ack<M: Machine>(
         &mut self,
         node: usize,
         machine: &M,
@@ -59,19 +59,19 @@ impl LogMatching {
             None => None,
         };
         match (machine.entry(index), before) {
-            (Some(entry), Some(before)) => self.see(node, entry, before),
+            (Some(entry), Some(before)) => self.check_entry(node, entry, before),
             _ => Ok(()),
         }
     }
 
-    fn appended(&mut self, node: usize, prev: LogId, entries: &[Entry]) -> Result<(), Violation> {
+    fn on_append(&mut self, node: usize, prev: LogId, entries: &[Entry]) -> Result<(), Violation> {
         let mut before = prev;
         for entry in entries {
             if entry.index != before.index + 1 || entry.term < before.term {
                 let detail = format!("an entry of term {} is sent after {before:?}", entry.term);
                 return Err(Violation::safety(NAME, node, detail).at(entry.index));
             }
-            self.see(node, entry, before.term)?;
+            self.check_entry(node, entry, before.term)?;
             before = entry.id();
         }
         Ok(())
@@ -81,34 +81,34 @@ impl LogMatching {
     ///
     /// # Errors
     /// If an entry differs from what was seen at its position.
-    pub fn log<M: Machine>(&mut self, node: usize, machine: &M) -> Result<(), Violation> {
+    pub fn check_log<M: Machine>(&mut self, node: usize, machine: &M) -> Result<(), Violation> {
         let mut before = machine.base();
         for index in before.index + 1..=machine.last().index {
             let Some(entry) = machine.entry(index) else {
                 let detail = "the entry is missing in the log".to_owned();
                 return Err(Violation::safety(NAME, node, detail).at(index));
             };
-            self.see(node, entry, before.term)?;
+            self.check_entry(node, entry, before.term)?;
             before = entry.id();
         }
         Ok(())
     }
 
-    fn see(&mut self, node: usize, entry: &Entry, before: u64) -> Result<(), Violation> {
+    fn check_entry(&mut self, node: usize, entry: &Entry, before: u64) -> Result<(), Violation> {
         let new = Seen { term: entry.term, digest: entry_digest(entry), before };
         let at = entry.index as usize;
         if self.seen.len() <= at {
             self.seen.resize(at + 1, Vec::new());
         }
-        let Some(known) = self.seen[at].iter().find(|known| known.term == entry.term) else {
+        let Some(first) = self.seen[at].iter().find(|first| first.term == entry.term) else {
             self.seen[at].push(new);
             return Ok(());
         };
-        if *known == new {
+        if *first == new {
             return Ok(());
         }
         let detail =
-            format!("the entry of term {} is {new:x?} here and {known:x?} elsewhere", entry.term);
+            format!("the entry of term {} is {new:x?} here and {first:x?} elsewhere", entry.term);
         Err(Violation::safety(NAME, node, detail).at(entry.index))
     }
 }

@@ -12,64 +12,64 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_core::base::id::MemberId;
-use quorate_core::cluster::boots::Boot;
-use quorate_core::cluster::identity::{Incarnation, Introduction};
-use quorate_core::cluster::json::Context;
-use quorate_core::entry::conf_change::ConfChange;
 use quorate_core::interface::Exit;
 use quorate_core::raft::{Body, Entry, EntryKind, Message};
+use quorate_core::state::cluster::boots::Boot;
+use quorate_core::state::cluster::identity::{Incarnation, Introduction};
+use quorate_core::state::cluster::json::ConfChangeContext;
+use quorate_core::state::entry::conf_change::ConfChange;
 
 use super::Violation;
-use super::configurations::{Configuration, Configurations};
+use super::configurations::{ConfigHistory, Configuration};
 use crate::machine::{Machine, RaftStatus};
 
 const NAME: &str = "membership";
 
 /// How many entries a learner may lack when it is promoted.
-const MAX_BEHIND: u64 = 256;
+const MAX_LEARNER_LAG: u64 = 256;
 
 /// What each member has heard.
 #[derive(Debug)]
 pub struct Membership {
-    members: Vec<Heard>,
+    members: Vec<Received>,
 }
 
 #[derive(Debug, Default)]
-struct Heard {
+struct Received {
     /// The member on this host, once it is known.
     member: Option<MemberId>,
     /// Its Raft status when it was last checked.
-    standing: RaftStatus,
+    status: RaftStatus,
     /// The highest term in which it received votes, and the voters.
     votes: (u64, BTreeSet<MemberId>),
     /// The highest term in which it received acknowledgements. For each peer: the index, and
     /// whether the acknowledgement counts.
-    acknowledged: (u64, BTreeMap<Peer, (u64, bool)>),
+    acks: (u64, BTreeMap<SenderId, (u64, bool)>),
     /// The highest index that each member acknowledged in that term while it counted.
-    came: BTreeMap<MemberId, u64>,
+    matched: BTreeMap<MemberId, u64>,
     /// Whether it received proposed changes, and may have appended them.
-    handed: bool,
+    got_proposal: bool,
     /// The last start of each peer that it has heard of.
-    starts: BTreeMap<Peer, Boot>,
+    boots: BTreeMap<SenderId, Boot>,
 }
 
 /// A sender: a member and its data directory. Another process may speak in the member's name until
 /// it is known which of them is the member.
-type Peer = (MemberId, Option<Incarnation>);
+type SenderId = (MemberId, Option<Incarnation>);
 
 impl Membership {
     pub(super) fn new(members: usize) -> Self {
-        Self { members: (0..members).map(|_| Heard::default()).collect() }
+        Self { members: (0..members).map(|_| Received::default()).collect() }
     }
 
     /// A member starts, and has forgotten what it heard before.
-    pub(super) fn started(&mut self, node: usize) {
-        self.members[node] = Heard { member: self.members[node].member, ..Heard::default() };
+    pub(super) fn on_start(&mut self, node: usize) {
+        self.members[node] = Received { member: self.members[node].member, ..Received::default() };
     }
 
     /// The member on a host, and all that was its, is gone.
-    pub(super) fn vacated(&mut self, node: usize) {
-        self.members[node] = Heard::default();
+    pub(super) fn on_vacate(&mut self, node: usize) {
+        self.members[node] = Received::default();
     }
 
     /// The member on a host, once it is known.
@@ -78,48 +78,48 @@ impl Membership {
     }
 
     /// A member runs on a host.
-    pub(super) fn lives(&mut self, node: usize, member: MemberId) {
+    pub(super) fn on_boot(&mut self, node: usize, member: MemberId) {
         self.members[node].member = Some(member);
     }
 
-    /// A message is about to reach a member; `said` is the sender's introduction.
-    pub(super) fn delivered(&mut self, node: usize, message: &Message, said: Introduction) {
-        let heard = &mut self.members[node];
-        let (from, term, boots) = (message.from, message.term, said.boots);
-        let peer = (from, said.incarnation);
-        let last = heard.starts.entry(peer).or_default();
+    /// A message is about to reach a member; `intro` is the sender's introduction.
+    pub(super) fn on_deliver(&mut self, node: usize, message: &Message, intro: Introduction) {
+        let state = &mut self.members[node];
+        let (from, term, boots) = (message.from, message.term, intro.boots);
+        let peer = (from, intro.incarnation);
+        let last = state.boots.entry(peer).or_default();
         let earlier = boots.is_some_and(|boots| !boots.holds(*last));
         *last = boots.filter(|_| !earlier).map_or(*last, |boots| boots.last());
         match &message.body {
             Body::VoteResponse { pre: false, granted: true } => {
-                if term > heard.votes.0 {
-                    heard.votes = (term, BTreeSet::new());
+                if term > state.votes.0 {
+                    state.votes = (term, BTreeSet::new());
                 }
-                if term == heard.votes.0 {
-                    heard.votes.1.insert(from);
+                if term == state.votes.0 {
+                    state.votes.1.insert(from);
                 }
             }
             // What an earlier start has lost says nothing about the current one.
             Body::Held { .. } if earlier => {}
             Body::Appended { index } | Body::Held { index } => {
                 let counts = matches!(message.body, Body::Appended { .. });
-                if term > heard.acknowledged.0 {
-                    heard.acknowledged = (term, BTreeMap::new());
-                    heard.came.clear();
+                if term > state.acks.0 {
+                    state.acks = (term, BTreeMap::new());
+                    state.matched.clear();
                 }
-                if term == heard.acknowledged.0 {
-                    let known = heard.acknowledged.1.entry(peer).or_insert((0, counts));
+                if term == state.acks.0 {
+                    let ack = state.acks.1.entry(peer).or_insert((0, counts));
                     // A member that has lost data holds no more than it says. Once it counts again,
                     // it still holds that much.
-                    let lost = known.1 && !counts;
-                    *known = (if lost { *index } else { known.0.max(*index) }, counts);
+                    let lost = ack.1 && !counts;
+                    *ack = (if lost { *index } else { ack.0.max(*index) }, counts);
                     if counts {
-                        let came = heard.came.entry(from).or_default();
-                        *came = (*came).max(*index);
+                        let matched = state.matched.entry(from).or_default();
+                        *matched = (*matched).max(*index);
                     }
                 }
             }
-            Body::Propose { entries } => heard.handed |= entries.iter().any(is_change),
+            Body::Propose { entries } => state.got_proposal |= entries.iter().any(is_change),
             _ => {}
         }
     }
@@ -129,39 +129,44 @@ impl Membership {
     /// # Errors
     /// If it leads or commits without a majority of its configuration, or has appended a second
     /// change.
-    pub(super) fn handled<M: Machine>(
+    pub(super) fn on_handled<M: Machine>(
         &mut self,
         node: usize,
         machine: &M,
-        known: &Configurations,
+        configs: &ConfigHistory,
     ) -> Result<(), Violation> {
-        let Some(now) = machine.standing() else { return Ok(()) };
-        let heard = &mut self.members[node];
-        let before = std::mem::replace(&mut heard.standing, now);
-        if std::mem::take(&mut heard.handed) {
-            Self::one_change(node, machine)?;
+        let Some(raft) = machine.raft_status() else { return Ok(()) };
+        let state = &mut self.members[node];
+        let before = std::mem::replace(&mut state.status, raft);
+        if std::mem::take(&mut state.got_proposal) {
+            Self::check_one_change(node, machine)?;
         }
-        if !now.leads {
+        if !raft.is_leader {
             return Ok(());
         }
-        let heard = &self.members[node];
-        if !(before.leads && before.term == now.term) {
+        let state = &self.members[node];
+        if !(before.is_leader && before.term == raft.term) {
             let voted = |id: MemberId| {
-                heard.member == Some(id) || heard.votes.0 == now.term && heard.votes.1.contains(&id)
+                state.member == Some(id)
+                    || state.votes.0 == raft.term && state.votes.1.contains(&id)
             };
-            heard.majority(node, &now, known, voted, || format!("leads in term {}", now.term))?;
+            state.check_quorum(node, &raft, configs, voted, || {
+                format!("leads in term {}", raft.term)
+            })?;
         }
-        let own = machine.entry(now.commit).is_some_and(|entry| entry.term == now.term);
-        if now.commit > before.commit && own {
-            let (term, acknowledged) = &heard.acknowledged;
+        let own_term = machine.entry(raft.commit).is_some_and(|entry| entry.term == raft.term);
+        if raft.commit > before.commit && own_term {
+            let (term, acks) = &state.acks;
             let holds = |id: MemberId| {
-                let own = self.members[node].member == Some(id) && now.durable >= now.commit;
-                let told = acknowledged
+                let local = self.members[node].member == Some(id) && raft.durable >= raft.commit;
+                let acked = acks
                     .iter()
-                    .any(|((from, _), (i, counts))| *from == id && *counts && *i >= now.commit);
-                own || *term == now.term && told
+                    .any(|((from, _), (i, counts))| *from == id && *counts && *i >= raft.commit);
+                local || *term == raft.term && acked
             };
-            heard.majority(node, &now, known, holds, || format!("commits index {}", now.commit))?;
+            state.check_quorum(node, &raft, configs, holds, || {
+                format!("commits index {}", raft.commit)
+            })?;
         }
         Ok(())
     }
@@ -171,23 +176,23 @@ impl Membership {
     /// # Errors
     /// If the leader sends a second change of its own before it has applied the first, or promotes
     /// a learner that is not ready.
-    pub(super) fn sent<M: Machine>(
+    pub(super) fn on_send<M: Machine>(
         &self,
         node: usize,
         machine: &M,
         message: &Message,
-        known: &Configurations,
+        configs: &ConfigHistory,
     ) -> Result<(), Violation> {
         match &message.body {
             Body::Append { entries, .. } if entries.iter().any(is_change) => {
-                Self::one_change(node, machine)?;
-                let own = entries.iter().filter(|entry| entry.term == message.term);
-                own.filter_map(|entry| Some((entry, promoted(entry)?))).try_for_each(
-                    |(entry, learner)| {
-                        has_published(node, entry, learner, known)?;
-                        self.caught_up(node, entry, learner)
-                    },
-                )
+                Self::check_one_change(node, machine)?;
+                let own_entries = entries.iter().filter(|entry| entry.term == message.term);
+                own_entries
+                    .filter_map(|entry| Some((entry, promoted_learner(entry)?)))
+                    .try_for_each(|(entry, learner)| {
+                        check_published(node, entry, learner, configs)?;
+                        self.check_lag(node, entry, learner)
+                    })
             }
             _ => Ok(()),
         }
@@ -197,28 +202,28 @@ impl Membership {
     ///
     /// # Errors
     /// If its configuration is not that of the entries that it has applied.
-    pub(super) fn applied<M: Machine>(
+    pub(super) fn on_apply<M: Machine>(
         node: usize,
         machine: &M,
-        known: &Configurations,
+        configs: &ConfigHistory,
     ) -> Result<(), Violation> {
-        let Some(now) = machine.standing() else { return Ok(()) };
-        same(node, now.applied, machine.voters(), known)
+        let Some(raft) = machine.raft_status() else { return Ok(()) };
+        check_voters(node, raft.applied, machine.voters(), configs)
     }
 
     /// A member ends by itself.
     ///
     /// # Errors
     /// If it says that it was removed, and was not.
-    pub(super) fn halted(
+    pub(super) fn on_halt(
         &self,
         node: usize,
         exit: &Exit,
-        known: &Configurations,
+        configs: &ConfigHistory,
     ) -> Result<(), Violation> {
         let Exit::Stopped { lines } = exit else { return Ok(()) };
         let member = self.members[node].member;
-        if lines.is_empty() || member.is_some_and(|member| known.was_removed(member)) {
+        if lines.is_empty() || member.is_some_and(|member| configs.was_removed(member)) {
             return Ok(());
         }
         let detail =
@@ -227,32 +232,34 @@ impl Membership {
     }
 
     /// Checks that the leader promotes only a learner that has caught up.
-    fn caught_up(&self, node: usize, entry: &Entry, learner: MemberId) -> Result<(), Violation> {
-        let heard = &self.members[node];
-        let term = heard.acknowledged.0;
+    fn check_lag(&self, node: usize, entry: &Entry, learner: MemberId) -> Result<(), Violation> {
+        let state = &self.members[node];
+        let term = state.acks.0;
         // The entry may be sent late, when its term is over and the acknowledgements of that term
         // are forgotten.
         if term > entry.term {
             return Ok(());
         }
-        let came = heard.came.get(&learner).copied().filter(|_| term == entry.term).unwrap_or(0);
-        if came > 0 && came + MAX_BEHIND + 1 >= entry.index {
+        let matched =
+            state.matched.get(&learner).copied().filter(|_| term == entry.term).unwrap_or(0);
+        if matched > 0 && matched + MAX_LEARNER_LAG + 1 >= entry.index {
             return Ok(());
         }
-        let detail = format!("promotes the learner {learner}, which has only reached index {came}");
+        let detail =
+            format!("promotes the learner {learner}, which has only reached index {matched}");
         Err(Violation::safety(NAME, node, detail).at(entry.index))
     }
 
     /// Checks that no change of the leader's own term follows one that is not applied.
-    fn one_change<M: Machine>(node: usize, machine: &M) -> Result<(), Violation> {
-        let Some(now) = machine.standing().filter(|now| now.leads) else { return Ok(()) };
+    fn check_one_change<M: Machine>(node: usize, machine: &M) -> Result<(), Violation> {
+        let Some(raft) = machine.raft_status().filter(|raft| raft.is_leader) else { return Ok(()) };
         let mut pending = None;
-        for index in now.applied + 1..=machine.last().index {
+        for index in raft.applied + 1..=machine.last().index {
             let Some(entry) = machine.entry(index).filter(|entry| is_change(entry)) else {
                 continue;
             };
             if let Some(first) = pending
-                && entry.term == now.term
+                && entry.term == raft.term
             {
                 let detail = format!(
                     "appended a membership change while the one at index {first} is pending"
@@ -265,35 +272,36 @@ impl Membership {
     }
 }
 
-impl Heard {
+impl Received {
     /// Checks that a majority of the applied configuration is `counted`.
-    fn majority(
+    fn check_quorum(
         &self,
         node: usize,
-        now: &RaftStatus,
-        known: &Configurations,
+        raft: &RaftStatus,
+        configs: &ConfigHistory,
         counted: impl Fn(MemberId) -> bool,
-        what: impl Fn() -> String,
+        action: impl Fn() -> String,
     ) -> Result<(), Violation> {
-        let Some(Configuration { voters, .. }) = known.at(now.applied) else { return Ok(()) };
-        let speak: Vec<MemberId> = voters.iter().copied().filter(|id| counted(*id)).collect();
-        if speak.len() > voters.len() / 2 {
+        let Some(Configuration { voters, .. }) = configs.at(raft.applied) else { return Ok(()) };
+        let agreeing: Vec<MemberId> = voters.iter().copied().filter(|id| counted(*id)).collect();
+        if agreeing.len() > voters.len() / 2 {
             return Ok(());
         }
-        let detail = format!("{} without a majority: {speak:?} of the voters {voters:?}", what());
-        Err(Violation::safety(NAME, node, detail).at(now.applied))
+        let detail =
+            format!("{} without a majority: {agreeing:?} of the voters {voters:?}", action());
+        Err(Violation::safety(NAME, node, detail).at(raft.applied))
     }
 }
 
 /// Checks that a learner is promoted only after its publication was applied. Before that, nobody
 /// knows that it runs with its own flags.
-fn has_published(
+fn check_published(
     node: usize,
     entry: &Entry,
     learner: MemberId,
-    known: &Configurations,
+    configs: &ConfigHistory,
 ) -> Result<(), Violation> {
-    if known.publication(learner, entry.index) != Some(0) {
+    if configs.publication(learner, entry.index) != Some(0) {
         return Ok(());
     }
     let detail = format!("promotes the learner {learner}, which has not published itself yet");
@@ -305,24 +313,24 @@ fn is_change(entry: &Entry) -> bool {
 }
 
 /// The learner that an entry promotes, if any.
-fn promoted(entry: &Entry) -> Option<MemberId> {
+fn promoted_learner(entry: &Entry) -> Option<MemberId> {
     let change = Some(entry).filter(|entry| is_change(entry))?;
     let change = ConfChange::decode(change.data.clone()).ok()?;
-    let context = Context::decode(&change.context).ok()?;
+    let context = ConfChangeContext::decode(&change.context).ok()?;
     // A request that the leader has not approved names no member.
     (context.promote && context.member.id == change.node).then_some(change.node)
 }
 
-fn same(
+fn check_voters(
     node: usize,
     index: u64,
     voters: Option<&BTreeSet<MemberId>>,
-    known: &Configurations,
+    configs: &ConfigHistory,
 ) -> Result<(), Violation> {
-    match (voters, known.at(index)) {
-        (Some(voters), Some(right)) if *voters != right.voters => {
+    match (voters, configs.at(index)) {
+        (Some(voters), Some(expected)) if *voters != expected.voters => {
             let detail = format!(
-                "counts the voters {voters:?}, but by the log the configuration is {right:?}"
+                "counts the voters {voters:?}, but by the log the configuration is {expected:?}"
             );
             Err(Violation::safety(NAME, node, detail).at(index))
         }

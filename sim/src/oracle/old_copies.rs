@@ -13,9 +13,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_core::base::id::{LogId, MemberId};
 use quorate_core::base::note::Note;
-use quorate_core::cluster::boots::Acked;
-use quorate_core::cluster::identity::Introduction;
 use quorate_core::raft::{Body, Message};
+use quorate_core::state::cluster::boots::AckPosition;
+use quorate_core::state::cluster::identity::Introduction;
 
 use super::Violation;
 use crate::machine::Machine;
@@ -25,83 +25,89 @@ const NAME: &str = "old_copies";
 /// What the oracle knows about the past of all members.
 #[derive(Debug)]
 pub(super) struct OldCopies {
-    members: Vec<Member>,
+    members: Vec<CopyState>,
 }
 
 #[derive(Debug, Default)]
-struct Member {
+struct CopyState {
     /// Whether its directory was ever replaced by an older copy.
     replaced: bool,
     /// The highest number of its own starts that it has heard of.
-    told: u64,
+    max_boot: u64,
     /// If it was brought back: the number of its last start before that.
-    settled: Option<u64>,
+    recovered_at: Option<u64>,
     /// The term and the end of its log when the process started, or when it was brought back.
-    began: Option<Acked>,
+    baseline: Option<AckPosition>,
     /// What it has promised to each peer since.
-    since: BTreeMap<MemberId, Acked>,
+    acked_to: BTreeMap<MemberId, AckPosition>,
     /// The end of its log, durable or not.
     last: LogId,
     /// What it lacks, as it said itself or a peer has told it.
-    lacks: Option<String>,
-    /// Whether it has sent anything since. Then `lacks` is durable.
-    spoke: bool,
+    loss: Option<String>,
+    /// Whether it has sent anything since. Then `loss` is durable.
+    persisted: bool,
 }
 
 impl OldCopies {
     pub(super) fn new(members: usize) -> Self {
-        Self { members: (0..members).map(|_| Member::default()).collect() }
+        Self { members: (0..members).map(|_| CopyState::default()).collect() }
     }
 
     /// A member's directory is replaced by an older copy.
-    pub(super) fn replaced(&mut self, node: usize) {
-        self.members[node] = Member { replaced: true, ..Member::default() };
+    pub(super) fn on_replace(&mut self, node: usize) {
+        self.members[node] = CopyState { replaced: true, ..CopyState::default() };
     }
 
     /// The directories of two members are swapped.
-    pub(super) fn swapped(&mut self, a: usize, b: usize) {
+    pub(super) fn on_swap(&mut self, a: usize, b: usize) {
         self.members.swap(a, b);
     }
 
     /// The member on a host, and all that was its, is gone.
-    pub(super) fn vacated(&mut self, node: usize) {
-        self.members[node] = Member::default();
+    pub(super) fn on_vacate(&mut self, node: usize) {
+        self.members[node] = CopyState::default();
     }
 
     /// A member starts. It remembers what it lacks if it had the time to write that down.
-    pub(super) fn started(&mut self, node: usize) {
-        let Member { replaced, told, settled, lacks, spoke, .. } =
+    pub(super) fn on_start(&mut self, node: usize) {
+        let CopyState { replaced, max_boot, recovered_at, loss, persisted, .. } =
             std::mem::take(&mut self.members[node]);
-        let lacks = lacks.filter(|_| spoke);
-        let spoke = lacks.is_some();
-        self.members[node] = Member { replaced, told, settled, lacks, spoke, ..Member::default() };
+        let loss = loss.filter(|_| persisted);
+        let persisted = loss.is_some();
+        self.members[node] =
+            CopyState { replaced, max_boot, recovered_at, loss, persisted, ..CopyState::default() };
     }
 
     /// Whether a member may have lost data without knowing it.
     pub(super) fn is_unaware(&self, node: usize) -> bool {
-        let Member { replaced, settled, lacks, .. } = &self.members[node];
-        *replaced && settled.is_none() && lacks.is_none()
+        let CopyState { replaced, recovered_at, loss, .. } = &self.members[node];
+        *replaced && recovered_at.is_none() && loss.is_none()
     }
 
-    /// A member with the introduction `own` is about to receive that of `from`.
-    pub(super) fn told(
+    /// A member with the introduction `own_intro` is about to receive that of `from`.
+    pub(super) fn on_intro(
         &mut self,
         node: usize,
-        own: Introduction,
+        own_intro: Introduction,
         from: MemberId,
-        said: Introduction,
+        intro: Introduction,
     ) {
         let member = &mut self.members[node];
-        let (Some(began), Some(boots)) = (member.began, own.boots) else { return };
-        let evidence = said.evidence.filter(|known| own.incarnation == Some(known.incarnation));
-        let Some(past) = evidence.map(|known| known.past) else { return };
-        let gone = began.max(member.since.get(&from).copied().unwrap_or_default());
-        member.told = member.told.max(past.boot.number).max(boots.last().number);
-        let is_settled = member.settled.is_some_and(|settled| past.boot.number <= settled);
-        if !boots.holds(past.boot) && !is_settled {
-            member.lack(format!("it does not know its own start {}", past.boot.number));
-        } else if past.acked > gone && !member.has_again(past.acked) {
-            member.lack(format!("a peer remembers {:?} of it, and it has {gone:?}", past.acked));
+        let (Some(baseline), Some(boots)) = (member.baseline, own_intro.boots) else { return };
+        let evidence =
+            intro.evidence.filter(|record| own_intro.incarnation == Some(record.incarnation));
+        let Some(past) = evidence.map(|record| record.past) else { return };
+        let reached = baseline.max(member.acked_to.get(&from).copied().unwrap_or_default());
+        member.max_boot = member.max_boot.max(past.boot.number).max(boots.last().number);
+        let is_recovered =
+            member.recovered_at.is_some_and(|recovered_at| past.boot.number <= recovered_at);
+        if !boots.holds(past.boot) && !is_recovered {
+            member.record_loss(format!("it does not know its own start {}", past.boot.number));
+        } else if past.acked > reached && !member.has_regained(past.acked) {
+            member.record_loss(format!(
+                "a peer remembers {:?} of it, and it has {reached:?}",
+                past.acked
+            ));
         }
     }
 
@@ -110,7 +116,7 @@ impl OldCopies {
     /// # Errors
     /// If it says that it is behind although its directory was never replaced, or is elected while
     /// it lacks something.
-    pub(super) fn noted<M: Machine>(
+    pub(super) fn on_note<M: Machine>(
         &mut self,
         node: usize,
         machine: &M,
@@ -123,14 +129,20 @@ impl OldCopies {
                     format!("reports an older copy, but its directory was never replaced: {cause}");
                 return Err(Violation::safety(NAME, node, detail));
             }
-            Note::Behind { cause } => member.lack(cause.clone()),
+            Note::Behind { cause } => member.record_loss(cause.clone()),
             Note::BroughtBack => {
-                let Member { replaced, told, .. } = *member;
-                let (began, settled) = (Some(gone(machine)), Some(told));
-                *member = Member { replaced, told, settled, began, ..Member::default() };
+                let CopyState { replaced, max_boot, .. } = *member;
+                let (baseline, recovered_at) = (Some(log_end(machine)), Some(max_boot));
+                *member = CopyState {
+                    replaced,
+                    max_boot,
+                    recovered_at,
+                    baseline,
+                    ..CopyState::default()
+                };
             }
             Note::BecameLeader { term, .. } => {
-                return member.binds(node, machine, || format!("leads in term {term}"));
+                return member.check_no_loss(node, machine, || format!("leads in term {term}"));
             }
             _ => {}
         }
@@ -138,10 +150,10 @@ impl OldCopies {
     }
 
     /// A member has handled an input.
-    pub(super) fn handled<M: Machine>(&mut self, node: usize, machine: &M) {
+    pub(super) fn on_handled<M: Machine>(&mut self, node: usize, machine: &M) {
         let member = &mut self.members[node];
         if machine.has_log() {
-            member.began.get_or_insert_with(|| gone(machine));
+            member.baseline.get_or_insert_with(|| log_end(machine));
             member.last = machine.last();
         }
     }
@@ -150,55 +162,55 @@ impl OldCopies {
     ///
     /// # Errors
     /// If it makes a promise while it lacks something.
-    pub(super) fn sent<M: Machine>(
+    pub(super) fn on_send<M: Machine>(
         &mut self,
         node: usize,
         machine: &M,
         message: &Message,
     ) -> Result<(), Violation> {
         let member = &mut self.members[node];
-        member.spoke |= member.lacks.is_some();
+        member.persisted |= member.loss.is_some();
         let acked = match &message.body {
             Body::VoteResponse { pre: false, granted: true } => {
-                Acked { term: message.term, index: 0 }
+                AckPosition { term: message.term, index: 0 }
             }
-            Body::Appended { index } => Acked { term: message.term, index: *index },
+            Body::Appended { index } => AckPosition { term: message.term, index: *index },
             _ => return Ok(()),
         };
-        let since = member.since.entry(message.to).or_default();
-        *since = acked.max(*since);
+        let acked_to = member.acked_to.entry(message.to).or_default();
+        *acked_to = acked.max(*acked_to);
         // Index 0 acknowledges nothing. It only says that the receiver's term is over.
         if matches!(message.body, Body::Appended { index: 0 }) {
             return Ok(());
         }
-        let what = || format!("promises {acked:?} to {}", message.to);
-        member.binds(node, machine, what)
+        let action = || format!("promises {acked:?} to {}", message.to);
+        member.check_no_loss(node, machine, action)
     }
 }
 
-impl Member {
+impl CopyState {
     /// Whether it has received again what it had acknowledged. Once that is durable, it
     /// acknowledges that first.
-    const fn has_again(&self, acked: Acked) -> bool {
+    const fn has_regained(&self, acked: AckPosition) -> bool {
         acked.index > 0 && self.last.term == acked.term && self.last.index >= acked.index
     }
 
-    fn lack(&mut self, what: String) {
-        self.lacks.get_or_insert(what);
+    fn record_loss(&mut self, cause: String) {
+        self.loss.get_or_insert(cause);
     }
 
     /// Checks that a member that promises something, or is elected, lacks nothing.
-    fn binds<M: Machine>(
+    fn check_no_loss<M: Machine>(
         &self,
         node: usize,
         machine: &M,
-        what: impl Fn() -> String,
+        action: impl Fn() -> String,
     ) -> Result<(), Violation> {
         // A single voter cannot get anything back from others.
         let alone = |voters: &BTreeSet<MemberId>| voters.len() == 1;
-        match &self.lacks {
-            Some(lacks) if !machine.voters().is_some_and(alone) => {
-                let detail = format!("{}, but {lacks}", what());
+        match &self.loss {
+            Some(loss) if !machine.voters().is_some_and(alone) => {
+                let detail = format!("{}, but {loss}", action());
                 Err(Violation::safety(NAME, node, detail))
             }
             _ => Ok(()),
@@ -206,9 +218,9 @@ impl Member {
     }
 }
 
-fn gone<M: Machine>(machine: &M) -> Acked {
-    let term = machine.standing().map_or(0, |standing| standing.term);
-    Acked { term, index: machine.last().index }
+fn log_end<M: Machine>(machine: &M) -> AckPosition {
+    let term = machine.raft_status().map_or(0, |status| status.term);
+    AckPosition { term, index: machine.last().index }
 }
 
 #[cfg(test)]

@@ -4,46 +4,47 @@
 //! With monotonic reads, this means: the value was committed, and is not older than what the member
 //! has shown before.
 
-use quorate_core::store::{Action, Code, Event};
+use quorate_core::state::v2::store::{Action, StoreErrorCode, StoreEvent};
 
 use super::Violation;
 use super::event_history::EventHistory;
-use crate::machine::Shown;
+use crate::machine::ReadResponse;
 
 const NAME: &str = "plain_reads";
 
 /// How many changes are searched for the last one of a key.
-const REACH: u64 = 2000;
+const MAX_LOOKBACK: u64 = 2000;
 
 /// A member answered a plain read of a key, or of a path that does not exist.
 ///
 /// # Errors
 /// If that is not the last change of the key up to the index in the answer.
-pub fn read(
+pub fn check_read(
     node: usize,
     path: &str,
-    shown: &Shown,
+    response: &ReadResponse,
     history: &EventHistory,
 ) -> Result<(), Violation> {
-    let index = shown.stamp.store_index;
-    let end = match &shown.result {
+    let index = response.stamp.store_index;
+    let read_index = match &response.result {
         Ok(event) if event.node.dir => return Ok(()),
         Ok(event) => event.index,
-        Err(error) if error.code == Code::KeyNotFound => error.index,
+        Err(error) if error.code == StoreErrorCode::KeyNotFound => error.index,
         Err(_) => return Ok(()),
     };
-    if end != index {
-        let detail = format!("the answer is of index {end}, but reports index {index}");
+    if read_index != index {
+        let detail = format!("the answer is of index {read_index}, but reports index {index}");
         return Err(Violation::safety(NAME, node, detail).at(index));
     }
     if index > history.last() {
         let detail = format!("shows index {index}, but the last change is at {}", history.last());
         return Err(Violation::safety(NAME, node, detail).at(index));
     }
-    let Last::Known(last) = last_change(path, index, history) else { return Ok(()) };
-    let state =
-        |Event { node, .. }: &Event| (node.modified_index, node.value.clone(), node.expiration);
-    let found = shown.result.as_ref().ok().map(state);
+    let LastChange::Known(last) = last_change(path, index, history) else { return Ok(()) };
+    let state = |StoreEvent { node, .. }: &StoreEvent| {
+        (node.modified_index, node.value.clone(), node.expiration)
+    };
+    let found = response.result.as_ref().ok().map(state);
     let expected =
         last.filter(|event| event.node.path == path && event.node.value.is_some()).map(state);
     if found == expected {
@@ -53,22 +54,22 @@ pub fn read(
     Err(Violation::safety(NAME, node, detail).at(index))
 }
 
-enum Last<'a> {
-    Known(Option<&'a Event>),
+enum LastChange<'a> {
+    Known(Option<&'a StoreEvent>),
     Unknown,
 }
 
 /// The last change of a path up to an index. It may be the deletion or expiry of a directory above.
-fn last_change<'a>(path: &str, index: u64, history: &'a EventHistory) -> Last<'a> {
-    for at in (index.saturating_sub(REACH) + 1..=index).rev() {
-        let Some(event) = history.event(at) else { return Last::Unknown };
-        let ended = matches!(event.action, Action::Delete | Action::Expire);
+fn last_change<'a>(path: &str, index: u64, history: &'a EventHistory) -> LastChange<'a> {
+    for at in (index.saturating_sub(MAX_LOOKBACK) + 1..=index).rev() {
+        let Some(event) = history.event(at) else { return LastChange::Unknown };
+        let removed = matches!(event.action, Action::Delete | Action::Expire);
         let above = path.strip_prefix(&*event.node.path).is_some_and(|r| r.starts_with('/'));
-        if event.node.path == path || ended && above {
-            return Last::Known(Some(event));
+        if event.node.path == path || removed && above {
+            return LastChange::Known(Some(event));
         }
     }
-    if index <= REACH { Last::Known(None) } else { Last::Unknown }
+    if index <= MAX_LOOKBACK { LastChange::Known(None) } else { LastChange::Unknown }
 }
 
 #[cfg(test)]

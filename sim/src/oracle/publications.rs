@@ -9,7 +9,7 @@ use quorate_core::base::id::MemberId;
 use quorate_core::base::note::Note;
 
 use super::Violation;
-use super::configurations::Configurations;
+use super::configurations::ConfigHistory;
 use crate::machine::Machine;
 
 const NAME: &str = "publications";
@@ -17,54 +17,55 @@ const NAME: &str = "publications";
 /// What each member must have caught up with.
 #[derive(Debug)]
 pub(super) struct Publications {
-    members: Vec<Start>,
+    members: Vec<ReadyState>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
-struct Start {
+struct ReadyState {
     /// The last entry that was committed when the member started, or when it fell behind.
     committed: u64,
     /// What the member has just reported.
-    reports: Option<&'static str>,
+    claim: Option<&'static str>,
 }
 
 impl Publications {
     pub(super) fn new(members: usize) -> Self {
-        Self { members: vec![Start::default(); members] }
+        Self { members: vec![ReadyState::default(); members] }
     }
 
     /// A member starts. `committed` is the last entry that is known to be committed.
-    pub(super) fn started(&mut self, node: usize, committed: u64) {
-        self.members[node] = Start { committed, reports: None };
+    pub(super) fn on_start(&mut self, node: usize, committed: u64) {
+        self.members[node] = ReadyState { committed, claim: None };
     }
 
     /// A member emitted a note.
-    pub(super) const fn noted(&mut self, node: usize, note: &Note, committed: u64) {
-        let start = &mut self.members.as_mut_slice()[node];
+    pub(super) const fn on_note(&mut self, node: usize, note: &Note, committed: u64) {
+        let state = &mut self.members.as_mut_slice()[node];
         match note {
-            Note::Behind { .. } => start.committed = committed,
-            Note::Ready => start.reports = Some("is ready"),
-            Note::BroughtBack => start.reports = Some("was brought back"),
+            Note::Behind { .. } => state.committed = committed,
+            Note::Ready => state.claim = Some("is ready"),
+            Note::BroughtBack => state.claim = Some("was brought back"),
             _ => {}
         }
     }
 
-    /// A member has handled an input. `own` is the member.
+    /// A member has handled an input. `own_id` is the member.
     ///
     /// # Errors
     /// If it has just reported that it is ready or was brought back, and has not applied a
     /// publication since its start.
-    pub(super) fn handled<M: Machine>(
+    pub(super) fn on_handled<M: Machine>(
         &mut self,
         node: usize,
-        own: Option<MemberId>,
+        own_id: Option<MemberId>,
         machine: &M,
-        known: &Configurations,
+        configs: &ConfigHistory,
     ) -> Result<(), Violation> {
-        let Start { committed, reports } = &mut self.members[node];
-        let Some(reports) = reports.take() else { return Ok(()) };
-        let applied = machine.standing().map(|raft| raft.applied);
-        let newest = own.zip(applied).and_then(|(own, applied)| known.publication(own, applied));
+        let ReadyState { committed, claim } = &mut self.members[node];
+        let Some(claim) = claim.take() else { return Ok(()) };
+        let applied = machine.raft_status().map(|raft| raft.applied);
+        let newest =
+            own_id.zip(applied).and_then(|(own_id, applied)| configs.publication(own_id, applied));
         match newest {
             Some(newest) if newest <= *committed => {
                 let has = match newest {
@@ -72,7 +73,7 @@ impl Publications {
                     _ => format!("has only applied its publication at entry {newest}"),
                 };
                 let detail = format!(
-                    "reports that it {reports}, but {has}; entry {committed} was committed before \
+                    "reports that it {claim}, but {has}; entry {committed} was committed before \
                      it published itself again"
                 );
                 Err(Violation::safety(NAME, node, detail).at(newest))
@@ -84,44 +85,44 @@ impl Publications {
 
 #[cfg(test)]
 mod tests {
-    use quorate_core::cluster::record::attributes_path;
-    use quorate_core::entry::conf_change::{ConfChange, ConfChangeKind};
     use quorate_core::raft::EntryKind;
-    use quorate_core::store::{Command, Verb};
+    use quorate_core::state::cluster::record::attributes_path;
+    use quorate_core::state::entry::conf_change::{ConfChange, ConfChangeKind};
+    use quorate_core::state::v2::store::{Command, Verb};
 
-    use super::super::double::Double;
+    use super::super::fake::FakeNode;
     use super::*;
 
-    const OWN: MemberId = MemberId(1);
+    const OWN_ID: MemberId = MemberId(1);
 
     /// Whether a member may send this note, after it has applied `applied` entries. It published
     /// itself in entries 2 and 5, and fell behind or started when `committed` were committed.
     fn may_report(note: &Note, committed: u64, applied: u64) -> bool {
-        let (mut known, mut member) = (Configurations::default(), Double::default());
+        let (mut configs, mut member) = (ConfigHistory::default(), FakeNode::default());
         let context = bytes::Bytes::new();
-        let change = ConfChange { id: 1, kind: ConfChangeKind::AddNode, node: OWN, context };
+        let change = ConfChange { id: 1, kind: ConfChangeKind::AddNode, node: OWN_ID, context };
         member.push(1, EntryKind::ConfChange, change.encode());
-        let published = Command::new(Verb::Put, attributes_path(OWN)).encode();
+        let published = Command::new(Verb::Put, attributes_path(OWN_ID)).encode();
         for data in [published.clone(), bytes::Bytes::new(), bytes::Bytes::new(), published] {
             member.push(1, EntryKind::Normal, data);
         }
-        member.entries.iter().for_each(|entry| known.committed(entry));
-        member.standing.applied = applied;
-        let verdicts = [false, true].map(|behind| {
+        member.entries.iter().for_each(|entry| configs.on_commit(entry));
+        member.status.applied = applied;
+        let verdicts = [false, true].map(|data_lost| {
             let mut publications = Publications::new(1);
-            publications.started(0, if behind { 0 } else { committed });
-            if behind {
-                publications.noted(0, &Note::Behind { cause: String::new() }, committed);
+            publications.on_start(0, if data_lost { 0 } else { committed });
+            if data_lost {
+                publications.on_note(0, &Note::Behind { cause: String::new() }, committed);
             }
-            publications.noted(0, note, 5);
-            publications.handled(0, Some(OWN), &member, &known).is_ok()
+            publications.on_note(0, note, 5);
+            publications.on_handled(0, Some(OWN_ID), &member, &configs).is_ok()
         });
         assert_eq!(verdicts[0], verdicts[1]);
         verdicts[0]
     }
 
     #[test]
-    fn a_publication_of_an_earlier_start_makes_no_member_ready() {
+    fn publication_from_an_earlier_boot_does_not_make_a_member_ready() {
         for note in [Note::Ready, Note::BroughtBack] {
             assert!(may_report(&note, 4, 5));
             assert!(!may_report(&note, 4, 4), "it has only applied an older one");

@@ -13,61 +13,61 @@ const NAME: &str = "repetition";
 
 /// How often an entry may arrive again, on average. A slow answer looks like a lost message, so a
 /// careful leader repeats itself too.
-const FOR_EACH: usize = 3;
+const MAX_RESENDS_PER_ENTRY: usize = 3;
 
 /// Entries that may arrive again in any case. Some are sent while a follower cannot take them: it
 /// may be installing a snapshot.
-const AT_LEAST: usize = 300;
+const RESEND_ALLOWANCE: usize = 300;
 
 /// What arrived at the members since the faults have ended.
 #[derive(Debug)]
 pub struct Repetition {
-    calm: bool,
-    followers: Vec<Arrived>,
+    in_liveness: bool,
+    followers: Vec<Arrivals>,
 }
 
 /// What arrived at one member from the leader of one term.
 #[derive(Clone, Debug, Default)]
-struct Arrived {
+struct Arrivals {
     term: u64,
     indexes: BTreeSet<u64>,
     /// How many entries arrived again.
-    again: usize,
+    resent: usize,
 }
 
 impl Repetition {
     /// Nothing has arrived at these members.
     pub fn new(members: usize) -> Self {
-        Self { calm: false, followers: vec![Arrived::default(); members] }
+        Self { in_liveness: false, followers: vec![Arrivals::default(); members] }
     }
 
     /// The faults have ended.
-    pub const fn calm(&mut self) {
-        self.calm = true;
+    pub const fn end_faults(&mut self) {
+        self.in_liveness = true;
     }
 
     /// A member starts, and has lost what was not durable.
-    pub fn started(&mut self, node: usize) {
-        self.followers[node] = Arrived::default();
+    pub fn on_start(&mut self, node: usize) {
+        self.followers[node] = Arrivals::default();
     }
 
     /// The disk of a member has space again. Until then it could keep nothing.
-    pub fn has_space(&mut self, node: usize) {
-        self.followers[node] = Arrived::default();
+    pub fn on_disk_recovered(&mut self, node: usize) {
+        self.followers[node] = Arrivals::default();
     }
 
     /// A message reaches a member.
-    pub fn delivered(&mut self, node: usize, message: &Message) {
+    pub fn on_deliver(&mut self, node: usize, message: &Message) {
         let Body::Append { entries, .. } = &message.body else { return };
-        if !self.calm {
+        if !self.in_liveness {
             return;
         }
-        let arrived = &mut self.followers[node];
-        if arrived.term != message.term {
-            *arrived = Arrived { term: message.term, ..Arrived::default() };
+        let arrivals = &mut self.followers[node];
+        if arrivals.term != message.term {
+            *arrivals = Arrivals { term: message.term, ..Arrivals::default() };
         }
         for entry in entries {
-            arrived.again += usize::from(!arrived.indexes.insert(entry.index));
+            arrivals.resent += usize::from(!arrivals.indexes.insert(entry.index));
         }
     }
 
@@ -75,13 +75,13 @@ impl Repetition {
     ///
     /// # Errors
     /// Far more entries reached this one again than can have been necessary.
-    pub fn settled(&self, node: usize) -> Result<(), Violation> {
-        let Arrived { indexes, again, .. } = &self.followers[node];
+    pub fn on_converged(&self, node: usize) -> Result<(), Violation> {
+        let Arrivals { indexes, resent, .. } = &self.followers[node];
         let first = indexes.len();
-        if *again <= first * FOR_EACH + AT_LEAST {
+        if *resent <= first * MAX_RESENDS_PER_ENTRY + RESEND_ALLOWANCE {
             return Ok(());
         }
-        let detail = format!("{again} entries arrived again, and {first} for the first time");
+        let detail = format!("{resent} entries arrived again, and {first} for the first time");
         Err(Violation::safety(NAME, node, detail))
     }
 }
@@ -101,21 +101,21 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_that_repeats_itself_without_end_is_noticed() {
+    fn excessive_resends_are_detected_after_faults_end() {
         let mut repetition = Repetition::new(2);
-        (0..10).for_each(|_| repetition.delivered(1, &append(1)));
-        assert_eq!(repetition.settled(1), Ok(()), "there were faults");
-        repetition.calm();
-        (0..7).for_each(|_| repetition.delivered(1, &append(1)));
-        assert_eq!(repetition.settled(1), Ok(()));
-        repetition.delivered(1, &append(1));
-        assert!(repetition.settled(1).is_err());
-        assert_eq!(repetition.settled(0), Ok(()));
-        repetition.delivered(1, &append(2));
-        assert_eq!(repetition.settled(1), Ok(()), "another leader begins anew");
-        (0..9).for_each(|_| repetition.delivered(1, &append(2)));
-        assert!(repetition.settled(1).is_err());
-        repetition.has_space(1);
-        assert_eq!(repetition.settled(1), Ok(()), "it could keep nothing");
+        (0..10).for_each(|_| repetition.on_deliver(1, &append(1)));
+        assert_eq!(repetition.on_converged(1), Ok(()), "there were faults");
+        repetition.end_faults();
+        (0..7).for_each(|_| repetition.on_deliver(1, &append(1)));
+        assert_eq!(repetition.on_converged(1), Ok(()));
+        repetition.on_deliver(1, &append(1));
+        assert!(repetition.on_converged(1).is_err());
+        assert_eq!(repetition.on_converged(0), Ok(()));
+        repetition.on_deliver(1, &append(2));
+        assert_eq!(repetition.on_converged(1), Ok(()), "another leader begins anew");
+        (0..9).for_each(|_| repetition.on_deliver(1, &append(2)));
+        assert!(repetition.on_converged(1).is_err());
+        repetition.on_disk_recovered(1);
+        assert_eq!(repetition.on_converged(1), Ok(()), "it could keep nothing");
     }
 }

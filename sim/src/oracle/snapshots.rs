@@ -17,7 +17,7 @@ const NAME: &str = "snapshots";
 ///
 /// # Errors
 /// If its term or its membership is not that of the log.
-pub(super) fn saved(
+pub(super) fn on_save(
     node: usize,
     last: LogId,
     files: &FileSystem,
@@ -41,27 +41,27 @@ pub(super) fn saved(
 ///
 /// # Errors
 /// If its term or its membership is not that of the log.
-pub(super) fn sent(node: usize, snapshot: &Snapshot, ledger: &Ledger) -> Result<(), Violation> {
+pub(super) fn on_send(node: usize, snapshot: &Snapshot, ledger: &Ledger) -> Result<(), Violation> {
     compare(node, "sends", snapshot, ledger)
 }
 
-fn compare(node: usize, does: &str, sent: &Snapshot, ledger: &Ledger) -> Result<(), Violation> {
-    let LogId { term, index } = sent.last;
-    let wrong = |detail| Err(Violation::safety(NAME, node, detail).at(index));
+fn compare(node: usize, verb: &str, snapshot: &Snapshot, ledger: &Ledger) -> Result<(), Violation> {
+    let LogId { term, index } = snapshot.last;
+    let fail = |detail| Err(Violation::safety(NAME, node, detail).at(index));
     if let Some(entry) = ledger.get(index).filter(|entry| entry.term != term) {
-        return wrong(format!(
-            "{does} a snapshot that ends with an entry of term {term}, but the log has one of term \
+        return fail(format!(
+            "{verb} a snapshot that ends with an entry of term {term}, but the log has one of term \
              {} there",
             entry.term
         ));
     }
     let conf = Configuration {
-        voters: sent.conf.voters.iter().copied().collect(),
-        learners: sent.conf.learners.iter().copied().collect(),
+        voters: snapshot.conf.voters.iter().copied().collect(),
+        learners: snapshot.conf.learners.iter().copied().collect(),
     };
     match ledger.configurations().at(index) {
-        Some(right) if *right != conf => wrong(format!(
-            "{does} a snapshot with the membership {conf:?}, but by the log it is {right:?}"
+        Some(expected) if *expected != conf => fail(format!(
+            "{verb} a snapshot with the membership {conf:?}, but by the log it is {expected:?}"
         )),
         _ => Ok(()),
     }
@@ -69,32 +69,32 @@ fn compare(node: usize, does: &str, sent: &Snapshot, ledger: &Ledger) -> Result<
 
 #[cfg(test)]
 mod tests {
-    use quorate_core::base::id::{ClusterId, MemberId, Owner};
-    use quorate_core::entry::conf_change::{ConfChange, ConfChangeKind};
+    use quorate_core::base::id::{ClusterId, LogOwner, MemberId};
     use quorate_core::raft::{ConfState, EntryKind};
+    use quorate_core::state::entry::conf_change::{ConfChange, ConfChangeKind};
 
-    use super::super::double::Double;
+    use super::super::fake::FakeNode;
     use super::*;
 
     /// Three entries of the terms 1, 1 and 2. Each adds the member of its index.
     fn ledger() -> Ledger {
-        let (mut ledger, mut member) = (Ledger::new(1), Double::default());
+        let (mut ledger, mut member) = (Ledger::new(1), FakeNode::default());
         for (term, id) in [(1, 1), (1, 2), (2, 3)] {
             let (kind, context) = (ConfChangeKind::AddNode, bytes::Bytes::new());
             let change = ConfChange { id, kind, node: MemberId(id), context };
             member.push(term, EntryKind::ConfChange, change.encode());
         }
-        assert_eq!(ledger.applied(0, LogId { term: 2, index: 3 }, &member), Ok(()));
+        assert_eq!(ledger.on_apply(0, LogId { term: 2, index: 3 }, &member), Ok(()));
         ledger
     }
 
     /// Whether a snapshot may end with this entry and have this many voters.
-    fn fits(term: u64, index: u64, voters: u64) -> bool {
+    fn is_valid(term: u64, index: u64, voters: u64) -> bool {
         let voters = (1..=voters).map(MemberId).collect();
         let conf = ConfState { voters, learners: Vec::new() };
         let last = LogId { term, index };
         let snapshot = Snapshot { last, conf, data: bytes::Bytes::new() };
-        let owner = Owner { member: MemberId(1), cluster: ClusterId(1) };
+        let owner = LogOwner { member: MemberId(1), cluster: ClusterId(1) };
         let mut files = FileSystem::default();
         files.make_dir(snap::DIR);
         let path = format!("{}/{term:016x}-{index:016x}.snap", snap::DIR);
@@ -102,16 +102,16 @@ mod tests {
         files.write(file, 0, snap::encode(owner, &snapshot)).expect("there is space");
         assert!(files.peek(&path).is_some());
         let ledger = ledger();
-        let verdicts = (saved(0, last, &files, &ledger), sent(0, &snapshot, &ledger));
+        let verdicts = (on_save(0, last, &files, &ledger), on_send(0, &snapshot, &ledger));
         assert_eq!(verdicts.0.is_ok(), verdicts.1.is_ok(), "{verdicts:?}");
         verdicts.0.is_ok()
     }
 
     #[test]
-    fn a_snapshot_with_another_term_or_membership_than_its_index_is_found() {
-        assert!(fits(1, 2, 2) && fits(2, 3, 3));
-        assert!(!fits(2, 2, 2), "the term of a later entry");
-        assert!(!fits(1, 2, 3), "the membership of a later entry");
-        assert!(!fits(2, 3, 2), "the membership of an earlier entry");
+    fn snapshot_with_wrong_term_or_membership_is_detected() {
+        assert!(is_valid(1, 2, 2) && is_valid(2, 3, 3));
+        assert!(!is_valid(2, 2, 2), "the term of a later entry");
+        assert!(!is_valid(1, 2, 3), "the membership of a later entry");
+        assert!(!is_valid(2, 3, 2), "the membership of an earlier entry");
     }
 }

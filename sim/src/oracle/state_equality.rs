@@ -8,32 +8,32 @@
 
 use std::collections::BTreeMap;
 
-use quorate_core::store::{Difference, Image};
+use quorate_core::state::v2::store::{StoreDiff, StoreImage};
 
 use super::Violation;
 use crate::machine::Machine;
 
 const NAME: &str = "state_equality";
-const SAMPLE: u64 = 256;
+const SAMPLE_INTERVAL: u64 = 256;
 
 /// The least number of entries between two dumps of a member that are compared.
-const APART: u64 = 32;
+const MIN_SNAPSHOT_GAP: u64 = 32;
 
 /// The state after each index, as the first member to get there had it.
 #[derive(Debug)]
 pub struct StateEquality {
     store_indexes: BTreeMap<u64, u64>,
-    states: BTreeMap<u64, State>,
+    states: BTreeMap<u64, StoreSample>,
     store_index: Vec<u64>,
     /// Where each member was last compared; `None` at its start.
     compared: Vec<Option<u64>>,
 }
 
 #[derive(Debug)]
-struct State {
+struct StoreSample {
     node: usize,
     digest: u64,
-    image: Image,
+    image: StoreImage,
 }
 
 impl StateEquality {
@@ -43,7 +43,7 @@ impl StateEquality {
         Self { store_indexes, states, store_index: vec![0; members], compared }
     }
 
-    pub(super) fn started(&mut self, node: usize) {
+    pub(super) fn on_start(&mut self, node: usize) {
         self.store_index[node] = 0;
         self.compared[node] = None;
     }
@@ -53,7 +53,7 @@ impl StateEquality {
     /// # Errors
     /// If its state differs from that of another member at this index, or its store index went
     /// back.
-    pub fn applied<M: Machine>(
+    pub fn on_apply<M: Machine>(
         &mut self,
         node: usize,
         index: u64,
@@ -70,25 +70,25 @@ impl StateEquality {
             let detail = format!("the store index is {store_index} here and {known} elsewhere");
             return Err(Violation::safety(NAME, node, detail).at(index));
         }
-        let due = index.is_multiple_of(SAMPLE)
+        let due = index.is_multiple_of(SAMPLE_INTERVAL)
             || self.compared[node].is_none()
             || self.states.contains_key(&index);
         // A member may have applied more by now, in the same turn.
-        let is_here = || machine.standing().is_some_and(|now| now.applied == index);
-        if due && is_here() { self.compare(node, index, machine) } else { Ok(()) }
+        let is_at_index = || machine.raft_status().is_some_and(|raft| raft.applied == index);
+        if due && is_at_index() { self.compare(node, index, machine) } else { Ok(()) }
     }
 
     /// A member at this index begins to dump its store for a snapshot.
     ///
     /// # Errors
     /// If its state differs from that of another member at this index.
-    pub fn dumps<M: Machine>(
+    pub fn on_snapshot<M: Machine>(
         &mut self,
         node: usize,
         index: u64,
         machine: &M,
     ) -> Result<(), Violation> {
-        if self.compared[node].is_some_and(|last| index < last + APART) {
+        if self.compared[node].is_some_and(|last| index < last + MIN_SNAPSHOT_GAP) {
             return Ok(());
         }
         self.compare(node, index, machine)
@@ -98,7 +98,7 @@ impl StateEquality {
     ///
     /// # Errors
     /// If its state differs from that of another member at this index.
-    pub fn installed<M: Machine>(
+    pub fn on_install<M: Machine>(
         &mut self,
         node: usize,
         index: u64,
@@ -111,7 +111,7 @@ impl StateEquality {
     ///
     /// # Errors
     /// If its state differs from that of another member at this index.
-    pub fn settled<M: Machine>(
+    pub fn on_converged<M: Machine>(
         &mut self,
         node: usize,
         index: u64,
@@ -129,13 +129,13 @@ impl StateEquality {
         let Some(image) = machine.image() else { return Ok(()) };
         self.compared[node] = Some(index);
         let digest = image.digest();
-        let first = || State { node, digest, image: image.clone() };
+        let first = || StoreSample { node, digest, image: image.clone() };
         let known = self.states.entry(index).or_insert_with(first);
         if known.digest == digest {
             return Ok(());
         }
         let detail = match image.difference(&known.image) {
-            Some(Difference { what, one, other }) => {
+            Some(StoreDiff { what, one, other }) => {
                 format!("{what} is {one} here, and {other} at node {}", known.node)
             }
             None => format!("the digest of the store is not that of node {}", known.node),
@@ -147,29 +147,29 @@ impl StateEquality {
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
-    use quorate_core::store::{Command, Verb};
+    use quorate_core::state::v2::store::{Command, Verb};
 
     use super::*;
-    use crate::oracle::double::Double;
+    use crate::oracle::fake::FakeNode;
 
-    fn member(value: &'static str) -> Double {
-        let mut member = Double::default();
+    fn member(value: &'static str) -> FakeNode {
+        let mut member = FakeNode::default();
         let value = Bytes::from_static(value.as_bytes());
         member.apply(&Command { value, ..Command::new(Verb::Put, "/1/a") });
         member
     }
 
     #[test]
-    fn the_first_key_that_differs_is_named_with_both_values() {
+    fn violation_names_first_differing_key_and_both_values() {
         let mut states = StateEquality::new(3);
-        assert_eq!(states.settled(0, 7, &member("x")), Ok(()));
-        assert_eq!(states.settled(1, 7, &member("x")), Ok(()));
-        let violation = states.settled(2, 7, &member("y")).expect_err("it differs");
+        assert_eq!(states.on_converged(0, 7, &member("x")), Ok(()));
+        assert_eq!(states.on_converged(1, 7, &member("x")), Ok(()));
+        let violation = states.on_converged(2, 7, &member("y")).expect_err("it differs");
         let written = "(created at index 1, modified at 1, never expires)";
-        let words = format!(
+        let expected = format!(
             "state_equality at node 2, index 7: /1/a is \"y\" {written} here, and \"x\" {written} at \
              node 0"
         );
-        assert_eq!(violation.to_string(), words);
+        assert_eq!(violation.to_string(), expected);
     }
 }

@@ -14,26 +14,26 @@ const NAME: &str = "swapped_directories";
 /// Which member belongs to which host.
 #[derive(Debug)]
 pub(super) struct SwappedDirectories {
-    hosts: Vec<Host>,
+    hosts: Vec<HostRecord>,
     /// The hosts that have each other's directory.
     pair: Option<(usize, usize)>,
 }
 
 #[derive(Clone, Debug, Default)]
-struct Host {
+struct HostRecord {
     /// The member that belongs there.
-    home: Option<MemberId>,
+    assigned: Option<MemberId>,
     /// Whether the process has shown that it takes part.
-    goes_on: bool,
+    is_active: bool,
 }
 
 impl SwappedDirectories {
     pub(super) fn new(members: usize) -> Self {
-        Self { hosts: vec![Host::default(); members], pair: None }
+        Self { hosts: vec![HostRecord::default(); members], pair: None }
     }
 
     /// The directories of two members are swapped, or each has its own again.
-    pub(super) const fn swapped(&mut self, a: usize, b: usize) {
+    pub(super) const fn on_swap(&mut self, a: usize, b: usize) {
         self.pair = match self.pair {
             None => Some((a, b)),
             Some(_) => None,
@@ -45,19 +45,19 @@ impl SwappedDirectories {
     }
 
     /// A member starts.
-    pub(super) fn started(&mut self, node: usize) {
-        self.hosts[node].goes_on = false;
+    pub(super) fn on_start(&mut self, node: usize) {
+        self.hosts[node].is_active = false;
     }
 
     /// The member on a host, and all that was its, is gone.
-    pub(super) fn vacated(&mut self, node: usize) {
-        self.hosts[node] = Host::default();
+    pub(super) fn on_vacate(&mut self, node: usize) {
+        self.hosts[node] = HostRecord::default();
     }
 
     /// A process has decided which member it is.
-    pub(super) fn decided(&mut self, node: usize, member: MemberId) {
+    pub(super) fn on_boot(&mut self, node: usize, member: MemberId) {
         if !self.is_swapped(node) {
-            self.hosts[node].home = Some(member);
+            self.hosts[node].assigned = Some(member);
         }
     }
 
@@ -65,18 +65,18 @@ impl SwappedDirectories {
     ///
     /// # Errors
     /// If it takes part although it can know that the directory is another member's.
-    pub(super) fn shown(&mut self, node: usize, view: &View) -> Result<(), Violation> {
+    pub(super) fn on_publish(&mut self, node: usize, view: &View) -> Result<(), Violation> {
         let host = &mut self.hosts[node];
-        if !view.formed || std::mem::replace(&mut host.goes_on, true) {
+        if !view.formed || std::mem::replace(&mut host.is_active, true) {
             return Ok(());
         }
-        let (Some(home), Some(own)) = (host.home, view.member) else { return Ok(()) };
+        let (Some(assigned), Some(own_id)) = (host.assigned, view.member) else { return Ok(()) };
         let member = |id| view.cluster.members.get(&id);
         let is_published = |id| member(id).is_some_and(|member| !member.client_urls.is_empty());
-        if home == own || !is_published(home) || !is_published(own) {
+        if assigned == own_id || !is_published(assigned) || !is_published(own_id) {
             return Ok(());
         }
-        let detail = format!("member {home} keeps running as {own}");
+        let detail = format!("member {assigned} keeps running as {own_id}");
         Err(Violation::safety(NAME, node, detail))
     }
 }
@@ -93,12 +93,12 @@ mod tests {
 
     /// The first view of node 0 on the other's directory. `published` says which of the two members
     /// have published themselves there.
-    fn shows(published: [bool; 2]) -> (SwappedDirectories, View) {
+    fn after_swap(published: [bool; 2]) -> (SwappedDirectories, View) {
         let mut swapped = SwappedDirectories::new(2);
-        (0..2).for_each(|node| swapped.decided(node, IDS[node]));
-        swapped.swapped(0, 1);
-        swapped.started(0);
-        swapped.decided(0, IDS[1]);
+        (0..2).for_each(|node| swapped.on_boot(node, IDS[node]));
+        swapped.on_swap(0, 1);
+        swapped.on_start(0);
+        swapped.on_boot(0, IDS[1]);
         let members = published.iter().zip(IDS).map(|(published, id)| {
             let client_urls = published.then(|| format!("http://{id}:2379")).into_iter().collect();
             let (name, peer_urls) = Default::default();
@@ -109,10 +109,10 @@ mod tests {
     }
 
     #[test]
-    fn one_that_goes_on_as_another_is_found() {
+    fn running_on_another_members_directory_is_detected() {
         let verdict = |published| {
-            let (mut swapped, view) = shows(published);
-            swapped.shown(0, &view)
+            let (mut swapped, view) = after_swap(published);
+            swapped.on_publish(0, &view)
         };
         assert!(verdict([true, true]).is_err());
         assert_eq!(verdict([true, false]), Ok(()), "it can't know whose directory this is");
@@ -120,11 +120,11 @@ mod tests {
     }
 
     #[test]
-    fn one_that_has_its_own_again_may_go_on() {
-        let (mut swapped, view) = shows([true, true]);
-        swapped.swapped(0, 1);
-        swapped.started(0);
-        swapped.decided(0, IDS[0]);
-        assert_eq!(swapped.shown(0, &View { member: Some(IDS[0]), ..view }), Ok(()));
+    fn member_may_run_after_swapping_back() {
+        let (mut swapped, view) = after_swap([true, true]);
+        swapped.on_swap(0, 1);
+        swapped.on_start(0);
+        swapped.on_boot(0, IDS[0]);
+        assert_eq!(swapped.on_publish(0, &View { member: Some(IDS[0]), ..view }), Ok(()));
     }
 }

@@ -14,7 +14,7 @@ const NAME: &str = "one_token";
 ///
 /// # Errors
 /// If these are not the `first` to register. `first` is empty until all have registered.
-pub(super) fn formed(
+pub(super) fn check_formed(
     node: usize,
     listed: &BTreeSet<MemberId>,
     first: &BTreeSet<MemberId>,
@@ -30,15 +30,15 @@ pub(super) fn formed(
 ///
 /// # Errors
 /// If it is one of the `first` to register, or not all have registered yet.
-pub(super) fn full(
+pub(super) fn check_full(
     node: usize,
-    own: MemberId,
+    own_id: MemberId,
     first: &BTreeSet<MemberId>,
 ) -> Result<(), Violation> {
-    if !first.is_empty() && !first.contains(&own) {
+    if !first.is_empty() && !first.contains(&own_id) {
         return Ok(());
     }
-    let detail = format!("{own} gives up, but the first to register were {first:?}");
+    let detail = format!("{own_id} gives up, but the first to register were {first:?}");
     Err(Violation::safety(NAME, node, detail))
 }
 
@@ -51,15 +51,15 @@ mod tests {
     }
 
     #[test]
-    fn only_the_first_to_register_are_the_cluster() {
+    fn cluster_must_consist_of_the_first_registrations() {
         let first = set(&[1, 2]);
-        assert!(formed(0, &set(&[2, 1]), &first).is_ok());
+        assert!(check_formed(0, &set(&[2, 1]), &first).is_ok());
         for listed in [&[1][..], &[1, 3], &[1, 2, 3], &[]] {
-            assert!(formed(0, &set(listed), &first).is_err(), "{listed:?}");
+            assert!(check_formed(0, &set(listed), &first).is_err(), "{listed:?}");
         }
-        assert!(formed(0, &set(&[1]), &set(&[])).is_err(), "not all have registered");
-        assert!(full(0, MemberId(3), &first).is_ok());
-        assert!(full(0, MemberId(1), &first).is_err());
-        assert!(full(0, MemberId(3), &set(&[])).is_err());
+        assert!(check_formed(0, &set(&[1]), &set(&[])).is_err(), "not all have registered");
+        assert!(check_full(0, MemberId(3), &first).is_ok());
+        assert!(check_full(0, MemberId(1), &first).is_err());
+        assert!(check_full(0, MemberId(3), &set(&[])).is_err());
     }
 }

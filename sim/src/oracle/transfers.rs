@@ -11,7 +11,7 @@ const NAME: &str = "transfers";
 
 /// How often a transfer may fail for the same damage. The leader may have replaced its offer, or be about
 /// to exit.
-const FAILURES_MAX: u32 = 3;
+const MAX_FAILURES: u32 = 3;
 
 /// What the followers were offered, and how they failed.
 #[derive(Debug, Default)]
@@ -19,26 +19,26 @@ pub(super) struct Transfers {
     /// The highest term in which a snapshot has reached each member.
     offered_in: BTreeMap<usize, u64>,
     /// The last failure of each member for a damaged file, and how often it came.
-    damage: BTreeMap<usize, (Failure, u32)>,
+    failures: BTreeMap<usize, (TransferFailure, u32)>,
 }
 
 #[derive(Debug, PartialEq, Eq)]
-struct Failure {
+struct TransferFailure {
     cause: String,
     term: u64,
     /// How often the simulator had damaged data by then.
-    damages: u64,
+    corruptions: u64,
 }
 
 impl Transfers {
     /// A snapshot of a term has reached a member.
-    pub(super) fn offered(&mut self, node: usize, term: u64) {
+    pub(super) fn on_offer(&mut self, node: usize, term: u64) {
         let highest = self.offered_in.entry(node).or_default();
         *highest = term.max(*highest);
     }
 
     /// A member in `term` requests a chunk.
-    pub(super) fn fetches(&self, node: usize, term: u64) -> Result<(), Violation> {
+    pub(super) fn on_fetch(&self, node: usize, term: u64) -> Result<(), Violation> {
         match self.offered_in.get(&node) {
             Some(offered) if *offered >= term => Ok(()),
             _ => {
@@ -49,24 +49,25 @@ impl Transfers {
         }
     }
 
-    /// A member in `term` reports on its download. The simulator has damaged data `damages` times.
-    pub(super) fn reported(
+    /// A member in `term` reports on its download. The simulator has damaged data `corruptions` times.
+    pub(super) fn on_status(
         &mut self,
         node: usize,
         status: &TransferStatus,
         term: u64,
-        damages: u64,
+        corruptions: u64,
     ) -> Result<(), Violation> {
-        let is_damage = |cause: &String| cause.contains("checksum") || cause.contains("damaged");
-        let Some(cause) = status.failure.clone().filter(is_damage) else { return Ok(()) };
-        let failure = Failure { cause, term, damages };
-        let before = self.damage.remove(&node).filter(|(last, _)| *last == failure);
+        let is_corruption =
+            |cause: &String| cause.contains("checksum") || cause.contains("damaged");
+        let Some(cause) = status.failure.clone().filter(is_corruption) else { return Ok(()) };
+        let failure = TransferFailure { cause, term, corruptions };
+        let before = self.failures.remove(&node).filter(|(last, _)| *last == failure);
         let times = before.map_or(1, |(_, times)| times + 1);
-        if times > FAILURES_MAX {
+        if times > MAX_FAILURES {
             let detail = format!("fails for the same damage {times} times: {}", failure.cause);
             return Err(Violation::safety(NAME, node, detail));
         }
-        self.damage.insert(node, (failure, times));
+        self.failures.insert(node, (failure, times));
         Ok(())
     }
 }

@@ -14,7 +14,7 @@
 use std::collections::BTreeMap;
 
 use quorate_core::raft::{Entry, EntryKind};
-use quorate_core::store::{Action, Command, Event, Verb};
+use quorate_core::state::v2::store::{Action, Command, StoreEvent, Verb};
 
 use super::{Kind, Violation};
 use crate::machine::Machine;
@@ -27,37 +27,37 @@ const SLEW_PPM: u64 = 1000;
 
 /// Identifies a time to live: path and expiry. The index of the write does not: a directory keeps
 /// its index when its time to live changes.
-type Life = (String, i64);
+type TtlKey = (String, i64);
 
 /// The keys with a time to live.
 #[derive(Debug)]
-pub struct Ttl {
+pub struct TtlOracle {
     /// How far monotonic clocks may drift, in parts per million.
     drift_ppm: u64,
     /// The leader of each term.
     leaders: BTreeMap<u64, usize>,
     /// What each member knows of the time in the log.
-    known: Vec<Known>,
+    clocks: Vec<ClockState>,
     /// The last time at which a leader took over that had not followed the leaders' times before.
     /// All later leaders go on from the time that it wrote.
-    resumed: u64,
-    written: BTreeMap<Life, Written>,
-    ended: BTreeMap<Life, Ended>,
+    resumed_at: u64,
+    writes: BTreeMap<TtlKey, TtlWrite>,
+    expired: BTreeMap<TtlKey, Expiration>,
 }
 
 /// What a member knows of the clock that counts times to live.
 #[derive(Clone, Copy, Debug)]
-enum Known {
+enum ClockState {
     /// It has followed the leaders' times since then.
-    Since(u64),
+    SyncedAt(u64),
     /// It has applied no leader's time since its start. Entries count after this index, at first the
     /// end of its log at the start, if that is known yet.
-    NotYet(Option<u64>),
+    Unsynced(Option<u64>),
 }
 
 /// An answered write.
 #[derive(Clone, Copy, Debug)]
-struct Written {
+struct TtlWrite {
     /// When the client asked.
     called: u64,
     ttl_s: u64,
@@ -65,56 +65,59 @@ struct Written {
 
 /// An expiry, as the first member applied it.
 #[derive(Clone, Copy, Debug)]
-struct Ended {
+struct Expiration {
     at: u64,
     /// Since when the leader that ended the key has followed the leaders' times in the log.
-    fresh: u64,
+    synced_at: u64,
 }
 
-impl Ttl {
+impl TtlOracle {
     pub(super) fn new(members: usize) -> Self {
         Self {
             drift_ppm: 0,
             leaders: BTreeMap::new(),
-            known: vec![Known::Since(0); members],
-            resumed: 0,
-            written: BTreeMap::new(),
-            ended: BTreeMap::new(),
+            clocks: vec![ClockState::SyncedAt(0); members],
+            resumed_at: 0,
+            writes: BTreeMap::new(),
+            expired: BTreeMap::new(),
         }
     }
 
     /// Sets how far monotonic clocks may drift, in parts per million.
-    pub(super) const fn clocks_drift(&mut self, ppm: u64) {
+    pub(super) const fn set_drift(&mut self, ppm: u64) {
         self.drift_ppm = ppm;
     }
 
     /// A member started, or installed a snapshot.
-    pub(super) fn begins(&mut self, node: usize) {
-        self.known[node] = Known::NotYet(None);
+    pub(super) fn on_start(&mut self, node: usize) {
+        self.clocks[node] = ClockState::Unsynced(None);
     }
 
     /// A member applied the entries up to `last`.
-    pub(super) fn applied<M: Machine>(&mut self, node: usize, now: u64, last: u64, machine: &M) {
-        let Known::NotYet(began) = self.known[node] else { return };
+    pub(super) fn on_apply<M: Machine>(&mut self, node: usize, now: u64, last: u64, machine: &M) {
+        let ClockState::Unsynced(start) = self.clocks[node] else { return };
         // What it applies first was in its log at the start.
-        let began = began.unwrap_or_else(|| machine.last().index);
-        let mut entries = (began + 1..=last).filter_map(|index| machine.entry(index));
-        let heard = entries.any(|entry| sweep(entry).is_some());
-        self.known[node] =
-            if heard { Known::Since(now) } else { Known::NotYet(Some(began.max(last))) };
+        let start = start.unwrap_or_else(|| machine.last().index);
+        let mut entries = (start + 1..=last).filter_map(|index| machine.entry(index));
+        let synced = entries.any(|entry| sync_time(entry).is_some());
+        self.clocks[node] = if synced {
+            ClockState::SyncedAt(now)
+        } else {
+            ClockState::Unsynced(Some(start.max(last)))
+        };
     }
 
     /// A member became the leader.
-    pub(super) fn leads(&mut self, node: usize, term: u64, now: u64) {
+    pub(super) fn on_elected(&mut self, node: usize, term: u64, now: u64) {
         self.leaders.entry(term).or_insert(node);
-        self.resumed = self.resumed.max(self.followed_since(node, now));
+        self.resumed_at = self.resumed_at.max(self.synced_since(node, now));
     }
 
     /// Since when a member has followed the leaders' times.
-    fn followed_since(&self, node: usize, now: u64) -> u64 {
-        match self.known[node] {
-            Known::Since(since) => since,
-            Known::NotYet(_) => now,
+    fn synced_since(&self, node: usize, now: u64) -> u64 {
+        match self.clocks[node] {
+            ClockState::SyncedAt(since) => since,
+            ClockState::Unsynced(_) => now,
         }
     }
 
@@ -124,30 +127,30 @@ impl Ttl {
     /// # Errors
     /// If the key has an expiry although none was asked for, or none although one was. Or if the
     /// key has already expired, before its time.
-    pub(super) fn written(
+    pub(super) fn on_write(
         &mut self,
         node: usize,
         ttl_s: Option<u64>,
         called: u64,
-        event: &Event,
+        event: &StoreEvent,
     ) -> Result<(), Violation> {
         let (ttl_s, expiry) = match (ttl_s, event.node.expiration) {
             (None, None) => return Ok(()),
             (Some(ttl_s), Some(expiry)) => (ttl_s, expiry),
-            (asked, expiry) => {
+            (requested, expiry) => {
                 let detail = format!(
-                    "{} was written with the time to live {asked:?}, and got the expiry {expiry:?}",
+                    "{} was written with the time to live {requested:?}, and got the expiry {expiry:?}",
                     event.node.path
                 );
                 return Err(violation(node, event.index, detail));
             }
         };
-        let life = (event.node.path.clone(), expiry);
-        let written = Written { called, ttl_s };
-        let ended = self.ended.get(&life).copied();
-        self.written.insert(life, written);
-        match ended {
-            Some(ended) => self.judge(node, event.index, written, ended),
+        let key = (event.node.path.clone(), expiry);
+        let write = TtlWrite { called, ttl_s };
+        let expiration = self.expired.get(&key).copied();
+        self.writes.insert(key, write);
+        match expiration {
+            Some(expiration) => self.check(node, event.index, write, expiration),
             None => Ok(()),
         }
     }
@@ -157,7 +160,7 @@ impl Ttl {
     ///
     /// # Errors
     /// If something expired without a SYNC among the entries, or before its time.
-    pub(super) fn expired<M: Machine>(
+    pub(super) fn on_expire<M: Machine>(
         &mut self,
         node: usize,
         now: u64,
@@ -170,11 +173,11 @@ impl Ttl {
             return Ok(());
         }
         let entries = (from.max(machine.base().index) + 1..=last).filter_map(|i| machine.entry(i));
-        let sweeps: Vec<(u64, i64)> = entries.filter_map(sweep).collect();
+        let sweeps: Vec<(u64, i64)> = entries.filter_map(sync_time).collect();
         let swept = sweeps.iter().map(|(_, time)| *time).max();
         let leaders = sweeps.iter().filter_map(|(term, _)| self.leaders.get(term));
-        let fresh = leaders.map(|leader| self.followed_since(*leader, now)).max().unwrap_or(now);
-        let fresh = fresh.max(self.resumed);
+        let synced_at = leaders.map(|leader| self.synced_since(*leader, now)).max().unwrap_or(now);
+        let synced_at = synced_at.max(self.resumed_at);
         let history = machine.history();
         let events = (first..=reached).filter_map(|index| history?.event(index));
         for event in events.filter(|event| event.action == Action::Expire) {
@@ -186,25 +189,25 @@ impl Ttl {
                 );
                 return Err(violation(node, event.index, detail));
             };
-            let life = (path.clone(), expiry);
-            let written = self.written.get(&life).copied();
-            let ended = *self.ended.entry(life).or_insert(Ended { at: now, fresh });
-            if let Some(written) = written {
-                self.judge(node, event.index, written, ended)?;
+            let key = (path.clone(), expiry);
+            let write = self.writes.get(&key).copied();
+            let expiration = *self.expired.entry(key).or_insert(Expiration { at: now, synced_at });
+            if let Some(write) = write {
+                self.check(node, event.index, write, expiration)?;
             }
         }
         Ok(())
     }
 
-    fn judge(
+    fn check(
         &self,
         node: usize,
         index: u64,
-        Written { called, ttl_s }: Written,
-        Ended { at, fresh }: Ended,
+        TtlWrite { called, ttl_s }: TtlWrite,
+        Expiration { at, synced_at }: Expiration,
     ) -> Result<(), Violation> {
-        let wrong = ttl_s * SECOND / 1_000_000 * (self.drift_ppm + SLEW_PPM);
-        if fresh > called || at + wrong >= called + ttl_s * SECOND {
+        let tolerance = ttl_s * SECOND / 1_000_000 * (self.drift_ppm + SLEW_PPM);
+        if synced_at > called || at + tolerance >= called + ttl_s * SECOND {
             return Ok(());
         }
         let detail = format!(
@@ -215,7 +218,7 @@ impl Ttl {
 }
 
 /// The term and time of a SYNC entry.
-fn sweep(entry: &Entry) -> Option<(u64, i64)> {
+fn sync_time(entry: &Entry) -> Option<(u64, i64)> {
     if entry.kind != EntryKind::Normal || entry.data.is_empty() {
         return None;
     }

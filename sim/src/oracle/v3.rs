@@ -11,53 +11,53 @@ mod watches;
 
 use quorate_core::base::id::{CallId, ClientId};
 use quorate_core::interface::{Response, View};
-use quorate_core::keyspace::Image;
-use quorate_core::messages::kv::{RangeRequest, RangeResponse};
-use quorate_core::messages::watch::{WatchCreateRequest, WatchResponse};
+use quorate_core::proto::kv::{RangeRequest, RangeResponse};
+use quorate_core::proto::watch::{WatchCreateRequest, WatchResponse};
+use quorate_core::state::v3::keyspace::KeyspaceImage;
 
 use super::Violation;
 use crate::machine::Machine;
-use crate::workload::v3::{Asked, Outcome};
+use crate::workload::v3::{Outcome, V3Op};
 
 /// The oracles of the v3 API in one run.
 #[derive(Debug)]
-pub struct Keyspaces {
-    changes: changes::Changes,
+pub struct V3Oracles {
+    changes: changes::Revisions,
     equality: keyspace_equality::KeyspaceEquality,
-    leases: leases::Leases,
+    leases: leases::LeaseOracle,
     expiry: lease_expiry::LeaseExpiry,
     renewals: renewals::Renewals,
-    watches: watches::Watches,
+    watches: watches::V3WatchOracle,
 }
 
-impl Keyspaces {
+impl V3Oracles {
     pub(super) fn new(members: usize) -> Self {
         Self {
-            changes: changes::Changes::new(members),
+            changes: changes::Revisions::new(members),
             equality: keyspace_equality::KeyspaceEquality::new(members),
-            leases: leases::Leases::default(),
+            leases: leases::LeaseOracle::default(),
             expiry: lease_expiry::LeaseExpiry::default(),
             renewals: renewals::Renewals::new(members),
-            watches: watches::Watches::default(),
+            watches: watches::V3WatchOracle::default(),
         }
     }
 
     /// Sets how far monotonic clocks may drift, in parts per million.
-    pub(super) const fn clocks_drift(&mut self, ppm: u64) {
-        self.leases.clocks_drift(ppm);
+    pub(super) const fn set_drift(&mut self, ppm: u64) {
+        self.leases.set_drift(ppm);
     }
 
     /// Sets the election timeout, in nanoseconds.
-    pub(super) const fn election_timeout_is(&mut self, nanos: u64) {
-        self.expiry.election_timeout_is(nanos);
-        self.renewals.election_timeout_is(nanos);
+    pub(super) const fn set_election_timeout(&mut self, nanos: u64) {
+        self.expiry.set_election_timeout(nanos);
+        self.renewals.set_election_timeout(nanos);
     }
 
     /// A member applied the entries up to `index`, at the true time `now`.
     ///
     /// # Errors
     /// The promise that is broken.
-    pub(super) fn applied<M: Machine>(
+    pub(super) fn on_apply<M: Machine>(
         &mut self,
         node: usize,
         index: u64,
@@ -65,15 +65,15 @@ impl Keyspaces {
         machine: &M,
     ) -> Result<(), Violation> {
         let Some(keys) = machine.keys() else { return Ok(()) };
-        self.changes.applied(node, keys)?;
+        self.changes.on_apply(node, keys)?;
         // A member may have applied more by now, in the same turn.
-        if machine.standing().is_some_and(|now| now.applied == index) {
-            self.leases.applied(index, now, keys)?;
-            self.equality.applied(node, index, keys)?;
+        if machine.raft_status().is_some_and(|raft| raft.applied == index) {
+            self.leases.on_apply(index, now, keys)?;
+            self.equality.on_apply(node, index, keys)?;
         }
         let last = machine.last();
-        if machine.standing().is_some_and(|it| it.leads && it.applied == last.index) {
-            self.expiry.leader_works(last.term, now, keys)?;
+        if machine.raft_status().is_some_and(|raft| raft.is_leader && raft.applied == last.index) {
+            self.expiry.on_leader_idle(last.term, now, keys)?;
         }
         Ok(())
     }
@@ -82,7 +82,7 @@ impl Keyspaces {
     ///
     /// # Errors
     /// The promise that is broken.
-    pub(super) fn settled<M: Machine>(
+    pub(super) fn on_converged<M: Machine>(
         &mut self,
         node: usize,
         index: u64,
@@ -92,68 +92,68 @@ impl Keyspaces {
     }
 
     /// A member starts.
-    pub(super) fn started(&mut self, node: usize) {
-        self.equality.started(node);
-        self.renewals.started(node);
+    pub(super) fn on_start(&mut self, node: usize) {
+        self.equality.on_start(node);
+        self.renewals.on_start(node);
     }
 
     /// A member publishes a view.
     ///
     /// # Errors
     /// The promise that is broken.
-    pub(super) fn published(
+    pub(super) fn on_publish(
         &mut self,
         node: usize,
         view: &View,
         now: u64,
     ) -> Result<(), Violation> {
-        self.renewals.published(node, view, now)
+        self.renewals.on_publish(node, view, now)
     }
 
     /// A client's renewal of a lease reaches a member.
-    pub fn renewal_arrived(&mut self, node: usize, id: ClientId, lease: i64, now: u64) {
-        self.renewals.arrived(node, id, lease, now);
+    pub fn on_renewal(&mut self, node: usize, id: ClientId, lease: i64, now: u64) {
+        self.renewals.on_renewal(node, id, lease, now);
     }
 
     /// A member forwards a renewal in `term`.
-    pub fn renewal_forwarded(&mut self, node: usize, lease: i64, call: CallId, term: u64) {
-        self.renewals.forwarded(node, lease, call, term);
+    pub fn on_renewal_forward(&mut self, node: usize, lease: i64, call: CallId, term: u64) {
+        self.renewals.on_forward(node, lease, call, term);
     }
 
     /// A member's call to another server has ended.
-    pub(super) fn call_ended(&mut self, node: usize, call: CallId) {
-        self.renewals.call_ended(node, call);
+    pub(super) fn on_call_end(&mut self, node: usize, call: CallId) {
+        self.renewals.on_call_end(node, call);
     }
 
     /// A member responds to a client, which may be gone.
     ///
     /// # Errors
     /// The promise that is broken.
-    pub fn responded(
+    pub fn on_reply(
         &mut self,
         node: usize,
         id: ClientId,
         response: &Response,
         now: u64,
     ) -> Result<(), Violation> {
-        self.renewals.responded(node, id, response, now)
+        self.renewals.on_reply(node, id, response, now)
     }
 
     /// The directories of two members are swapped.
-    pub(super) fn swapped(&mut self, a: usize, b: usize) {
-        self.changes.swapped(a, b);
+    pub(super) fn on_swap(&mut self, a: usize, b: usize) {
+        self.changes.on_swap(a, b);
     }
 
     /// A host's member and its data are gone.
-    pub(super) fn vacated(&mut self, node: usize) {
-        self.changes.vacated(node);
-        self.equality.started(node);
+    pub(super) fn on_vacate(&mut self, node: usize) {
+        self.changes.on_vacate(node);
+        self.equality.on_start(node);
     }
 
     /// A client sends a request.
-    pub fn asked(&mut self, asked: &Asked) {
-        self.leases.asked(asked);
-        self.expiry.asked(asked);
+    pub fn on_request(&mut self, op: &V3Op) {
+        self.leases.on_request(op);
+        self.expiry.on_request(op);
     }
 
     /// A member answers a request that went through the log. `revision` is that of the keyspace
@@ -161,67 +161,72 @@ impl Keyspaces {
     ///
     /// # Errors
     /// The promise that is broken.
-    pub fn written(&mut self, node: usize, revision: i64, wrote: bool) -> Result<(), Violation> {
-        self.changes.written(node, revision, wrote)
+    pub fn on_write(&mut self, node: usize, revision: i64, wrote: bool) -> Result<(), Violation> {
+        self.changes.on_write(node, revision, wrote)
     }
 
     /// A client got the answer to a request that it made at `called`.
     ///
     /// # Errors
     /// The promise that is broken.
-    pub fn answered(
+    pub fn on_response(
         &mut self,
-        asked: &Asked,
+        op: &V3Op,
         called: u64,
         now: u64,
         outcome: &Outcome,
     ) -> Result<(), Violation> {
-        self.expiry.answered(asked, now, outcome);
-        self.leases.answered(asked, called, now, outcome)
+        self.expiry.on_response(op, now, outcome);
+        self.leases.on_response(op, called, now, outcome)
     }
 
     /// A member shows keys from a view at `revision`.
     ///
     /// # Errors
     /// The promise that is broken.
-    pub fn shown(
+    pub fn on_read(
         &mut self,
         node: usize,
         request: &RangeRequest,
         response: &RangeResponse,
         revision: i64,
     ) -> Result<(), Violation> {
-        self.changes.shown(node, request, response, revision)
+        self.changes.on_read(node, request, response, revision)
     }
 
     /// A watcher begins a watch at a member that shows `image`.
-    pub fn watch_began(&mut self, watcher: usize, request: &WatchCreateRequest, image: &Image) {
-        self.watches.began(watcher, request, image);
+    pub fn on_watch_begin(
+        &mut self,
+        watcher: usize,
+        request: &WatchCreateRequest,
+        image: &KeyspaceImage,
+    ) {
+        self.watches.on_begin(watcher, request, image);
     }
 
     /// A watcher gets a message.
     ///
     /// # Errors
     /// The promise that is broken.
-    pub fn watch_told(
+    pub fn on_watch_event(
         &mut self,
         watcher: usize,
         message: &WatchResponse,
-        image: &Image,
+        image: &KeyspaceImage,
     ) -> Result<(), Violation> {
-        self.watches.told(watcher, message, image, &self.changes)
+        self.watches.on_event(watcher, message, image, &self.changes)
     }
 
     /// There is nothing more to tell a watcher at a member that shows `revision`.
     ///
     /// # Errors
     /// The promise that is broken.
-    pub fn watch_complete(&mut self, watcher: usize, revision: i64) -> Result<(), Violation> {
-        self.watches.complete(watcher, revision, &self.changes)
+    pub fn on_watch_synced(&mut self, watcher: usize, revision: i64) -> Result<(), Violation> {
+        self.watches.on_synced(watcher, revision, &self.changes)
     }
 
     /// Describes a lease that should have ended long ago, in a cluster at rest.
-    pub fn overdue(keys: &Image) -> Option<String> {
+    pub fn overdue(keys: &KeyspaceImage) -> Option<String> {
         leases::overdue(keys)
     }
 

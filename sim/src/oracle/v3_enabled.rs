@@ -1,7 +1,7 @@
 //! The first leader of a new cluster enables the v3 API, whichever members it has heard.
 
 use super::Violation;
-use super::configurations::Configurations;
+use super::configurations::ConfigHistory;
 use crate::machine::Machine;
 
 const NAME: &str = "v3_enabled";
@@ -11,20 +11,24 @@ const NAME: &str = "v3_enabled";
 /// # Errors
 /// It has written the cluster's nonce, and applied later entries and all of its log, but none of
 /// them enables the API.
-pub(super) fn had_turn<M: Machine>(
+pub(super) fn on_turn<M: Machine>(
     node: usize,
     machine: &M,
-    known: &Configurations,
+    configs: &ConfigHistory,
 ) -> Result<(), Violation> {
     /// More entries than a cluster writes at its start, while the nonce is not yet applied.
-    const LATER: u64 = 30;
-    let (Some(nonce), Some(now)) = (known.founded_without_v3(), machine.standing()) else {
+    const GRACE_ENTRIES: u64 = 30;
+    let (Some(nonce), Some(raft)) = (configs.nonce_without_v3(), machine.raft_status()) else {
         return Ok(());
     };
-    let is_idle = now.applied == machine.last().index && known.at(now.applied).is_some();
-    if now.leads && now.term == nonce.term && is_idle && now.applied > nonce.index + LATER {
+    let is_idle = raft.applied == machine.last().index && configs.at(raft.applied).is_some();
+    if raft.is_leader
+        && raft.term == nonce.term
+        && is_idle
+        && raft.applied > nonce.index + GRACE_ENTRIES
+    {
         let detail = format!("leads a new cluster since index {}, without v3", nonce.index);
-        return Err(Violation::safety(NAME, node, detail).at(now.applied));
+        return Err(Violation::safety(NAME, node, detail).at(raft.applied));
     }
     Ok(())
 }

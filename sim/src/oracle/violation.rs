@@ -35,7 +35,7 @@ impl Violation {
     }
 
     /// A broken promise of safety that concerns the cluster as a whole.
-    pub const fn anywhere(oracle: &'static str, detail: String) -> Self {
+    pub const fn global(oracle: &'static str, detail: String) -> Self {
         Self { kind: Kind::Safety, oracle, node: None, index: None, detail }
     }
 

@@ -1,15 +1,15 @@
-use super::{Calm, Crash, Fault, Moment, Plan, Planned};
-use crate::chance::{Chance, Stream};
+use super::{Crash, Fault, LivenessPlan, Moment, Plan, TimedFault};
 use crate::options::Options;
+use crate::rng::{RngStream, SimRng};
 
 fn draw(seed: u64) -> (Options, Plan) {
     let options = Options::draw(seed);
-    let plan = Plan::draw(&options, &mut Chance::new(seed, Stream::Faults));
+    let plan = Plan::draw(&options, &mut SimRng::new(seed, RngStream::Faults));
     (options, plan)
 }
 
 #[test]
-fn faults_come_by_time_and_only_in_the_safety_phase() {
+fn faults_are_sorted_and_within_the_safety_phase() {
     for seed in 0..200 {
         let (options, plan) = draw(seed);
         let times: Vec<u64> = plan.faults.iter().map(|planned| planned.at_us).collect();
@@ -21,18 +21,19 @@ fn faults_come_by_time_and_only_in_the_safety_phase() {
 }
 
 #[test]
-fn a_fault_recurs_with_its_mean_and_not_at_all_without_one() {
+fn fault_recurs_at_its_mean_interval_unless_zero() {
     let mut options = Options { members: 3, safety_ms: 1_000_000, ..Options::default() };
-    let count =
-        |options: &Options| Plan::draw(options, &mut Chance::new(1, Stream::Faults)).faults.len();
+    let count = |options: &Options| {
+        Plan::draw(options, &mut SimRng::new(1, RngStream::Faults)).faults.len()
+    };
     assert_eq!(count(&options), 0);
     options.jump_mean_ms = 1000;
     assert!((900..1100).contains(&count(&options)), "{}", count(&options));
 }
 
 #[test]
-fn a_plan_has_one_plain_line_for_each_fault() {
-    let planned = Planned {
+fn plan_round_trips_as_flat_json() {
+    let planned = TimedFault {
         at_us: 5,
         fault: Fault::Crash { host: 2, by: Crash::Power, moment: Moment::NextSync, down_us: 7 },
     };
@@ -48,7 +49,7 @@ fn a_plan_has_one_plain_line_for_each_fault() {
 }
 
 #[test]
-fn cuts_concern_only_hosts_that_exist() {
+fn cuts_ignore_nonexistent_hosts() {
     let side = Fault::Partition { side: vec![0, 4], length_us: 1 };
     assert_eq!(side.directions(3), [(0, 1), (0, 2), (1, 0), (2, 0)]);
     let directions = Fault::OneWay { directions: vec![(1, 0), (3, 0)], length_us: 1 };
@@ -57,13 +58,13 @@ fn cuts_concern_only_hosts_that_exist() {
 }
 
 #[test]
-fn the_healthy_are_a_quorum_whatever_became_of_the_plan() {
-    let calm = Calm { order: vec![4, 0, 3, 1, 2], healthy: 3, down: Vec::new() };
+fn healthy_hosts_form_a_quorum_for_any_cluster_size() {
+    let calm = LivenessPlan { order: vec![4, 0, 3, 1, 2], healthy: 3, down: Vec::new() };
     let all = |_| false;
     assert_eq!(calm.quorum(5, all), [0, 3, 4]);
     assert_eq!(calm.quorum(3, all), [0, 1, 2]);
     assert_eq!(calm.quorum(1, all), [0]);
     assert_eq!(calm.quorum(7, all).len(), 4);
-    assert_eq!(Calm::default().quorum(3, all), [0, 1]);
+    assert_eq!(LivenessPlan::default().quorum(3, all), [0, 1]);
     assert_eq!(calm.quorum(5, |host| host == 0), [1, 3, 4]);
 }

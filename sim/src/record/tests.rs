@@ -3,8 +3,8 @@ use quorate_core::raft::{Body, Message};
 
 use super::*;
 
-fn recorded(who: Who, what: What) -> Recorded {
-    Recorded { time: 12_034_887_120, who, what }
+fn entry(actor: Actor, event: Traced) -> TraceEntry {
+    TraceEntry { time: 12_034_887_120, actor, event }
 }
 
 fn message() -> Box<Message> {
@@ -15,36 +15,36 @@ fn message() -> Box<Message> {
 
 #[test]
 fn lines_have_four_columns() {
-    let send = recorded(Who::Node(1), What::Send { to: Some(0), message: message() });
+    let send = entry(Actor::Node(1), Traced::Send { to: Some(0), message: message() });
     assert_eq!(
-        Line(&send).to_string(),
+        TraceLine(&send).to_string(),
         " 12.034887120 n1    send     to n0 term 3 append after 7 of term 2 up to 7, commit 5"
     );
     let sent = 12_000_001_000;
-    let receive = recorded(Who::Node(0), What::Receive { from: 1, sent, message: message() });
+    let receive = entry(Actor::Node(0), Traced::Receive { from: 1, sent, message: message() });
     assert_eq!(
-        Line(&receive).to_string(),
+        TraceLine(&receive).to_string(),
         " 12.034887120 n0    receive  from n1 sent 12.000001 term 3 append after 7 of term 2 up to \
          7, commit 5"
     );
-    let calm = recorded(Who::World, What::Calm(vec![0, 2]));
-    assert_eq!(Line(&calm).to_string(), " 12.034887120       calm     healthy: [0, 2]");
+    let calm = entry(Actor::World, Traced::Calm(vec![0, 2]));
+    assert_eq!(TraceLine(&calm).to_string(), " 12.034887120       calm     healthy: [0, 2]");
 }
 
 #[test]
-fn nothing_is_made_unless_it_is_recorded() {
+fn disabled_recorder_builds_no_events() {
     let off = Recorder::new(false);
-    off.add(1, Who::World, || unreachable!("nobody asked for a recording"));
+    off.record(1, Actor::World, || unreachable!("nobody asked for a recording"));
     assert_eq!(off.take(), []);
     let on = Recorder::new(true);
     let copy = on.clone();
-    copy.add(1, Who::Node(0), || What::Pause);
-    assert_eq!(on.take(), [Recorded { time: 1, who: Who::Node(0), what: What::Pause }]);
+    copy.record(1, Actor::Node(0), || Traced::Pause);
+    assert_eq!(on.take(), [TraceEntry { time: 1, actor: Actor::Node(0), event: Traced::Pause }]);
     assert_eq!(copy.take(), []);
 }
 
 #[test]
-fn what_prints_a_lot_is_cut_at_a_character() {
+fn brief_truncates_at_a_character_boundary() {
     let text = brief(&"ä".repeat(400));
     assert!(text.ends_with('…') && text.len() <= 303, "{text}");
     assert_eq!(brief(&1), "1");

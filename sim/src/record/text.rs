@@ -2,35 +2,35 @@
 //!
 //! | event | details |
 //! |---|---|
-//! | `start` `halt` `end` | a process starts; exits with a reason; is gone |
+//! | `start` `halt` `status` | a process starts; exits with a reason; is gone |
 //! | `pause` `resume` | a process is paused; goes on |
 //! | `send` `receive` `lost` | a message leaves its sender; reaches its receiver; never will |
 //! | `input` `timer` | any other input of the node; the deadline that has come |
 //! | `disk` `output` | a disk operation that the node requests; any other output |
 //! | `note` | a note of the node: elections, commits, snapshots, trouble |
-//! | `ask` `answer` | a request; its outcome: `done`, `failed`, `refused`, `unknown` |
+//! | `ask` `response` | a request; its outcome: `done`, `failed`, `refused`, `unknown` |
 //! | `fault` `calm` | a fault of the plan begins; the liveness phase begins |
 
 use std::fmt;
 
-use quorate_core::timeline::{message_kind, message_words};
+use quorate_core::tools::timeline::{describe_message, message_kind};
 
-use super::{End, Recorded, What, Who};
+use super::{Actor, OpStatus, TraceEntry, Traced};
 
 /// A line of the event log.
 #[derive(Clone, Copy, Debug)]
-pub struct Line<'a>(pub &'a Recorded);
+pub struct TraceLine<'a>(pub &'a TraceEntry);
 
-impl fmt::Display for Line<'_> {
+impl fmt::Display for TraceLine<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Recorded { time, who, what } = self.0;
+        let TraceEntry { time, actor, event } = self.0;
         let (seconds, nanos) = (time / 1_000_000_000, time % 1_000_000_000);
-        let who = who.to_string();
-        write!(f, "{seconds:>3}.{nanos:09} {who:<5} {:<8} {what}", what.name())
+        let actor = actor.to_string();
+        write!(f, "{seconds:>3}.{nanos:09} {actor:<5} {:<8} {event}", event.name())
     }
 }
 
-impl fmt::Display for Who {
+impl fmt::Display for Actor {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::World => Ok(()),
@@ -40,13 +40,13 @@ impl fmt::Display for Who {
     }
 }
 
-impl What {
+impl Traced {
     /// The word in the third column.
     pub const fn name(&self) -> &'static str {
         match self {
             Self::Start(_) => "start",
             Self::Halt(_) => "halt",
-            Self::End(_) => "end",
+            Self::OpStatus(_) => "end",
             Self::Pause => "pause",
             Self::Resume => "resume",
             Self::Timer(_) => "timer",
@@ -66,40 +66,40 @@ impl What {
 }
 
 /// The fourth column.
-impl fmt::Display for What {
+impl fmt::Display for Traced {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Start(number) => write!(f, "process {number}"),
             Self::Pause | Self::Resume => Ok(()),
-            Self::End(words) => f.write_str(words),
-            Self::Timer(words)
-            | Self::Input(words)
-            | Self::Disk(words)
-            | Self::Output(words)
-            | Self::Halt(words) => f.write_str(words),
+            Self::OpStatus(text) => f.write_str(text),
+            Self::Timer(text)
+            | Self::Input(text)
+            | Self::Disk(text)
+            | Self::Output(text)
+            | Self::Halt(text) => f.write_str(text),
             Self::Note(note) => write!(f, "{note:?}"),
             Self::Send { to, message } => match to {
-                Some(to) => write!(f, "to n{to} {}", message_words(message)),
-                None => write!(f, "to unknown member {} {}", message.to, message_words(message)),
+                Some(to) => write!(f, "to n{to} {}", describe_message(message)),
+                None => write!(f, "to unknown member {} {}", message.to, describe_message(message)),
             },
             Self::Receive { from, sent, message } => {
                 let us = (sent / 1000) % 1_000_000;
                 let sent = sent / 1_000_000_000;
-                write!(f, "from n{from} sent {sent}.{us:06} {}", message_words(message))
+                write!(f, "from n{from} sent {sent}.{us:06} {}", describe_message(message))
             }
             Self::Lost { to, message, .. } => {
                 let (kind, term) = (message_kind(&message.body), message.term);
                 write!(f, "to n{to} {kind} of term {term}")
             }
             Self::Ask { host, request, .. } => write!(f, "n{host} {request}"),
-            Self::Answer { end, answer } => write!(f, "{end} {answer}"),
+            Self::Answer { status, response } => write!(f, "{status} {response}"),
             Self::Fault(fault) => write!(f, "{fault}"),
             Self::Calm(healthy) => write!(f, "healthy: {healthy:?}"),
         }
     }
 }
 
-impl fmt::Display for End {
+impl fmt::Display for OpStatus {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Done => "done",

@@ -39,28 +39,28 @@ pub struct Batch {
 /// Finished runs that no batch has yet. Threads finish out of order, so a run may have to wait for
 /// the runs before it.
 #[derive(Debug)]
-pub struct Finished {
+pub struct FinishedRuns {
     origin: Origin,
     /// The first seed that is neither in a batch nor known to be skipped.
     next: u64,
-    ended: BTreeMap<u64, Ended>,
+    runs: BTreeMap<u64, RunSummary>,
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Ended {
+struct RunSummary {
     simulated_ms: u64,
     violation: bool,
 }
 
-impl Finished {
+impl FinishedRuns {
     /// Starts without finished runs. The first seed will be `first`.
     pub const fn new(origin: Origin, first: u64) -> Self {
-        Self { origin, next: first, ended: BTreeMap::new() }
+        Self { origin, next: first, runs: BTreeMap::new() }
     }
 
     /// Adds a finished run.
     pub fn add(&mut self, seed: u64, simulated_ms: u64, violation: bool) {
-        self.ended.insert(seed, Ended { simulated_ms, violation });
+        self.runs.insert(seed, RunSummary { simulated_ms, violation });
     }
 
     /// The finished runs from the last batch up to the first seed that is still running.
@@ -73,10 +73,10 @@ impl Finished {
             violations: Vec::new(),
             wall_ms,
         };
-        while let Some(ended) = self.ended.remove(&self.next) {
+        while let Some(run) = self.runs.remove(&self.next) {
             batch.seeds += 1;
-            batch.simulated_ms += ended.simulated_ms;
-            batch.violations.extend(ended.violation.then_some(self.next));
+            batch.simulated_ms += run.simulated_ms;
+            batch.violations.extend(run.violation.then_some(self.next));
             self.next += 1;
         }
         (batch.seeds > 0).then_some(batch)
@@ -88,7 +88,7 @@ impl Finished {
         let mut batches = Vec::new();
         loop {
             batches.extend(self.take(std::mem::take(&mut wall_ms)));
-            match self.ended.first_key_value() {
+            match self.runs.first_key_value() {
                 Some((seed, _)) => self.next = *seed,
                 None => return batches,
             }

@@ -10,7 +10,7 @@ const MONTH_MS: u128 = 30 * 24 * 3600 * 1000;
 
 /// The totals of one world.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct WorldSum {
+pub struct WorldTotals {
     /// Runs of distinct seeds.
     pub distinct: u64,
     /// Runs of seeds that an earlier line already has.
@@ -31,9 +31,9 @@ pub struct WorldSum {
 
 /// The totals of each world.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Sum(pub BTreeMap<String, WorldSum>);
+pub struct Totals(pub BTreeMap<String, WorldTotals>);
 
-impl Sum {
+impl Totals {
     /// Adds a batch. Seeds that an earlier batch already has do not count again. For that, each
     /// seed of a batch is assumed to have the same simulated time.
     pub fn add(&mut self, batch: &Batch) {
@@ -54,11 +54,11 @@ impl Sum {
         let mark = if batch.origin.dirty { " with local changes" } else { "" };
         sum.commits.insert(format!("{commit}{mark}"));
         sum.overlaps.extend(overlaps.iter().map(|(from, to)| (*from, to - 1)));
-        sum.cover(batch.first, end);
+        sum.mark_covered(batch.first, end);
     }
 }
 
-impl WorldSum {
+impl WorldTotals {
     /// The parts of `from..to` that are already covered.
     fn overlaps(&self, from: u64, to: u64) -> Vec<(u64, u64)> {
         let below = self.ranges.range(..to);
@@ -67,7 +67,7 @@ impl WorldSum {
     }
 
     /// Marks `from..to` as covered, and merges it with the ranges that it touches.
-    fn cover(&mut self, mut from: u64, mut to: u64) {
+    fn mark_covered(&mut self, mut from: u64, mut to: u64) {
         let touched = self.ranges.range(..=to).filter(|(_, end)| **end >= from);
         let touched: Vec<(u64, u64)> = touched.map(|(a, b)| (*a, *b)).collect();
         for (begin, end) in touched {
@@ -83,15 +83,15 @@ impl WorldSum {
     }
 }
 
-impl fmt::Display for Sum {
+impl fmt::Display for Totals {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut months = 0;
         for (world, sum) in &self.0 {
-            let own = sum.centimonths();
-            months += own;
+            let centi = sum.centimonths();
+            months += centi;
             let rate = sum.simulated_ms / sum.wall_ms.max(1);
             writeln!(f, "{world}: {} runs of distinct seeds", sum.distinct)?;
-            writeln!(f, "  simulated    {}.{:02} months of a cluster", own / 100, own % 100)?;
+            writeln!(f, "  simulated    {}.{:02} months of a cluster", centi / 100, centi % 100)?;
             writeln!(f, "  real time    {} s, {rate} simulated s/s", sum.wall_ms / 1000)?;
             let seeds: Vec<String> = sum.violations.iter().map(u64::to_string).collect();
             let seeds = if seeds.is_empty() { "none".to_owned() } else { seeds.join(" ") };

@@ -12,59 +12,59 @@ fn batch(world: &str, first: u64, seeds: u64) -> Batch {
 }
 
 #[test]
-fn successive_runs_continue_behind_each_other() {
+fn next_seed_continues_after_earlier_batches() {
     let directory = tempfile::tempdir().expect("a directory");
     let path = directory.path().join("results");
-    let mut results = Results::open(&path).expect("a new file");
+    let mut results = ResultsFile::open(&path).expect("a new file");
     assert_eq!(results.next_seed("lockstep").expect("a seed"), 0);
     results.append(batch("lockstep", 0, 100)).expect("written");
     results.append(batch("world", 0, 3)).expect("written");
     assert_eq!(results.next_seed("lockstep").expect("a seed"), 100);
     drop(results);
-    let mut results = Results::open(&path).expect("the same file");
+    let mut results = ResultsFile::open(&path).expect("the same file");
     assert_eq!(results.next_seed("lockstep").expect("a seed"), 100);
     assert_eq!(results.next_seed("world").expect("a seed"), 3);
     results.append(batch("lockstep", u64::MAX - 1, 1)).expect("written");
-    assert!(matches!(results.next_seed("lockstep"), Err(Error::Exhausted(_))));
-    let (batches, damaged) = Results::read(&path).expect("readable");
+    assert!(matches!(results.next_seed("lockstep"), Err(ResultsError::Exhausted(_))));
+    let (batches, warnings) = ResultsFile::read(&path).expect("readable");
     let all = [batch("lockstep", 0, 100), batch("world", 0, 3), batch("lockstep", u64::MAX - 1, 1)];
     assert_eq!(batches, all);
-    assert!(damaged.is_empty());
+    assert!(warnings.is_empty());
 }
 
 #[test]
-fn a_line_that_was_cut_short_is_left_out_and_told() {
+fn truncated_line_is_skipped_with_a_warning() {
     let directory = tempfile::tempdir().expect("a directory");
     let path = directory.path().join("results");
-    let mut results = Results::open(&path).expect("a new file");
+    let mut results = ResultsFile::open(&path).expect("a new file");
     results.append(batch("lockstep", 0, 100)).expect("written");
     results.append(batch("lockstep", 100, 100)).expect("written");
     drop(results);
     let text = fs::read_to_string(&path).expect("text");
     fs::write(&path, &text[..text.len() - 10]).expect("written");
-    let mut results = Results::open(&path).expect("the same file");
-    assert_eq!(results.damaged().len(), 1);
+    let mut results = ResultsFile::open(&path).expect("the same file");
+    assert_eq!(results.warnings().len(), 1);
     assert_eq!(results.next_seed("lockstep").expect("a seed"), 100);
     results.append(batch("lockstep", 100, 50)).expect("written");
-    let (batches, damaged) = Results::read(&path).expect("readable");
+    let (batches, warnings) = ResultsFile::read(&path).expect("readable");
     assert_eq!(batches, [batch("lockstep", 0, 100), batch("lockstep", 100, 50)]);
-    assert!(damaged[0].contains("line 2 is ignored"), "{damaged:?}");
+    assert!(warnings[0].contains("line 2 is ignored"), "{warnings:?}");
 }
 
 #[test]
-fn two_runs_cannot_append_to_one_file() {
+fn second_writer_is_locked_out() {
     let directory = tempfile::tempdir().expect("a directory");
     let path = directory.path().join("results");
-    let first = Results::open(&path).expect("a new file");
-    assert!(matches!(Results::open(&path), Err(Error::InUse(_))));
-    assert!(Results::read(&path).is_ok());
+    let first = ResultsFile::open(&path).expect("a new file");
+    assert!(matches!(ResultsFile::open(&path), Err(ResultsError::InUse(_))));
+    assert!(ResultsFile::read(&path).is_ok());
     drop(first);
-    Results::open(&path).expect("nobody has it");
+    ResultsFile::open(&path).expect("nobody has it");
 }
 
 #[test]
-fn runs_are_written_down_without_gaps() {
-    let mut finished = Finished::new(origin("lockstep"), 10);
+fn batches_contain_only_consecutive_seeds() {
+    let mut finished = FinishedRuns::new(origin("lockstep"), 10);
     finished.add(11, 5, false);
     assert_eq!(finished.take(1), None);
     finished.add(10, 7, true);
@@ -81,8 +81,8 @@ fn runs_are_written_down_without_gaps() {
 }
 
 #[test]
-fn seeds_that_ran_twice_count_once_and_are_told() {
-    let mut sum = Sum::default();
+fn repeated_seeds_count_once_and_are_reported() {
+    let mut sum = Totals::default();
     for (first, seeds) in [(0, 100), (200, 100), (50, 200), (300, 10), (60, 10)] {
         sum.add(&batch("lockstep", first, seeds));
     }
@@ -96,8 +96,8 @@ fn seeds_that_ran_twice_count_once_and_are_told() {
 }
 
 #[test]
-fn a_month_has_thirty_days() {
-    let mut sum = Sum::default();
+fn month_counts_as_thirty_days() {
+    let mut sum = Totals::default();
     let mut batch = batch("lockstep", 0, 10);
     batch.simulated_ms = 45 * 24 * 3600 * 1000;
     sum.add(&batch);

@@ -1,15 +1,15 @@
 //! The steps of the search, in order: those that remove most come first.
 
-use super::Shrinking;
+use super::Shrinker;
 use crate::options::Options;
 use crate::plan::Fault;
 
 /// Faults shorter than this stay as they are.
-const SHORT_US: u64 = 100_000;
+const MIN_LENGTH_US: u64 = 100_000;
 
 /// Options with their simpler values, the simplest first. The options that only the drawing of the
 /// plan uses are not here.
-const SIMPLER: &[(&str, &[u64])] = &[
+const SIMPLER_VALUES: &[(&str, &[u64])] = &[
     ("extra", &[0]),
     ("real_service", &[0]),
     ("discovery", &[0]),
@@ -39,11 +39,11 @@ const SIMPLER: &[(&str, &[u64])] = &[
     ("skew_ms", &[0]),
 ];
 
-impl Shrinking<'_> {
+impl Shrinker<'_> {
     /// Tries every step once. Returns whether any of them helped.
     pub(super) fn round(&mut self) -> bool {
         let before = self.best.clone();
-        self.end_sooner();
+        self.truncate_after_failure();
         self.fewer_members();
         self.fewer_faults();
         self.fewer_options();
@@ -52,21 +52,21 @@ impl Shrinking<'_> {
     }
 
     /// Removes everything after the broken promise.
-    fn end_sooner(&mut self) {
+    fn truncate_after_failure(&mut self) {
         let safety_us = self.best.options.safety_ms * 1000;
-        let last = self.broken_us.min(safety_us);
-        self.change("no faults after the broken promise", |s| {
+        let last = self.failure_us.min(safety_us);
+        self.try_change("no faults after the broken promise", |s| {
             s.plan.faults.retain(|planned| planned.at_us <= last);
         });
-        if self.broken_us < safety_us {
-            let ms = self.broken_us / 1000 + 1;
-            self.change(&format!("safety phase of {ms} ms"), |s| s.options.safety_ms = ms);
+        if self.failure_us < safety_us {
+            let ms = self.failure_us / 1000 + 1;
+            self.try_change(&format!("safety phase of {ms} ms"), |s| s.options.safety_ms = ms);
             return;
         }
         // The promise is broken in the liveness phase, or at its end.
-        for share in [8, 4, 2] {
-            let ms = safety_us / 1000 / share;
-            let cut = self.change(&format!("safety phase of {ms} ms"), |s| {
+        for divisor in [8, 4, 2] {
+            let ms = safety_us / 1000 / divisor;
+            let cut = self.try_change(&format!("safety phase of {ms} ms"), |s| {
                 s.options.safety_ms = ms;
                 s.plan.faults.retain(|planned| planned.at_us <= ms * 1000);
             });
@@ -79,7 +79,7 @@ impl Shrinking<'_> {
     fn fewer_members(&mut self) {
         for members in [1, 3, 5] {
             if members < self.best.options.members {
-                let fewer = self.change(&format!("{members} members"), |s| {
+                let fewer = self.try_change(&format!("{members} members"), |s| {
                     s.options.members = members;
                 });
                 if fewer {
@@ -96,8 +96,8 @@ impl Shrinking<'_> {
             let mut at = 0;
             while at < self.best.plan.faults.len() {
                 let end = (at + chunk).min(self.best.plan.faults.len());
-                let words = if chunk == 1 { "one fault less" } else { "fewer faults" };
-                if !self.change(words, |s| drop(s.plan.faults.drain(at..end))) {
+                let step = if chunk == 1 { "one fault less" } else { "fewer faults" };
+                if !self.try_change(step, |s| drop(s.plan.faults.drain(at..end))) {
                     at = end;
                 }
             }
@@ -107,26 +107,26 @@ impl Shrinking<'_> {
 
     fn fewer_options(&mut self) {
         // These options only serve to draw the plan, and the plan is already there.
-        self.change("no mean times", |s| {
+        self.try_change("no mean times", |s| {
             for (name, _) in Options::default().values().filter(|(name, _)| is_mean(name)) {
                 set(&mut s.options, name, 0);
             }
         });
         for (name, value) in self.best.options.clone().values() {
             if name.ends_with("_ppm") && value > 0 {
-                self.change(&format!("{name}=0"), |s| set(&mut s.options, name, 0));
+                self.try_change(&format!("{name}=0"), |s| set(&mut s.options, name, 0));
             }
         }
-        self.change("in_order=1", |s| s.options.in_order = 1);
-        for (name, choices) in SIMPLER {
-            let now = self.best.options.values().find(|(n, _)| n == name).map_or(0, |(_, v)| v);
-            for value in choices.iter().take_while(|value| **value != now) {
+        self.try_change("in_order=1", |s| s.options.in_order = 1);
+        for (name, choices) in SIMPLER_VALUES {
+            let current = self.best.options.values().find(|(n, _)| n == name).map_or(0, |(_, v)| v);
+            for value in choices.iter().take_while(|value| **value != current) {
                 let mut candidate = self.best.clone();
                 set(&mut candidate.options, name, *value);
                 // Without a client that writes, no write can be acknowledged, and the run would
                 // fail for that reason.
                 if writers(&candidate.options) > 0
-                    && self.attempt(&format!("{name}={value}"), &candidate)
+                    && self.try_candidate(&format!("{name}={value}"), &candidate)
                 {
                     break;
                 }
@@ -137,7 +137,7 @@ impl Shrinking<'_> {
     /// Halves the lengths of faults.
     fn shorter_faults(&mut self) {
         for at in 0..self.best.plan.faults.len() {
-            self.change("one fault half as long", |s| halve(&mut s.plan.faults[at].fault));
+            self.try_change("one fault half as long", |s| halve(&mut s.plan.faults[at].fault));
         }
     }
 }
@@ -154,7 +154,7 @@ fn is_mean(name: &str) -> bool {
 
 fn halve(fault: &mut Fault) {
     let half = |us: &mut u64| {
-        if *us > SHORT_US {
+        if *us > MIN_LENGTH_US {
             *us /= 2;
         }
     };

@@ -7,15 +7,15 @@ use crate::stats::Stats;
 /// A run that breaks the promise `right` if it has at least three members and a client of
 /// registers, and its plan pauses host 1 and later stops it. Without both faults, it breaks the
 /// promise `wrong`.
-fn run(scenario: &Scenario) -> Report {
+fn fake_run(scenario: &Scenario) -> Report {
     let faults = &scenario.plan.faults;
     let at = |is: &dyn Fn(&Fault) -> bool| faults.iter().position(|p| is(&p.fault));
     let pause = at(&|fault| matches!(fault, Fault::Pause { host: 1, .. }));
     let stop = faults.iter().rposition(|p| matches!(p.fault, Fault::Stop { host: 1, .. }));
-    let broken = stop.filter(|stop| pause.is_some_and(|pause| pause < *stop));
-    let there = scenario.options.members >= 3 && scenario.options.registers > 0;
-    let violation = match (broken, pause) {
-        (Some(stop), _) if there => {
+    let trigger = stop.filter(|stop| pause.is_some_and(|pause| pause < *stop));
+    let applies = scenario.options.members >= 3 && scenario.options.registers > 0;
+    let violation = match (trigger, pause) {
+        (Some(stop), _) if applies => {
             let violation = Violation::safety("right", 1, "of interest".to_owned());
             Some((faults[stop].at_us * 1000, violation))
         }
@@ -32,20 +32,21 @@ fn failing() -> Scenario {
 
 /// The first seed that fails with its options after a change.
 fn failing_with(change: impl Fn(Options) -> Options) -> Scenario {
-    let broken = |seed: &u64| {
+    let try_seed = |seed: &u64| {
         let options =
             Options { members: 7, pause_mean_ms: 5000, stop_mean_ms: 5000, ..Options::draw(*seed) };
         let options = change(options);
         let scenario = Scenario::with(*seed, options);
-        run(&scenario).violation.is_some_and(|(_, v)| v.oracle == "right").then_some(scenario)
+        fake_run(&scenario).violation.is_some_and(|(_, v)| v.oracle == "right").then_some(scenario)
     };
-    (0..).find_map(|seed| broken(&seed)).expect("a seed that fails")
+    (0..).find_map(|seed| try_seed(&seed)).expect("a seed that fails")
 }
 
 #[test]
-fn only_what_matters_is_left() {
+fn shrink_keeps_only_the_relevant_faults_and_options() {
     let mut steps = Vec::new();
-    let shrunk = shrink(&failing(), &run, 1000, &mut |words| steps.push(words)).expect("it fails");
+    let shrunk =
+        shrink(&failing(), &fake_run, 1000, &mut |step| steps.push(step)).expect("it fails");
     assert_eq!(shrunk.oracle, "right");
     let Scenario { options, plan, .. } = &shrunk.scenario;
     assert_eq!(plan.faults.len(), 2, "{:?}", plan.faults);
@@ -57,7 +58,7 @@ fn only_what_matters_is_left() {
 }
 
 #[test]
-fn how_members_find_and_trust_each_other_is_left_out_if_it_does_not_matter() {
+fn shrink_turns_off_irrelevant_discovery_and_tls() {
     let by_records = |options| Options {
         spares: 2,
         tls: 1,
@@ -74,7 +75,7 @@ fn how_members_find_and_trust_each_other_is_left_out_if_it_does_not_matter() {
     let by_token =
         |options| Options { spares: 0, srv: 0, discovery: 1, extra: 1, real_service: 1, ..options };
     for scenario in [failing_with(by_records), failing_with(by_token)] {
-        let shrunk = shrink(&scenario, &run, 1000, &mut |_| {}).expect("it fails");
+        let shrunk = shrink(&scenario, &fake_run, 1000, &mut |_| {}).expect("it fails");
         let Options {
             spares, tls, addresses, srv, discovery, extra, real_service, wipe_most, ..
         } = shrunk.scenario.options;
@@ -87,28 +88,28 @@ fn how_members_find_and_trust_each_other_is_left_out_if_it_does_not_matter() {
 }
 
 #[test]
-fn it_goes_the_same_way_again_and_no_further_than_it_may() {
+fn shrink_is_deterministic_and_respects_its_budget() {
     let scenario = failing();
-    let once = || shrink(&scenario, &run, 40, &mut |_| {}).expect("it fails");
+    let once = || shrink(&scenario, &fake_run, 40, &mut |_| {}).expect("it fails");
     assert_eq!(once(), once());
     assert_eq!(once().runs, 40);
 }
 
 #[test]
-fn promises_of_liveness_are_alike_by_their_words() {
-    let broken = |kind, detail: &str| {
+fn liveness_violations_match_by_message_without_numbers() {
+    let sig = |kind, detail: &str| {
         let violation = Violation { kind, ..Violation::safety("liveness", 1, detail.to_owned()) };
-        Broken::of(&violation)
+        Signature::of(&violation)
     };
-    let first = broken(Kind::Liveness, "healthy members [0, 2]: node 2 refuses plain reads");
-    assert!(first == broken(Kind::Liveness, "healthy members [1]: node 1 refuses plain reads"));
-    assert!(first != broken(Kind::Liveness, "healthy members [0, 2]: no write was acknowledged"));
-    let safety = broken(Kind::Safety, "a value");
-    assert!(safety == broken(Kind::Safety, "another value"));
+    let first = sig(Kind::Liveness, "healthy members [0, 2]: node 2 refuses plain reads");
+    assert!(first == sig(Kind::Liveness, "healthy members [1]: node 1 refuses plain reads"));
+    assert!(first != sig(Kind::Liveness, "healthy members [0, 2]: no write was acknowledged"));
+    let safety = sig(Kind::Safety, "a value");
+    assert!(safety == sig(Kind::Safety, "another value"));
 }
 
 #[test]
-fn what_does_not_fail_is_not_made_smaller() {
-    let sound = |scenario: &Scenario| Report { violation: None, ..run(scenario) };
-    assert_eq!(shrink(&failing(), &sound, 40, &mut |_| {}), None);
+fn passing_scenario_is_not_shrunk() {
+    let passing = |scenario: &Scenario| Report { violation: None, ..fake_run(scenario) };
+    assert_eq!(shrink(&failing(), &passing, 40, &mut |_| {}), None);
 }

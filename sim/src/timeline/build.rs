@@ -1,9 +1,9 @@
 //! Turns the recording of a run into the data that the page draws.
 
-use quorate_core::timeline::{Chart, Lanes, Operation, Span, Violation};
+use quorate_core::tools::timeline::{Chart, ChartBuilder, ChartOperation, Span, Violation};
 
 use crate::plan::Fault;
-use crate::record::{End, Recorded, What, Who};
+use crate::record::{Actor, OpStatus, TraceEntry, Traced};
 use crate::report::Report;
 
 /// The data of the page.
@@ -19,11 +19,13 @@ pub(super) fn chart(world: &str, report: &Report) -> Chart {
         end,
         ..Chart::default()
     };
-    let mut build = Build { lanes: Lanes::new(chart, (0..hosts).map(|host| format!("n{host}"))) };
-    for recorded in &report.recording {
-        build.add(recorded);
+    let mut builder = TimelineBuilder {
+        lanes: ChartBuilder::new(chart, (0..hosts).map(|host| format!("n{host}"))),
+    };
+    for entry in &report.recording {
+        builder.add(entry);
     }
-    let mut chart = build.lanes.finish(end);
+    let mut chart = builder.lanes.finish(end);
     chart.violation = report.violation.as_ref().map(|(time, violation)| Violation {
         at: time / 1000,
         member: violation.node,
@@ -32,18 +34,18 @@ pub(super) fn chart(world: &str, report: &Report) -> Chart {
     chart
 }
 
-struct Build {
-    lanes: Lanes,
+struct TimelineBuilder {
+    lanes: ChartBuilder,
 }
 
-impl Build {
-    fn add(&mut self, recorded: &Recorded) {
-        let at = recorded.time / 1000;
-        match (recorded.who, &recorded.what) {
-            (Who::Node(host), what) if host < self.lanes.len() => self.host(host, at, what),
-            (Who::Client(client), what) => self.client(client, at, what),
-            (_, What::Fault(fault)) => self.fault(at, fault),
-            (_, What::Calm(_)) => {
+impl TimelineBuilder {
+    fn add(&mut self, entry: &TraceEntry) {
+        let at = entry.time / 1000;
+        match (entry.actor, &entry.event) {
+            (Actor::Node(host), event) if host < self.lanes.len() => self.host(host, at, event),
+            (Actor::Client(client), event) => self.client(client, at, event),
+            (_, Traced::Fault(fault)) => self.fault(at, fault),
+            (_, Traced::Calm(_)) => {
                 let chart = &mut self.lanes.chart;
                 chart.calm = Some(at);
                 // The faults end: all cuts heal, and all disks have space again.
@@ -56,55 +58,62 @@ impl Build {
         }
     }
 
-    fn host(&mut self, host: usize, at: u64, what: &What) {
+    fn host(&mut self, host: usize, at: u64, event: &Traced) {
         let lanes = &mut self.lanes;
-        match what {
-            What::Start(number) => {
+        match event {
+            Traced::Start(number) => {
                 lanes.began(host, at, format!("process {number}"));
-                lanes.mark(host, at, "start", what.to_string());
+                lanes.mark(host, at, "start", event.to_string());
             }
-            What::Halt(words) => lanes.mark(host, at, "halt", words.clone()),
-            What::End(words) => {
+            Traced::Halt(text) => lanes.mark(host, at, "halt", text.clone()),
+            Traced::OpStatus(text) => {
                 lanes.ended(host, at);
-                lanes.mark(host, at, "end", (*words).to_owned());
+                lanes.mark(host, at, "end", (*text).to_owned());
             }
-            What::Pause => lanes.paused(host, at),
-            What::Resume => lanes.resumed(host, at),
-            What::Note(note) => lanes.note(host, at, note),
-            What::Receive { from, sent, message } => {
+            Traced::Pause => lanes.paused(host, at),
+            Traced::Resume => lanes.resumed(host, at),
+            Traced::Note(note) => lanes.note(host, at, note),
+            Traced::Receive { from, sent, message } => {
                 lanes.message(message, (*from, host), (*sent / 1000, at), false);
             }
-            What::Lost { to, sent, message } => {
+            Traced::Lost { to, sent, message } => {
                 lanes.message(message, (host, *to), (*sent / 1000, at), true);
             }
             _ => {}
         }
     }
 
-    fn client(&mut self, client: usize, at: u64, what: &What) {
+    fn client(&mut self, client: usize, at: u64, event: &Traced) {
         if self.lanes.chart.clients.len() <= client {
             self.lanes.chart.clients.resize_with(client + 1, Vec::new);
         }
         let (end, chart) = (self.lanes.chart.end, &mut self.lanes.chart);
-        match what {
-            What::Ask { host, request, watch } => {
-                let words = chart.words.number(request.clone());
+        match event {
+            Traced::Ask { host, request, watch } => {
+                let request_text = chart.words.number(request.clone());
                 let kind = if *watch { "watch" } else { "open" };
                 let open = chart.words.number("no answer yet".to_owned());
-                chart.clients[client].push(Operation(at, end, kind, *host, words, open));
+                chart.clients[client].push(ChartOperation(
+                    at,
+                    end,
+                    kind,
+                    *host,
+                    request_text,
+                    open,
+                ));
             }
-            What::Answer { end, answer } => {
+            Traced::Answer { status, response } => {
                 let Some(last) = chart.clients[client].last_mut() else { return };
-                let words = format!("{end} {answer}");
+                let line = format!("{status} {response}");
                 last.1 = at;
-                last.2 = match end {
+                last.2 = match status {
                     _ if last.2 == "watch" => "watch",
-                    End::Done => "done",
-                    End::Failed => "failed",
-                    End::Refused => "refused",
-                    End::Unknown => "unknown",
+                    OpStatus::Done => "done",
+                    OpStatus::Failed => "failed",
+                    OpStatus::Refused => "refused",
+                    OpStatus::Unknown => "unknown",
                 };
-                last.5 = chart.words.number(words);
+                last.5 = chart.words.number(line);
             }
             _ => {}
         }
@@ -130,7 +139,7 @@ impl Build {
             Fault::Partition { .. } | Fault::OneWay { .. } => {}
             other => {
                 for host in 0..self.lanes.len() {
-                    if other.host().is_none_or(|struck| struck == host) {
+                    if other.host().is_none_or(|target| target == host) {
                         self.lanes.mark(host, at, "fault", text.clone());
                     }
                 }

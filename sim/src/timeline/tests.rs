@@ -8,7 +8,7 @@ use crate::report::Report;
 use crate::runner;
 use crate::scenario::Scenario;
 
-const BEGIN: &str = "<script type=\"application/json\" id=\"data\">";
+const DATA_TAG: &str = "<script type=\"application/json\" id=\"data\">";
 
 fn report() -> Report {
     // The page shows clients of the v2 API, which a theme may leave out.
@@ -18,7 +18,7 @@ fn report() -> Report {
 
 /// The data in the page.
 fn data(html: &str) -> Value {
-    let (_, rest) = html.split_once(BEGIN).expect("the data begins");
+    let (_, rest) = html.split_once(DATA_TAG).expect("the data begins");
     let (json, _) = rest.split_once("</script>").expect("the data ends");
     serde_json::from_str(json).expect("JSON")
 }
@@ -28,15 +28,15 @@ fn list<'a>(value: &'a Value, name: &str) -> &'a [Value] {
 }
 
 #[test]
-fn the_page_stands_alone_and_has_all_that_its_script_asks_for() {
+fn page_is_self_contained_and_has_every_referenced_id() {
     let html = html("lockstep", &report());
-    for outside in ["src=", "href=", "url(", "@import", "fetch(", "XMLHttpRequest"] {
-        assert!(!html.contains(outside), "{outside}");
+    for external in ["src=", "href=", "url(", "@import", "fetch(", "XMLHttpRequest"] {
+        assert!(!html.contains(external), "{external}");
     }
-    let asked: Vec<&str> =
+    let ids: Vec<&str> =
         html.split("$(\"").skip(1).filter_map(|rest| rest.split('"').next()).collect();
-    assert!(asked.len() > 10, "{asked:?}");
-    for id in asked {
+    assert!(ids.len() > 10, "{ids:?}");
+    for id in ids {
         assert_eq!(html.matches(&format!("id=\"{id}\"")).count(), 1, "{id}");
     }
     for filled in ["/*data*/", "/*style*/", "/*script*/"] {
@@ -50,7 +50,7 @@ fn the_page_stands_alone_and_has_all_that_its_script_asks_for() {
 }
 
 #[test]
-fn nothing_in_the_data_becomes_markup() {
+fn data_is_escaped_in_the_page() {
     let mut report = report();
     let evil = "</script><script>alert(1)</script><!-- /*style*/ \u{2028}&\"'";
     report.violation = Some((9_000_000_000, Violation::safety("oracle", 1, evil.to_owned())));
@@ -65,7 +65,7 @@ fn nothing_in_the_data_becomes_markup() {
 }
 
 #[test]
-fn a_run_is_drawn_whole() {
+fn chart_matches_the_stats_of_the_run() {
     let report = report();
     assert_eq!(report.violation, None);
     let data = data(&html("lockstep", &report));
@@ -75,11 +75,11 @@ fn a_run_is_drawn_whole() {
     assert_eq!(count("leads"), report.stats.leaders);
     assert!(count("spans") > report.stats.restarts);
     assert!(count("applied") > 100 && count("committed") > 100);
-    let words = list(&data, "words").len() as u64;
+    let texts = list(&data, "words").len() as u64;
     let messages = list(&data, "messages");
     let arrived = messages.iter().filter(|m| m[5] == false).count() as u64;
     assert_eq!(arrived, report.stats.delivered);
-    assert!(messages.iter().all(|m| m[6].as_u64().is_some_and(|number| number < words)));
+    assert!(messages.iter().all(|m| m[6].as_u64().is_some_and(|number| number < texts)));
     assert!(messages.iter().all(|m| m[3].as_u64() <= m[4].as_u64()));
     let operations = list(&data, "clients").iter().flat_map(|c| c.as_array().expect("a list"));
     let done = operations.filter(|operation| operation[2] == "done").count() as u64;

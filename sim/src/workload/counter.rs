@@ -2,13 +2,13 @@
 //! acknowledged increment once, and every increment with an unknown outcome at most once.
 
 use bytes::Bytes;
-use quorate_core::store::{self, Code, Command, Verb};
+use quorate_core::state::v2::store::{self, Command, StoreErrorCode, Verb};
 
-use super::{Asked, Outcome, Workload, number, request, text, violation};
-use crate::chance::Chance;
-use crate::machine::Shown;
+use super::{Outcome, V2Op, Workload, decode_value, encode_value, request, violation};
+use crate::machine::ReadResponse;
 use crate::options::Options;
 use crate::oracle::Violation;
+use crate::rng::SimRng;
 use crate::stats::Stats;
 
 const NAME: &str = "counter";
@@ -31,7 +31,7 @@ struct Client {
     /// counter has the value 0.
     read: Option<(u64, u64)>,
     /// The value that the current request tries to write.
-    asked: Option<u64>,
+    target: Option<u64>,
 }
 
 impl Counter {
@@ -44,33 +44,33 @@ impl Counter {
 
 /// The request that increments the known value, with a comparison of either the value or the index.
 fn increment((before, index): (u64, u64), by_index: bool, value_bytes: u64) -> Command {
-    let put = request(Verb::Put, PATH, &text(before + 1, value_bytes));
+    let put = request(Verb::Put, PATH, &encode_value(before + 1, value_bytes));
     match (before, by_index) {
         (0, _) => Command { prev_exist: Some(false), ..put },
         (_, true) => Command { prev_index: index, ..put },
-        (_, false) => Command { prev_value: Bytes::from(text(before, value_bytes)), ..put },
+        (_, false) => Command { prev_value: Bytes::from(encode_value(before, value_bytes)), ..put },
     }
 }
 
-fn position(result: &Result<store::Event, store::Error>) -> Option<(u64, u64)> {
+fn value_and_index(result: &Result<store::StoreEvent, store::StoreError>) -> Option<(u64, u64)> {
     match result {
-        Ok(event) => Some((number(event.node.value.as_ref()), event.node.modified_index)),
-        Err(error) if error.code == Code::KeyNotFound => Some((0, 0)),
+        Ok(event) => Some((decode_value(event.node.value.as_ref()), event.node.modified_index)),
+        Err(error) if error.code == StoreErrorCode::KeyNotFound => Some((0, 0)),
         Err(_) => None,
     }
 }
 
 impl Workload for Counter {
-    fn next(&mut self, client: usize, chance: &mut Chance) -> Asked {
+    fn next(&mut self, client: usize, rng: &mut SimRng) -> V2Op {
         let state = &mut self.clients[client];
         let Some(read) = state.read.take() else {
-            return Asked::Keys(request(Verb::Get, PATH, ""));
+            return V2Op::Keys(request(Verb::Get, PATH, ""));
         };
-        state.asked = Some(read.0 + 1);
-        Asked::Keys(increment(read, chance.coin(), self.value_bytes))
+        state.target = Some(read.0 + 1);
+        V2Op::Keys(increment(read, rng.coin(), self.value_bytes))
     }
 
-    fn ended(
+    fn on_outcome(
         &mut self,
         client: usize,
         _called: u64,
@@ -78,22 +78,22 @@ impl Workload for Counter {
         outcome: &Outcome,
     ) -> Result<(), Violation> {
         let state = &mut self.clients[client];
-        let asked = state.asked.take();
+        let target = state.target.take();
         if let Outcome::Answered { result, .. } = outcome {
-            let told = position(result).map_or(0, |(value, _)| value);
-            self.highest = self.highest.max(told);
+            let seen = value_and_index(result).map_or(0, |(value, _)| value);
+            self.highest = self.highest.max(seen);
         }
-        match (asked, outcome) {
+        match (target, outcome) {
             (_, Outcome::Refused) | (None, Outcome::Unknown) => {}
             (Some(_), Outcome::Unknown) => self.unknown += 1,
-            (None, Outcome::Answered { result, .. }) => state.read = position(result),
+            (None, Outcome::Answered { result, .. }) => state.read = value_and_index(result),
             (Some(value), Outcome::Answered { result: Ok(event), .. }) => {
-                if number(event.node.value.as_ref()) != value {
+                if decode_value(event.node.value.as_ref()) != value {
                     let detail = format!("the increment to {value} got the answer {event:?}");
                     return Err(violation(NAME, Some(event.index), detail));
                 }
                 self.acknowledged += 1;
-                state.read = position(&Ok(event.clone()));
+                state.read = value_and_index(&Ok(event.clone()));
             }
             // Another client was faster.
             (Some(_), Outcome::Answered { result: Err(_), .. }) => {}
@@ -104,12 +104,12 @@ impl Workload for Counter {
     fn finish(
         &mut self,
         _stats: &mut Stats,
-        read: &dyn Fn(&Command) -> Option<Shown>,
+        read: &dyn Fn(&Command) -> Option<ReadResponse>,
     ) -> Result<(), Violation> {
         let (acknowledged, unknown) = (self.acknowledged, self.unknown);
-        let last = read(&request(Verb::Get, PATH, "")).map(|shown| shown.result);
+        let last = read(&request(Verb::Get, PATH, "")).map(|response| response.result);
         let counted = match &last {
-            Some(result) => position(result).map(|(value, _)| value),
+            Some(result) => value_and_index(result).map(|(value, _)| value),
             // Each acknowledged increment returned its own value.
             None => Some(self.highest),
         };
@@ -127,8 +127,8 @@ impl Workload for Counter {
 
 #[cfg(test)]
 mod tests {
-    use quorate_core::interface::Stamp;
-    use quorate_core::store::{Command, Store, Verb};
+    use quorate_core::interface::IndexStamp;
+    use quorate_core::state::v2::store::{Command, Store, Verb};
 
     use super::*;
 
@@ -146,33 +146,33 @@ mod tests {
         Counter { highest, acknowledged, unknown, ..Counter::new(&Options::default()) }
     }
 
-    fn judged(counted: u64, acknowledged: u64, unknown: u64) -> Result<(), Violation> {
+    fn check_counter(counted: u64, acknowledged: u64, unknown: u64) -> Result<(), Violation> {
         let mut counter = counter(0, acknowledged, unknown);
         let store = store(counted);
         let read = |request: &Command| {
             let result = store.as_image().read(&request.path, false);
-            Some(Shown { result, stamp: Stamp::default() })
+            Some(ReadResponse { result, stamp: IndexStamp::default() })
         };
         counter.finish(&mut Stats::default(), &read)
     }
 
     #[test]
-    fn a_lost_or_doubled_increment_is_found() {
-        assert_eq!(judged(0, 0, 0), Ok(()));
-        assert_eq!(judged(7, 7, 0), Ok(()));
-        assert_eq!(judged(9, 7, 2), Ok(()));
-        assert!(judged(6, 7, 2).is_err(), "one was lost");
-        assert!(judged(10, 7, 2).is_err(), "one was counted twice");
+    fn lost_or_duplicated_increment_is_detected() {
+        assert_eq!(check_counter(0, 0, 0), Ok(()));
+        assert_eq!(check_counter(7, 7, 0), Ok(()));
+        assert_eq!(check_counter(9, 7, 2), Ok(()));
+        assert!(check_counter(6, 7, 2).is_err(), "one was lost");
+        assert!(check_counter(10, 7, 2).is_err(), "one was counted twice");
     }
 
     #[test]
-    fn the_highest_value_counts_where_nobody_reads_at_the_end() {
-        let judged = |highest, acknowledged, unknown| {
+    fn highest_seen_value_is_checked_without_a_final_read() {
+        let check = |highest, acknowledged, unknown| {
             counter(highest, acknowledged, unknown).finish(&mut Stats::default(), &|_| None)
         };
-        assert_eq!(judged(0, 0, 3), Ok(()));
-        assert_eq!(judged(9, 7, 2), Ok(()));
-        assert!(judged(6, 7, 2).is_err(), "two were acknowledged as one");
-        assert!(judged(10, 7, 2).is_err(), "one was counted twice");
+        assert_eq!(check(0, 0, 3), Ok(()));
+        assert_eq!(check(9, 7, 2), Ok(()));
+        assert!(check(6, 7, 2).is_err(), "two were acknowledged as one");
+        assert!(check(10, 7, 2).is_err(), "one was counted twice");
     }
 }

@@ -3,66 +3,66 @@
 //! oracle judges when they expire. This module checks that they do.
 
 use bytes::Bytes;
-use quorate_core::store::{Command, Expiry, NodeView, Verb};
+use quorate_core::state::v2::store::{Command, Expiry, NodeView, Verb};
 
-use super::{Asked, Outcome, Workload, request};
-use crate::chance::Chance;
-use crate::machine::Shown;
+use super::{Outcome, V2Op, Workload, request};
+use crate::machine::ReadResponse;
 use crate::oracle::Violation;
+use crate::rng::SimRng;
 use crate::stats::Stats;
 
 const DIR: &str = "/1/lease";
 
 /// How long after its expiry a key may still exist, in nanoseconds of the leader's clock: two
 /// sweeps, and the time to commit an entry.
-const SWEPT: i64 = 3_000_000_000;
+const EXPIRY_SLACK: i64 = 3_000_000_000;
 
 /// The longest time to live of a key, in seconds.
-const LONGEST_S: u64 = 10;
+const MAX_TTL_S: u64 = 10;
 
 /// The keys of a run that expire.
 #[derive(Debug, Default)]
-pub(super) struct Leases {
-    values: u64,
+pub(super) struct TtlKeys {
+    last_value: u64,
 }
 
-impl Leases {
-    fn value(&mut self) -> Bytes {
-        self.values += 1;
-        Bytes::from(self.values.to_string())
+impl TtlKeys {
+    fn next_value(&mut self) -> Bytes {
+        self.last_value += 1;
+        Bytes::from(self.last_value.to_string())
     }
 }
 
-impl Workload for Leases {
-    fn next(&mut self, _client: usize, chance: &mut Chance) -> Asked {
-        let key = request(Verb::Put, &format!("{DIR}/{}", chance.below(20)), "");
+impl Workload for TtlKeys {
+    fn next(&mut self, _client: usize, rng: &mut SimRng) -> V2Op {
+        let key = request(Verb::Put, &format!("{DIR}/{}", rng.below(20)), "");
         let dir = request(Verb::Put, &format!("{DIR}/dir"), "");
-        let expiry = Expiry::After(chance.between(1, LONGEST_S));
-        Asked::Keys(match chance.below(20) {
-            0..8 => Command { expiry, value: self.value(), ..key },
+        let expiry = Expiry::After(rng.between(1, MAX_TTL_S));
+        V2Op::Keys(match rng.below(20) {
+            0..8 => Command { expiry, value: self.next_value(), ..key },
             8..11 => Command { expiry, refresh: Some(true), prev_exist: Some(true), ..key },
-            11..13 => Command { expiry, prev_exist: Some(true), value: self.value(), ..key },
-            13 => Command { value: self.value(), ..key },
+            11..13 => Command { expiry, prev_exist: Some(true), value: self.next_value(), ..key },
+            13 => Command { value: self.next_value(), ..key },
             14 => Command { verb: Verb::Delete, ..key },
-            15 => return Asked::Read(Command { verb: Verb::Get, ..key }),
+            15 => return V2Op::Read(Command { verb: Verb::Get, ..key }),
             16 => Command { expiry, dir: true, prev_exist: Some(false), ..dir },
             17 => Command { expiry, dir: true, prev_exist: Some(true), ..dir },
             _ => {
-                let value = self.value();
+                let value = self.next_value();
                 Command { value, ..request(Verb::Put, &format!("{DIR}/dir/key"), "") }
             }
         })
     }
 
-    fn ended(&mut self, _: usize, _: u64, _: u64, _: &Outcome) -> Result<(), Violation> {
+    fn on_outcome(&mut self, _: usize, _: u64, _: u64, _: &Outcome) -> Result<(), Violation> {
         Ok(())
     }
 
-    fn owes(&self, now: i64, read: &dyn Fn(&Command) -> Option<Shown>) -> Option<String> {
+    fn overdue(&self, now: i64, read: &dyn Fn(&Command) -> Option<ReadResponse>) -> Option<String> {
         let list = Command { recursive: true, ..request(Verb::Get, DIR, "") };
-        let leases = read(&list)?.result.ok()?.node;
-        let latest = now + SWEPT + LONGEST_S as i64 * 1_000_000_000;
-        let wrong = find(&leases, &|expiry| !(now - SWEPT..latest).contains(&expiry))?;
+        let root = read(&list)?.result.ok()?.node;
+        let latest = now + EXPIRY_SLACK + MAX_TTL_S as i64 * 1_000_000_000;
+        let wrong = find_wrong(&root, &|expiry| !(now - EXPIRY_SLACK..latest).contains(&expiry))?;
         let expiry = wrong.expiration?;
         let why = if expiry < now { "should have expired" } else { "expires too late" };
         Some(format!("{} {why}: its expiry is {expiry}, and the time is {now}", wrong.path))
@@ -71,16 +71,16 @@ impl Workload for Leases {
     fn finish(
         &mut self,
         _stats: &mut Stats,
-        _read: &dyn Fn(&Command) -> Option<Shown>,
+        _read: &dyn Fn(&Command) -> Option<ReadResponse>,
     ) -> Result<(), Violation> {
         Ok(())
     }
 }
 
 /// Finds a node at or below this one with a wrong time of expiry.
-fn find<'a>(node: &'a NodeView, is_wrong: &dyn Fn(i64) -> bool) -> Option<&'a NodeView> {
+fn find_wrong<'a>(node: &'a NodeView, is_wrong: &dyn Fn(i64) -> bool) -> Option<&'a NodeView> {
     if node.expiration.is_some_and(is_wrong) {
         return Some(node);
     }
-    node.nodes.iter().find_map(|node| find(node, is_wrong))
+    node.nodes.iter().find_map(|node| find_wrong(node, is_wrong))
 }

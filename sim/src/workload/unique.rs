@@ -1,13 +1,13 @@
 //! Inserts of unique values. In the end, every acknowledged value must exist exactly once, under
 //! the name in the answer. Any other value may exist once at most.
 
-use quorate_core::store::{Command, Verb};
+use quorate_core::state::v2::store::{Command, Verb};
 use std::collections::BTreeMap;
 
-use super::{Asked, Outcome, Workload, number, request, violation};
-use crate::chance::Chance;
-use crate::machine::Shown;
+use super::{Outcome, V2Op, Workload, decode_value, request, violation};
+use crate::machine::ReadResponse;
 use crate::oracle::Violation;
+use crate::rng::SimRng;
 use crate::stats::Stats;
 
 const NAME: &str = "acknowledged_writes";
@@ -17,21 +17,21 @@ const DIR: &str = "/1/queue";
 #[derive(Debug)]
 pub(super) struct Inserts {
     /// The value that each client is inserting.
-    asked: Vec<u64>,
+    pending: Vec<u64>,
     /// The acknowledged values, with the name and the index in the answer.
     acknowledged: BTreeMap<u64, (String, u64)>,
-    values: u64,
+    last_value: u64,
 }
 
 impl Inserts {
     pub(super) fn new(clients: u64) -> Self {
-        Self { asked: vec![0; clients as usize], acknowledged: BTreeMap::new(), values: 0 }
+        Self { pending: vec![0; clients as usize], acknowledged: BTreeMap::new(), last_value: 0 }
     }
 }
 
 impl Inserts {
     /// Checks that no two acknowledged inserts have the same name or index.
-    fn are_apart(&self) -> Result<(), Violation> {
+    fn check_distinct(&self) -> Result<(), Violation> {
         let mut names = BTreeMap::new();
         let mut indexes = BTreeMap::new();
         for (value, (name, index)) in &self.acknowledged {
@@ -48,13 +48,13 @@ impl Inserts {
 }
 
 impl Workload for Inserts {
-    fn next(&mut self, client: usize, _chance: &mut Chance) -> Asked {
-        self.values += 1;
-        self.asked[client] = self.values;
-        Asked::Keys(request(Verb::Post, DIR, &self.values.to_string()))
+    fn next(&mut self, client: usize, _rng: &mut SimRng) -> V2Op {
+        self.last_value += 1;
+        self.pending[client] = self.last_value;
+        V2Op::Keys(request(Verb::Post, DIR, &self.last_value.to_string()))
     }
 
-    fn ended(
+    fn on_outcome(
         &mut self,
         client: usize,
         _called: u64,
@@ -62,41 +62,41 @@ impl Workload for Inserts {
         outcome: &Outcome,
     ) -> Result<(), Violation> {
         let Outcome::Answered { result, .. } = outcome else { return Ok(()) };
-        let asked = self.asked[client];
+        let value = self.pending[client];
         match result {
-            Ok(event) if number(event.node.value.as_ref()) == asked => {
-                let place = (event.node.path.clone(), event.node.modified_index);
-                self.acknowledged.insert(asked, place);
+            Ok(event) if decode_value(event.node.value.as_ref()) == value => {
+                let key = (event.node.path.clone(), event.node.modified_index);
+                self.acknowledged.insert(value, key);
                 Ok(())
             }
-            other => Err(violation(NAME, None, format!("insert {asked} got the answer {other:?}"))),
+            other => Err(violation(NAME, None, format!("insert {value} got the answer {other:?}"))),
         }
     }
 
     fn finish(
         &mut self,
         _stats: &mut Stats,
-        read: &dyn Fn(&Command) -> Option<Shown>,
+        read: &dyn Fn(&Command) -> Option<ReadResponse>,
     ) -> Result<(), Violation> {
         let list = Command { recursive: true, sorted: true, ..request(Verb::Get, DIR, "") };
-        let Some(shown) = read(&list) else { return self.are_apart() };
-        let nodes = shown.result.map(|event| event.node.nodes).unwrap_or_default();
+        let Some(response) = read(&list) else { return self.check_distinct() };
+        let nodes = response.result.map(|event| event.node.nodes).unwrap_or_default();
         let mut found = BTreeMap::new();
         for node in nodes {
-            let value = number(node.value.as_ref());
+            let value = decode_value(node.value.as_ref());
             let index = node.modified_index;
             if let Some((other, _)) = found.insert(value, (node.path.clone(), index)) {
                 let detail = format!("insert {value} exists twice: {other} and {}", node.path);
                 return Err(violation(NAME, Some(index), detail));
             }
         }
-        for (value, place) in &self.acknowledged {
-            if found.get(value) != Some(place) {
+        for (value, key) in &self.acknowledged {
+            if found.get(value) != Some(key) {
                 let detail = format!(
-                    "insert {value} was acknowledged as {place:?}, but the last read got {:?}",
+                    "insert {value} was acknowledged as {key:?}, but the last read got {:?}",
                     found.get(value)
                 );
-                return Err(violation(NAME, Some(place.1), detail));
+                return Err(violation(NAME, Some(key.1), detail));
             }
         }
         Ok(())
@@ -108,15 +108,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn two_inserts_in_one_place_are_found_without_a_read_at_the_end() {
-        let judged = |places: [(&str, u64); 2]| {
-            let places = places.map(|(name, index)| (name.to_owned(), index));
-            let acknowledged = (1..).zip(places).collect();
-            let mut inserts = Inserts { asked: Vec::new(), acknowledged, values: 2 };
+    fn colliding_inserts_are_detected_without_a_final_read() {
+        let check = |keys: [(&str, u64); 2]| {
+            let keys = keys.map(|(name, index)| (name.to_owned(), index));
+            let acknowledged = (1..).zip(keys).collect();
+            let mut inserts = Inserts { pending: Vec::new(), acknowledged, last_value: 2 };
             inserts.finish(&mut Stats::default(), &|_| None)
         };
-        assert_eq!(judged([("/1/queue/7", 7), ("/1/queue/8", 8)]), Ok(()));
-        assert!(judged([("/1/queue/7", 7), ("/1/queue/7", 8)]).is_err());
-        assert!(judged([("/1/queue/7", 7), ("/1/queue/8", 7)]).is_err());
+        assert_eq!(check([("/1/queue/7", 7), ("/1/queue/8", 8)]), Ok(()));
+        assert!(check([("/1/queue/7", 7), ("/1/queue/7", 8)]).is_err());
+        assert!(check([("/1/queue/7", 7), ("/1/queue/8", 7)]).is_err());
     }
 }

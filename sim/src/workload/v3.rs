@@ -1,7 +1,7 @@
 //! Workloads of the v3 API: the requests of its clients, and the checks on their answers.
 
 mod counter;
-mod historian;
+mod history;
 mod leases;
 mod locks;
 mod registers;
@@ -9,24 +9,24 @@ mod registers;
 use std::fmt;
 
 use bytes::Bytes;
-use quorate_core::api::v3::{Answer, Request};
-use quorate_core::interface::v3::{self, Refused, Remaining};
-use quorate_core::keyspace::Image;
-use quorate_core::messages::kv::{
+use quorate_core::api::v3::{RpcRequest, RpcResponse};
+use quorate_core::interface::v3::{self, LeaseTtl, NodeError};
+use quorate_core::proto::kv::{
     Compare, KeyValue, Operand, Operation, PutRequest, RangeRequest, RangeResponse, RequestOp,
     TxnRequest,
 };
-use quorate_core::messages::log::Proposal;
+use quorate_core::proto::log::Proposal;
+use quorate_core::state::v3::keyspace::KeyspaceImage;
 
-use super::{number, text, violation};
-use crate::chance::Chance;
+use super::{decode_value, encode_value, violation};
 use crate::options::Options;
 use crate::oracle::Violation;
+use crate::rng::SimRng;
 use crate::stats::Stats;
 
 /// A client's request.
 #[derive(Clone, Debug)]
-pub enum Asked {
+pub enum V3Op {
     /// A request that goes through the log.
     Write(Proposal),
     /// A linearizable read.
@@ -38,7 +38,7 @@ pub enum Asked {
     /// A question for the time that is left of a lease.
     TimeToLive(i64),
     /// A call that takes several steps.
-    Call(Request),
+    Call(RpcRequest),
 }
 
 /// The outcome of a request.
@@ -47,7 +47,7 @@ pub enum Outcome {
     /// It was carried out.
     Written {
         /// The answer.
-        outcome: v3::Outcome,
+        outcome: v3::WriteOutcome,
         /// The revision of the keyspace after it.
         revision: i64,
     },
@@ -59,11 +59,11 @@ pub enum Outcome {
         revision: i64,
     },
     /// A lease; `None` if there is none with this ID.
-    Lease(Option<Remaining>),
+    Lease(Option<LeaseTtl>),
     /// The response to a call.
-    Answered(Box<Answer>),
+    Answered(Box<RpcResponse>),
     /// The request has certainly changed nothing. The member may have said why.
-    Refused(Option<Refused>),
+    Refused(Option<NodeError>),
     /// The client will never know.
     Unknown,
 }
@@ -71,10 +71,10 @@ pub enum Outcome {
 /// The requests of one kind of clients.
 pub trait Workload: fmt::Debug + Send {
     /// The client's next request.
-    fn next(&mut self, client: usize, chance: &mut Chance) -> Asked;
+    fn next(&mut self, client: usize, rng: &mut SimRng) -> V3Op;
 
     /// Whether the client sends its next request before all members have applied its last one.
-    fn hurries(&self, _client: usize) -> bool {
+    fn skips_delay(&self, _client: usize) -> bool {
         false
     }
 
@@ -82,7 +82,7 @@ pub trait Workload: fmt::Debug + Send {
     ///
     /// # Errors
     /// An answer that can never be right.
-    fn ended(
+    fn on_outcome(
         &mut self,
         client: usize,
         called: u64,
@@ -95,7 +95,11 @@ pub trait Workload: fmt::Debug + Send {
     ///
     /// # Errors
     /// A contradiction between the answers, or with the final state.
-    fn finish(&mut self, _stats: &mut Stats, _keys: Option<&Image>) -> Result<(), Violation> {
+    fn finish(
+        &mut self,
+        _stats: &mut Stats,
+        _keys: Option<&KeyspaceImage>,
+    ) -> Result<(), Violation> {
         Ok(())
     }
 }
@@ -105,14 +109,14 @@ pub fn all(options: &Options) -> Vec<(Box<dyn Workload>, u64)> {
     vec![
         (Box::new(registers::Registers::new(options)), options.v3_registers),
         (Box::new(counter::Counter::new(options)), options.v3_counters),
-        (Box::new(leases::Holders::new(options.v3_leases)), options.v3_leases),
-        (Box::new(historian::Historians::new(options.v3_historians)), options.v3_historians),
+        (Box::new(leases::LeaseHolders::new(options.v3_leases)), options.v3_leases),
+        (Box::new(history::HistoryReaders::new(options.v3_historians)), options.v3_historians),
         (Box::new(locks::Lockers::new(options.v3_lockers)), options.v3_lockers),
     ]
 }
 
 /// The ranges that watchers choose from, as `key` and `range_end`.
-pub const WATCHED: [(&str, &str); 6] = [
+pub const WATCH_RANGES: [(&str, &str); 6] = [
     ("\0", "\0"),
     ("a", "z"),
     ("register", "registes"),
@@ -128,7 +132,8 @@ fn range(key: &str) -> RangeRequest {
 
 /// Writes a number.
 fn put(key: &str, value: u64, value_bytes: u64) -> PutRequest {
-    let (key, value) = (Bytes::copy_from_slice(key.as_bytes()), text(value, value_bytes).into());
+    let (key, value) =
+        (Bytes::copy_from_slice(key.as_bytes()), encode_value(value, value_bytes).into());
     PutRequest { key, value, prev_kv: true, ..PutRequest::default() }
 }
 
@@ -155,6 +160,6 @@ fn txn(compare: Compare, success: Vec<Operation>, failure: Vec<Operation>) -> Tx
 }
 
 /// The number in a key and its revision; zeros if it is absent.
-fn found(kv: Option<&KeyValue>) -> (u64, u64) {
-    kv.map_or((0, 0), |kv| (number(Some(&kv.value)), kv.mod_revision.unsigned_abs()))
+fn value_rev(kv: Option<&KeyValue>) -> (u64, u64) {
+    kv.map_or((0, 0), |kv| (decode_value(Some(&kv.value)), kv.mod_revision.unsigned_abs()))
 }

@@ -1,16 +1,16 @@
 //! Watchers of keys and of directories. They wait for one event or for many, and start at the next
 //! event or at a past one. The `watch` oracle judges the events that they get.
 
-use quorate_core::store::{Command, Event, Watch};
+use quorate_core::state::v2::store::{Command, StoreEvent, Watch};
 
-use super::{Asked, Outcome, Workload};
-use crate::chance::Chance;
-use crate::machine::Shown;
+use super::{Outcome, V2Op, Workload};
+use crate::machine::ReadResponse;
 use crate::oracle::Violation;
+use crate::rng::SimRng;
 use crate::stats::Stats;
 
 /// The watched paths, and whether each watch is recursive.
-const WATCHED: [(&str, bool); 7] = [
+const WATCH_PATHS: [(&str, bool); 7] = [
     ("/1", true),
     ("/1", true),
     ("/1/queue", true),
@@ -28,7 +28,7 @@ pub(super) struct Watchers {
 
 #[derive(Clone, Copy, Debug, Default)]
 struct Client {
-    watched: usize,
+    path_index: usize,
     /// The lowest index that its next event may have; 0 to start at the next event.
     next: u64,
 }
@@ -40,27 +40,27 @@ impl Watchers {
 }
 
 impl Workload for Watchers {
-    fn next(&mut self, client: usize, chance: &mut Chance) -> Asked {
+    fn next(&mut self, client: usize, rng: &mut SimRng) -> V2Op {
         let state = &mut self.clients[client];
-        match chance.below(10) {
+        match rng.below(10) {
             0..2 => {
-                state.watched = chance.index(WATCHED.len());
-                state.next = state.next.saturating_sub(chance.below(50));
+                state.path_index = rng.index(WATCH_PATHS.len());
+                state.next = state.next.saturating_sub(rng.below(50));
             }
             // After a short time, this is further back than the history reaches.
-            2 => state.next = state.next.saturating_sub(chance.below(4000)).max(1),
+            2 => state.next = state.next.saturating_sub(rng.below(4000)).max(1),
             _ => {}
         }
-        let (path, recursive) = WATCHED[state.watched];
-        Asked::Watch(Watch {
+        let (path, recursive) = WATCH_PATHS[state.path_index];
+        V2Op::Watch(Watch {
             path: path.to_owned(),
             recursive,
-            stream: chance.coin(),
+            stream: rng.coin(),
             since: state.next,
         })
     }
 
-    fn ended(
+    fn on_outcome(
         &mut self,
         client: usize,
         _called: u64,
@@ -74,7 +74,7 @@ impl Workload for Watchers {
         Ok(())
     }
 
-    fn event(&mut self, client: usize, event: &Event) -> Result<(), Violation> {
+    fn on_event(&mut self, client: usize, event: &StoreEvent) -> Result<(), Violation> {
         self.clients[client].next = event.node.modified_index + 1;
         Ok(())
     }
@@ -82,7 +82,7 @@ impl Workload for Watchers {
     fn finish(
         &mut self,
         _stats: &mut Stats,
-        _read: &dyn Fn(&Command) -> Option<Shown>,
+        _read: &dyn Fn(&Command) -> Option<ReadResponse>,
     ) -> Result<(), Violation> {
         Ok(())
     }

@@ -3,14 +3,14 @@
 
 use std::sync::Arc;
 
-use super::http::{Browser, Seen};
-use super::platform::Simulated;
+use super::http::{HttpClient, WatchItem};
+use super::platform::SimPlatform;
 use super::sleep::Sleep;
-use super::state::{MS, State};
-use crate::machine::{Machine as _, Shown};
+use super::state::{MS, WorldState};
+use crate::machine::{Machine as _, ReadResponse};
 use crate::oracle::Violation;
-use crate::record::{End, What, Who, brief};
-use crate::workload::{Asked, Outcome};
+use crate::record::{Actor, OpStatus, Traced, brief};
+use crate::workload::{Outcome, V2Op};
 
 /// One client.
 #[derive(Debug)]
@@ -19,185 +19,192 @@ pub(super) struct Client {
     workload: usize,
     number: usize,
     /// The request whose answer it is waiting for.
-    waits: Option<Waits>,
+    pending: Option<InFlight>,
 }
 
 #[derive(Clone, Debug)]
-struct Waits {
+struct InFlight {
     called: u64,
     host: usize,
-    asked: Asked,
+    op: V2Op,
     /// The last store index that the member had shown to any client before the request.
-    shown: u64,
+    last_read: u64,
 }
 
 /// A client's next request.
-struct Turn {
+struct NextRequest {
     host: usize,
-    asked: Asked,
+    op: V2Op,
     /// The client's timeout, in nanoseconds.
-    patience: u64,
+    timeout: u64,
 }
 
 impl Client {
     /// Client `number` of a workload.
     pub(super) const fn new(workload: usize, number: usize) -> Self {
-        Self { workload, number, waits: None }
+        Self { workload, number, pending: None }
     }
 
     /// Whether it is waiting for an answer other than a watch.
-    pub(super) fn waits(&self) -> bool {
-        self.waits.as_ref().is_some_and(|waits| !waits.watches())
+    pub(super) fn is_waiting(&self) -> bool {
+        self.pending.as_ref().is_some_and(|pending| !pending.is_watch())
     }
 }
 
-impl Waits {
-    const fn watches(&self) -> bool {
-        matches!(self.asked, Asked::Watch(_))
+impl InFlight {
+    const fn is_watch(&self) -> bool {
+        matches!(self.op, V2Op::Watch(_))
     }
 }
 
 /// Runs a client.
-pub(super) async fn live(platform: Simulated, number: usize) {
+pub(super) async fn run_client(platform: SimPlatform, number: usize) {
     let world = platform.world.clone();
-    let calm = Arc::clone(&world.lock().calm);
-    let mut browser = Browser::new(platform);
-    let mut pause = world.lock().chances.clients.below(3000 * MS);
+    let liveness = Arc::clone(&world.lock().liveness_began);
+    let mut client = HttpClient::new(platform);
+    let mut think_time = world.lock().rngs.clients.below(3000 * MS);
     loop {
-        Sleep::new(world.clone(), pause).await;
-        let Some(Turn { host, asked, patience }) = world.lock().next_turn(number) else { return };
-        let seen = |seen: Seen| world.lock().watched(number, seen);
+        Sleep::new(world.clone(), think_time).await;
+        let Some(NextRequest { host, op, timeout }) = world.lock().next_request(number) else {
+            return;
+        };
+        let on_item = |on_item: WatchItem| world.lock().on_watch_item(number, on_item);
         let outcome = tokio::select! {
             biased;
-            () = calm.notified() => Ok(Outcome::Unknown),
-            outcome = browser.ask(host, &asked, seen) => outcome,
-            () = Sleep::new(world.clone(), patience) => Ok(Outcome::Unknown),
+            () = liveness.notified() => Ok(Outcome::Unknown),
+            outcome = client.send(host, &op, on_item) => outcome,
+            () = Sleep::new(world.clone(), timeout) => Ok(Outcome::Unknown),
         };
-        pause = world.lock().ended(number, outcome);
+        think_time = world.lock().finish_request(number, outcome);
     }
 }
 
-impl State {
+impl WorldState {
     /// Chooses a client's next request. Returns `None` once its work is done.
-    fn next_turn(&mut self, number: usize) -> Option<Turn> {
+    fn next_request(&mut self, number: usize) -> Option<NextRequest> {
         if self.progress && self.healthy.is_some() {
             return None;
         }
         let called = self.now();
-        let chance = &mut self.chances.clients;
+        let rng = &mut self.rngs.clients;
         let host = match &self.healthy {
-            Some(healthy) => healthy[chance.index(healthy.len())],
-            None => self.host_states.inhabited(chance.index(self.members)),
+            Some(healthy) => healthy[rng.index(healthy.len())],
+            None => self.host_states.next_occupied(rng.index(self.members)),
         };
         let client = &mut self.clients[number];
-        let asked = self.workloads[client.workload].next(client.number, chance);
+        let op = self.workloads[client.workload].next(client.number, rng);
         let options = &self.scenario.options;
-        let mut patience = options.client_timeout_ms * MS;
-        if let Asked::Watch(request) = &asked {
-            patience *= 4;
-            self.oracles.watch_asked(number, request);
+        let mut timeout = options.client_timeout_ms * MS;
+        if let V2Op::Watch(request) = &op {
+            timeout *= 4;
+            self.oracles.on_watch(number, request);
         }
-        if self.healthy.is_none() && chance.hit(options.client_loss_ppm) {
+        if self.healthy.is_none() && rng.hit_ppm(options.client_loss_ppm) {
             // The client hangs up before the answer can arrive, or just when it arrives.
-            patience = chance.wait(3 * MS);
+            timeout = rng.exp_delay(3 * MS);
         }
-        let shown = self.oracles.last_shown(host);
-        client.waits = Some(Waits { called, host, asked: asked.clone(), shown });
-        self.record(Who::Client(number), || What::ask(host, &asked));
-        Some(Turn { host, asked, patience })
+        let last_read = self.oracles.last_read_index(host);
+        client.pending = Some(InFlight { called, host, op: op.clone(), last_read });
+        self.record(Actor::Client(number), || Traced::request(host, &op));
+        Some(NextRequest { host, op, timeout })
     }
 
     /// Takes a part of the answer to a client's watch.
-    fn watched(&mut self, number: usize, seen: Seen) {
-        self.time_passes();
-        self.record(Who::Client(number), || What::Output(brief(&seen)));
-        let event = match seen {
-            Seen::Began(index) => return self.oracles.watch_began(number, index),
-            Seen::Event(event) => event,
+    fn on_watch_item(&mut self, number: usize, item: WatchItem) {
+        self.sync_time();
+        self.record(Actor::Client(number), || Traced::Output(brief(&item)));
+        let event = match item {
+            WatchItem::Began(index) => return self.oracles.on_watch_begin(number, index),
+            WatchItem::Event(event) => event,
         };
         self.stats.watched += 1;
         self.digest.add(event.index);
         let client = &self.clients[number];
-        let work = &mut self.workloads[client.workload];
+        let workload = &mut self.workloads[client.workload];
         let verdict = self
             .oracles
-            .saw(&event)
-            .and_then(|()| self.oracles.watch_told(number, &event))
-            .and_then(|()| work.event(client.number, &event));
+            .on_event(&event)
+            .and_then(|()| self.oracles.on_watch_event(number, &event))
+            .and_then(|()| workload.on_event(client.number, &event));
         self.check(verdict);
     }
 
     /// Ends a client's request with an unknown outcome.
-    pub(super) fn give_up(&mut self, number: usize) {
-        if self.clients[number].waits.is_some() {
-            self.ended(number, Ok(Outcome::Unknown));
+    pub(super) fn abort_request(&mut self, number: usize) {
+        if self.clients[number].pending.is_some() {
+            self.finish_request(number, Ok(Outcome::Unknown));
         }
     }
 
     /// Ends a client's request, with its answer or with an unknown outcome. Returns the pause
     /// before the next one.
-    fn ended(&mut self, number: usize, outcome: Result<Outcome, String>) -> u64 {
-        let now = self.time_passes();
-        self.record(Who::Client(number), || match &outcome {
-            Ok(outcome) => What::answer(outcome),
-            Err(words) => What::Answer { end: End::Unknown, answer: words.clone() },
+    fn finish_request(&mut self, number: usize, outcome: Result<Outcome, String>) -> u64 {
+        let now = self.sync_time();
+        self.record(Actor::Client(number), || match &outcome {
+            Ok(outcome) => Traced::response(outcome),
+            Err(message) => Traced::Answer { status: OpStatus::Unknown, response: message.clone() },
         });
-        if let Some(waits) = self.clients[number].waits.take() {
+        if let Some(pending) = self.clients[number].pending.take() {
             let verdict = match outcome {
-                Ok(outcome) => self.judge(number, &waits, &outcome).and_then(|()| {
+                Ok(outcome) => self.verify(number, &pending, &outcome).and_then(|()| {
                     let Client { workload, number, .. } = self.clients[number];
-                    self.workloads[workload].ended(number, waits.called, now, &outcome)
+                    self.workloads[workload].on_outcome(number, pending.called, now, &outcome)
                 }),
-                Err(detail) => Err(Violation::safety("understood", waits.host, detail)),
+                Err(detail) => Err(Violation::safety("understood", pending.host, detail)),
             };
             self.check(verdict);
-            if waits.watches() {
-                self.oracles.watch_over(number);
+            if pending.is_watch() {
+                self.oracles.on_watch_end(number);
             }
         }
         let mean = if self.healthy.is_some() { 50 } else { self.options().think_mean_ms };
-        self.chances.clients.wait(mean * MS)
+        self.rngs.clients.exp_delay(mean * MS)
     }
 
-    fn judge(&mut self, client: usize, waits: &Waits, outcome: &Outcome) -> Result<(), Violation> {
+    fn verify(
+        &mut self,
+        client: usize,
+        pending: &InFlight,
+        outcome: &Outcome,
+    ) -> Result<(), Violation> {
         let answered = matches!(outcome, Outcome::Answered { .. });
-        match waits.asked {
-            Asked::Watch(_) => self.stats.cleared += u64::from(answered),
-            Asked::Read(_) => self.stats.plain_reads += u64::from(answered),
-            Asked::Keys(_) => {
-                let calm = self.healthy.is_some() && waits.called >= self.calm_since;
-                self.progress |= self.stats.asked(outcome) && calm;
+        match pending.op {
+            V2Op::Watch(_) => self.stats.cleared += u64::from(answered),
+            V2Op::Read(_) => self.stats.plain_reads += u64::from(answered),
+            V2Op::Keys(_) => {
+                let liveness = self.healthy.is_some() && pending.called >= self.liveness_since;
+                self.progress |= self.stats.count_v2(outcome) && liveness;
             }
         }
         let Outcome::Answered { result, stamp } = outcome else { return Ok(()) };
         self.digest.add(stamp.store_index);
-        let (host, oracles) = (waits.host, &mut self.oracles);
-        match (&waits.asked, result) {
-            (Asked::Watch(_), Err(error)) => oracles.watch_refused(client, error)?,
-            (Asked::Watch(_), Ok(_)) => {}
-            (Asked::Read(request), _) => {
-                let shown = Shown { result: result.clone(), stamp: *stamp };
-                oracles.shown_after(host, waits.shown, request, &shown)?;
-                oracles.answered(client, false, stamp)?;
+        let (host, oracles) = (pending.host, &mut self.oracles);
+        match (&pending.op, result) {
+            (V2Op::Watch(_), Err(error)) => oracles.on_watch_error(client, error)?,
+            (V2Op::Watch(_), Ok(_)) => {}
+            (V2Op::Read(request), _) => {
+                let response = ReadResponse { result: result.clone(), stamp: *stamp };
+                oracles.on_read_after(host, pending.last_read, request, &response)?;
+                oracles.on_response(client, false, stamp)?;
             }
-            (Asked::Keys(request), _) => {
-                oracles.acknowledged(host, stamp);
-                oracles.answered(client, true, stamp)?;
+            (V2Op::Keys(request), _) => {
+                oracles.on_ack(host, stamp);
+                oracles.on_response(client, true, stamp)?;
                 if let Ok(event) = result {
-                    oracles.written(host, request.expiry.seconds(), waits.called, event)?;
+                    oracles.on_write(host, request.expiry.seconds(), pending.called, event)?;
                 }
             }
         }
-        result.as_ref().map_or(Ok(()), |event| oracles.saw(event))
+        result.as_ref().map_or(Ok(()), |event| oracles.on_event(event))
     }
 
     /// Describes a client whose watch lacks an event that its member has applied.
-    pub(super) fn watch_due(&self) -> Option<String> {
+    pub(super) fn missing_event(&self) -> Option<String> {
         self.clients.iter().enumerate().find_map(|(number, client)| {
-            let waits = client.waits.as_ref().filter(|waits| waits.watches())?;
-            let running = self.hosts[waits.host].running.as_ref()?;
+            let pending = client.pending.as_ref().filter(|pending| pending.is_watch())?;
+            let running = self.hosts[pending.host].running.as_ref()?;
             let reached = running.node().history()?.last();
-            let index = self.oracles.watch_due(number, reached)?;
+            let index = self.oracles.missing_event(number, reached)?;
             Some(format!(
                 "client {number} has not received the event at index {index}, which it watches"
             ))

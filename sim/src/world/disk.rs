@@ -4,8 +4,8 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use quorate_core::base::disk::{DirEntry, DiskError, DiskErrorKind, Done, Op};
-use quorate_shell::{Disk, Executor, Files, Reports, Step};
+use quorate_core::base::disk::{DirEntry, DiskError, DiskErrorKind, Op, OpResult};
+use quorate_shell::{Disk, DiskExecutor, DiskReporter, DiskStep, FileOps};
 use tokio::sync::{mpsc, oneshot};
 
 use super::process::Process;
@@ -14,30 +14,34 @@ use super::state::World;
 use crate::disk::{FileSystem, Inode};
 
 /// The loop's end of the disk.
-pub(super) struct Queue {
+pub(super) struct DiskQueue {
     batches: mpsc::UnboundedSender<Vec<Op>>,
-    ended: oneshot::Receiver<()>,
+    closed: oneshot::Receiver<()>,
 }
 
 /// The end that carries out the operations.
-pub(super) struct Worker {
-    directory: Directory,
+pub(super) struct DiskWorker {
+    directory: DataDir,
     batches: mpsc::UnboundedReceiver<Vec<Op>>,
-    reports: Reports,
+    reports: DiskReporter,
     /// Dropped when the work is done, which notifies the other end.
-    _ended: oneshot::Sender<()>,
+    _closed: oneshot::Sender<()>,
 }
 
 /// Creates both ends of the disk of a process.
-pub(super) fn queue(world: World, process: Process, reports: Reports) -> (Queue, Worker) {
+pub(super) fn queue(
+    world: World,
+    process: Process,
+    reports: DiskReporter,
+) -> (DiskQueue, DiskWorker) {
     let (sender, batches) = mpsc::unbounded_channel();
-    let (end, ended) = oneshot::channel();
-    let directory = Directory { world, process };
-    let queue = Queue { batches: sender, ended };
-    (queue, Worker { directory, batches, reports, _ended: end })
+    let (end, closed) = oneshot::channel();
+    let directory = DataDir { world, process };
+    let queue = DiskQueue { batches: sender, closed };
+    (queue, DiskWorker { directory, batches, reports, _closed: end })
 }
 
-impl Disk for Queue {
+impl Disk for DiskQueue {
     fn submit(&mut self, ops: Vec<Op>) {
         // The worker ends only when this sender is dropped.
         let _ = self.batches.send(ops);
@@ -45,36 +49,36 @@ impl Disk for Queue {
 
     async fn close(self) {
         drop(self.batches);
-        let _ = self.ended.await;
+        let _ = self.closed.await;
     }
 }
 
-impl Worker {
+impl DiskWorker {
     /// Carries out all operations until the other end closes.
-    pub(super) async fn work(self) {
-        let Self { directory, batches, reports, _ended } = self;
-        carry_out(directory, batches, |done| reports.done(done)).await;
+    pub(super) async fn run(self) {
+        let Self { directory, batches, reports, _closed } = self;
+        run_batches(directory, batches, |done| reports.done(done)).await;
     }
 }
 
 /// Carries out batches. Each operation takes effect at the end of its time.
-async fn carry_out(
-    directory: Directory,
+async fn run_batches(
+    directory: DataDir,
     mut batches: mpsc::UnboundedReceiver<Vec<Op>>,
-    mut report: impl FnMut(Done),
+    mut report: impl FnMut(OpResult),
 ) {
     let (world, process) = (directory.world.clone(), directory.process);
-    let mut executor = Executor::new(directory);
+    let mut executor = DiskExecutor::new(directory);
     loop {
         while let Ok(ops) = batches.try_recv() {
             executor.push(ops);
         }
-        let takes = match executor.next() {
-            Some(Step::Op(op)) if crate::disk::takes_no_time(op) => {
+        let latency = match executor.next() {
+            Some(DiskStep::Op(op)) if crate::disk::is_instant(op) => {
                 executor.advance(&mut report);
                 continue;
             }
-            Some(step) => world.lock().disk_takes(process, is_sync(step)),
+            Some(step) => world.lock().disk_latency(process, is_sync(step)),
             None => match batches.recv().await {
                 Some(ops) => {
                     executor.push(ops);
@@ -83,23 +87,23 @@ async fn carry_out(
                 None => return,
             },
         };
-        Sleep::new(world.clone(), takes).await;
+        Sleep::new(world.clone(), latency).await;
         executor.advance(&mut report);
     }
 }
 
 /// Whether a step waits for the data to reach the disk.
-const fn is_sync(step: Step<'_>) -> bool {
-    matches!(step, Step::Sync | Step::Op(Op::SyncDir { .. }))
+const fn is_sync(step: DiskStep<'_>) -> bool {
+    matches!(step, DiskStep::Sync | DiskStep::Op(Op::SyncDir { .. }))
 }
 
 /// The data directory of a process.
-struct Directory {
+struct DataDir {
     world: World,
     process: Process,
 }
 
-impl Directory {
+impl DataDir {
     /// Works on the files of the host, if the process still runs there.
     fn with<T>(
         &self,
@@ -107,16 +111,16 @@ impl Directory {
     ) -> Result<T, DiskError> {
         let mut state = self.world.lock();
         let host = &mut state.hosts[self.process.host];
-        if host.boot == self.process.boot { work(&mut host.files) } else { Err(ended()) }
+        if host.boot == self.process.boot { work(&mut host.files) } else { Err(process_gone()) }
     }
 }
 
-fn ended() -> DiskError {
+fn process_gone() -> DiskError {
     let message = "the process has ended".to_owned();
     DiskError { kind: DiskErrorKind::Other, message }
 }
 
-impl Files for Directory {
+impl FileOps for DataDir {
     type File = Inode;
 
     fn lock(&mut self) -> Result<(), DiskError> {
@@ -162,7 +166,7 @@ impl Files for Directory {
     }
 
     fn sync(&mut self, file: &mut Inode) -> Result<(), DiskError> {
-        if let Some(error) = self.world.lock().sync_fails(self.process, *file) {
+        if let Some(error) = self.world.lock().sync_error(self.process, *file) {
             return Err(error);
         }
         self.with(|files| {
@@ -183,7 +187,7 @@ impl Files for Directory {
     }
 
     fn sync_dir(&mut self, path: &str) -> Result<(), DiskError> {
-        if let Some(error) = self.world.lock().dir_sync_fails(self.process, path) {
+        if let Some(error) = self.world.lock().dir_sync_error(self.process, path) {
             return Err(error);
         }
         self.with(|files| {

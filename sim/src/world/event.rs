@@ -5,8 +5,8 @@ use std::task::Waker;
 use quorate_core::interface::MembersRequest;
 
 use super::process::Process;
-use super::tcp::Due;
-use crate::hosts::{Doom, Later};
+use super::tcp::TcpEvent;
+use crate::hosts::{FaultEvent, PendingCrash};
 
 /// A scheduled event.
 #[derive(Debug)]
@@ -14,15 +14,15 @@ pub(super) enum Event {
     /// The end of a task's sleep.
     Wake(Waker),
     /// An event of a connection.
-    Tcp(Due),
+    Tcp(TcpEvent),
     /// An event that the plan has caused.
-    Later(Later),
+    Fault(FaultEvent),
     /// A member receives a request for a change of the membership.
-    Ask { host: usize, number: usize, request: MembersRequest },
+    MemberChange { host: usize, number: usize, request: MembersRequest },
     /// A crash that was delayed until a sync or an election.
-    Doom(Process, Doom),
+    Crash(Process, PendingCrash),
     /// A machine has power again.
-    Power(usize),
+    PowerOn(usize),
     /// A process starts.
     Start(Process),
     /// A process resumes after a pause.
@@ -30,33 +30,33 @@ pub(super) enum Event {
     /// The end of the time for a graceful stop.
     StopDeadline(Process),
     /// The faults end.
-    Calm,
+    BeginLiveness,
     /// Time to check whether the healthy quorum has converged.
-    Look,
+    CheckLiveness,
 }
 
 impl Event {
     /// What distinguishes events of the same moment in the digest of a run.
-    pub(super) const fn number(&self) -> u64 {
+    pub(super) const fn digest_key(&self) -> u64 {
         match self {
             Self::Wake(_) => 1,
-            Self::Tcp(Due::Syn(_)) => 2,
-            Self::Tcp(Due::Dialled(_)) => 3,
-            Self::Tcp(Due::Segment(_)) => 4,
-            Self::Tcp(Due::Window(_)) => 5,
-            Self::Tcp(Due::Reset(_)) => 6,
-            Self::Later(later) => {
-                let (kind, whom) = later.numbers();
-                7 + (kind << 32) + ((whom as u64) << 8)
+            Self::Tcp(TcpEvent::Syn(_)) => 2,
+            Self::Tcp(TcpEvent::SynAck(_)) => 3,
+            Self::Tcp(TcpEvent::Segment(_)) => 4,
+            Self::Tcp(TcpEvent::Window(_)) => 5,
+            Self::Tcp(TcpEvent::Reset(_)) => 6,
+            Self::Fault(event) => {
+                let (kind, subject) = event.digest_key();
+                7 + (kind << 32) + ((subject as u64) << 8)
             }
-            Self::Doom(process, ..) => 9 + ((process.host as u64) << 8),
-            Self::Power(host) => 10 + ((*host as u64) << 8),
+            Self::Crash(process, ..) => 9 + ((process.host as u64) << 8),
+            Self::PowerOn(host) => 10 + ((*host as u64) << 8),
             Self::Start(process) => 11 + ((process.host as u64) << 8),
             Self::Resume(process) => 12 + ((process.host as u64) << 8),
             Self::StopDeadline(process) => 13 + ((process.host as u64) << 8),
-            Self::Ask { host, .. } => 17 + ((*host as u64) << 8),
-            Self::Calm => 15,
-            Self::Look => 16,
+            Self::MemberChange { host, .. } => 17 + ((*host as u64) << 8),
+            Self::BeginLiveness => 15,
+            Self::CheckLiveness => 16,
         }
     }
 }

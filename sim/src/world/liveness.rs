@@ -5,40 +5,40 @@ use quorate_core::base::time::Now;
 use quorate_core::interface::View;
 
 use super::event::Event;
-use super::state::{MS, State};
-use crate::hosts::calm::{self, Settles};
+use super::state::{MS, WorldState};
+use crate::hosts::liveness::{self, Liveness};
 use crate::oracle::Violation;
-use crate::record::{What, Who};
+use crate::record::{Actor, Traced};
 use crate::workload::Workload;
 
 /// The time between two checks whether the quorum has converged.
-const LOOK: u64 = 50 * MS;
+const POLL_INTERVAL: u64 = 50 * MS;
 
-impl Settles for State {
+impl Liveness for WorldState {
     type Node = Node;
 
-    fn go_on(&mut self, host: usize) {
-        if let Some(process) = self.current(host) {
+    fn resume_host(&mut self, host: usize) {
+        if let Some(process) = self.process_on(host) {
             self.resume(process);
         }
     }
 
-    fn let_go(&mut self) {
-        (0..self.clients.len()).for_each(|client| self.give_up(client));
+    fn abort_requests(&mut self) {
+        (0..self.clients.len()).for_each(|client| self.abort_request(client));
     }
 
-    fn inspect<T>(&self, host: usize, look: impl FnOnce(&Node, Option<&View>) -> T) -> Option<T> {
+    fn inspect<T>(&self, host: usize, f: impl FnOnce(&Node, Option<&View>) -> T) -> Option<T> {
         let running = self.hosts[host].running.as_ref()?;
-        Some(look(&running.node(), running.view.as_deref()))
+        Some(f(&running.node(), running.view.as_deref()))
     }
 
     fn now(&self, host: usize) -> Now {
         self.hosts[host].clock.now(Self::now(self))
     }
 
-    fn judge(&mut self, host: usize) -> Result<(), Violation> {
+    fn check_converged(&mut self, host: usize) -> Result<(), Violation> {
         let Some(running) = &self.hosts[host].running else { return Ok(()) };
-        self.oracles.settled(host, &*running.node())
+        self.oracles.on_converged(host, &*running.node())
     }
 
     fn workloads(&mut self) -> &mut Vec<Box<dyn Workload>> {
@@ -46,41 +46,41 @@ impl Settles for State {
     }
 
     fn progress(&self) -> (bool, bool) {
-        (self.progress, self.clients.iter().any(|client| client.waits()))
+        (self.progress, self.clients.iter().any(|client| client.is_waiting()))
     }
 
-    fn watch_due(&self) -> Option<String> {
-        self.watch_due()
+    fn missing_event(&self) -> Option<String> {
+        self.missing_event()
     }
 }
 
-impl State {
+impl WorldState {
     /// Ends the faults.
-    pub(super) fn calm(&mut self) {
-        let Some(healthy) = calm::begin(self) else {
-            self.over = true;
+    pub(super) fn begin_liveness(&mut self) {
+        let Some(healthy) = liveness::begin(self) else {
+            self.done = true;
             return;
         };
-        self.record(Who::World, || What::Calm(healthy.clone()));
-        self.calm_since = self.now();
+        self.record(Actor::World, || Traced::Calm(healthy.clone()));
+        self.liveness_since = self.now();
         self.healthy = Some(healthy.clone());
-        calm::put_right(self, &healthy);
-        self.calm.notify_waiters();
-        self.plan(LOOK, Event::Look);
+        liveness::heal(self, &healthy);
+        self.liveness_began.notify_waiters();
+        self.schedule(POLL_INTERVAL, Event::CheckLiveness);
     }
 
     /// Ends the run if the quorum has converged, or has run out of time.
-    pub(super) fn look(&mut self) {
+    pub(super) fn check_liveness(&mut self) {
         let Some(healthy) = self.healthy.clone() else { return };
-        match calm::missing(self, &healthy) {
+        match liveness::unmet_condition(self, &healthy) {
             None => {
-                self.over = true;
-                calm::finish(self, &healthy);
+                self.done = true;
+                liveness::finish(self, &healthy);
             }
-            Some(why) if self.now() > self.calm_since + self.options().liveness_ms * MS => {
-                self.violate(calm::too_late(&healthy, &why));
+            Some(why) if self.now() > self.liveness_since + self.options().liveness_ms * MS => {
+                self.fail(liveness::timeout_violation(&healthy, &why));
             }
-            Some(_) => self.plan(LOOK, Event::Look),
+            Some(_) => self.schedule(POLL_INTERVAL, Event::CheckLiveness),
         }
     }
 }

@@ -6,41 +6,41 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use madsim::runtime::NodeHandle;
-use quorate_core::base::dns::{self, Query};
+use quorate_core::base::dns::{self, DnsQuery};
 use quorate_core::base::time::Now;
-use quorate_core::base::tls::Role;
+use quorate_core::base::tls::TlsRole;
 use quorate_core::base::url::{Scheme, Url};
-use quorate_core::interface::{Computed, ListenError, Task};
-use quorate_shell::{Dialler, Endpoint, Platform, Reports};
+use quorate_core::interface::{ListenError, Task, TaskResult};
+use quorate_shell::{Dialer, DiskReporter, Endpoint, Platform};
 
 use super::disk;
 use super::process::Process;
 use super::sleep::Sleep;
-use super::state::{MS, State, World};
-use super::tcp::{Accepted, Bound, Stream};
-use crate::members::{DISCOVERY, host_address, host_number};
+use super::state::{MS, World, WorldState};
+use super::tcp::{SimIncoming, SimListener, SimStream};
+use crate::members::{DISCOVERY_HOST, host_address, host_number};
 
 /// The machine, as one process sees it.
 #[derive(Clone)]
-pub(super) struct Simulated {
+pub(super) struct SimPlatform {
     pub(super) world: World,
     pub(super) process: Process,
     pub(super) spawner: NodeHandle,
-    pub(super) dialler: Dialler,
+    pub(super) dialler: Dialer,
 }
 
-impl Simulated {
+impl SimPlatform {
     pub(super) fn new(world: World, process: Process, spawner: NodeHandle) -> Self {
-        Self { world, process, spawner, dialler: Dialler::default() }
+        Self { world, process, spawner, dialler: Dialer::default() }
     }
 
     /// The host of a name or an address. The model of the discovery service runs on the clients'
     /// host.
-    fn find(&self, name: &str) -> Option<usize> {
+    fn host_of(&self, name: &str) -> Option<usize> {
         let state = self.world.lock();
         match name {
-            DISCOVERY if state.options().has_real_service() => Some(state.service_host()),
-            DISCOVERY => Some(state.members),
+            DISCOVERY_HOST if state.options().has_real_service() => Some(state.discovery_host()),
+            DISCOVERY_HOST => Some(state.members),
             _ => host_number(name, state.members),
         }
     }
@@ -56,12 +56,12 @@ impl Simulated {
     }
 }
 
-impl Platform for Simulated {
-    type Stream = Stream;
-    type Pending = Accepted;
-    type Listener = Bound;
+impl Platform for SimPlatform {
+    type Stream = SimStream;
+    type Pending = SimIncoming;
+    type Listener = SimListener;
     type Sleep = Sleep;
-    type Disk = disk::Queue;
+    type Disk = disk::DiskQueue;
 
     fn now(&self) -> Now {
         let state = self.world.lock();
@@ -69,7 +69,7 @@ impl Platform for Simulated {
     }
 
     fn sleep(&self, duration: Duration) -> Sleep {
-        let nanos = self.world.lock().sleeps(self.process.host, duration);
+        let nanos = self.world.lock().sleep_nanos(self.process.host, duration);
         Sleep::new(self.world.clone(), nanos)
     }
 
@@ -77,30 +77,31 @@ impl Platform for Simulated {
         drop(self.spawner.spawn(task));
     }
 
-    async fn bind(&self, url: &Url, _: Role) -> Result<Vec<Bound>, ListenError> {
+    async fn bind(&self, url: &Url, _: TlsRole) -> Result<Vec<SimListener>, ListenError> {
         let refused = |cause: &str| ListenError::Address(format!("listen {url}: {cause}"));
-        if self.find(url.host()) != Some(self.process.host) {
+        if self.host_of(url.host()) != Some(self.process.host) {
             return Err(refused("not an address of this machine"));
         }
         let tls = url.scheme() == Scheme::Https;
-        let bound = Bound::new(&self.world, self.process, url.port(), tls);
+        let bound = SimListener::new(&self.world, self.process, url.port(), tls);
         let bound = bound.ok_or_else(|| refused("address already in use"))?;
         Ok(vec![bound])
     }
 
-    async fn connect(&self, to: &Endpoint, timeout: Duration) -> io::Result<Stream> {
-        let no_such = || io::Error::new(ErrorKind::NotFound, no_such(&to.host));
-        let host = self.find(&to.host).ok_or_else(no_such)?;
+    async fn connect(&self, to: &Endpoint, timeout: Duration) -> io::Result<SimStream> {
+        let not_found = || io::Error::new(ErrorKind::NotFound, no_such_host(&to.host));
+        let host = self.host_of(&to.host).ok_or_else(not_found)?;
         let tls = to.scheme == Scheme::Https;
-        if self.world.lock().hosts[self.process.host].files.has_no_files() {
+        if self.world.lock().hosts[self.process.host].files.is_out_of_fds() {
             return Err(io::Error::other("too many open files"));
         }
         let attempt = |at: SocketAddr| {
             let to = (at.ip() != dead_address(host)).then_some(host);
             let world = self.world.clone();
-            let id =
-                world.lock().wired(|tcp, wire| tcp.dial(wire, self.process, (to, at.port()), tls));
-            Stream::dialled(world, id)
+            let id = world
+                .lock()
+                .with_tcp(|tcp, wire| tcp.dial(wire, self.process, (to, at.port()), tls));
+            SimStream::connect(world, id)
         };
         let addresses = self.addresses(&to.host, host, to.port);
         let connecting = self.dialler.connect(self, (&to.host, addresses), timeout, attempt);
@@ -112,32 +113,32 @@ impl Platform for Simulated {
         Ok(stream)
     }
 
-    async fn secure(&self, _: Stream, to: &Endpoint, _: Duration) -> io::Result<Stream> {
+    async fn secure(&self, _: SimStream, to: &Endpoint, _: Duration) -> io::Result<SimStream> {
         Err(io::Error::new(
             ErrorKind::Unsupported,
             format!("proxies are not simulated: {}", to.host),
         ))
     }
 
-    async fn resolve(&self, query: Query) -> dns::Answer {
-        let (answer, takes) = self.world.lock().look_up(self.process, &query);
-        Sleep::new(self.world.clone(), takes).await;
+    async fn resolve(&self, query: DnsQuery) -> dns::DnsResult {
+        let (answer, latency) = self.world.lock().resolve(self.process, &query);
+        Sleep::new(self.world.clone(), latency).await;
         answer
     }
 
     fn entropy(&self) -> [u8; 32] {
-        self.world.lock().chances.hosts.seed()
+        self.world.lock().rngs.hosts.seed()
     }
 
-    async fn compute(&self, task: Task) -> Computed {
-        let takes = self.world.lock().computation_takes();
-        Sleep::new(self.world.clone(), takes).await;
+    async fn compute(&self, task: Task) -> TaskResult {
+        let latency = self.world.lock().compute_time();
+        Sleep::new(self.world.clone(), latency).await;
         task.run()
     }
 
-    fn disk(&self, reports: Reports) -> disk::Queue {
+    fn disk(&self, reports: DiskReporter) -> disk::DiskQueue {
         let (queue, worker) = disk::queue(self.world.clone(), self.process, reports);
-        self.spawn(worker.work());
+        self.spawn(worker.run());
         queue
     }
 }
@@ -147,29 +148,29 @@ fn dead_address(host: usize) -> IpAddr {
     IpAddr::from([10, 1, 0, u8::try_from(host).expect("few hosts")])
 }
 
-fn no_such(host: &str) -> String {
+fn no_such_host(host: &str) -> String {
     format!("{host}: no such host")
 }
 
 /// The timeout of a resolver, in nanoseconds.
 const RESOLVER_TIMEOUT: u64 = 5000 * MS;
 
-impl State {
+impl WorldState {
     /// How long the next computation outside the loop takes, in nanoseconds.
-    fn computation_takes(&mut self) -> u64 {
-        let longest = self.options().longest_computation(self.healthy.is_some());
-        self.chances.hosts.below(longest)
+    fn compute_time(&mut self) -> u64 {
+        let max_delay = self.options().max_compute_time(self.healthy.is_some());
+        self.rngs.hosts.below(max_delay)
     }
 
     /// The resolver's answer to a process, and how long it takes, in nanoseconds.
-    fn look_up(&mut self, process: Process, query: &Query) -> (dns::Answer, u64) {
-        let (answer, wrong) = self.dns.answer(process.host, query);
+    fn resolve(&mut self, process: Process, query: &DnsQuery) -> (dns::DnsResult, u64) {
+        let (answer, wrong) = self.dns.resolve(process.host, query);
         if let Some(running) = self.running(process) {
-            running.reasons.looked_up(wrong);
+            running.reasons.on_lookup(wrong);
         }
         self.stats.names_wrong += u64::from(wrong);
-        let (delay, _) = self.network.delay(&mut self.chances.network);
-        let takes = if self.dns.is_silent(process.host) { RESOLVER_TIMEOUT } else { delay };
-        (answer, takes)
+        let (delay, _) = self.network.delay(&mut self.rngs.network);
+        let latency = if self.dns.is_silent(process.host) { RESOLVER_TIMEOUT } else { delay };
+        (answer, latency)
     }
 }

@@ -12,25 +12,25 @@ use madsim::runtime::Runtime;
 use madsim::time::TimeHandle;
 use quorate_core::interface::MembersRequest;
 
-use super::clients::live;
+use super::clients::run_client;
 use super::event::Event;
-use super::http::Browser;
-use super::platform::Simulated;
+use super::http::HttpClient;
+use super::platform::SimPlatform;
 use super::process::Process;
 use super::sleep::Sleep;
-use super::state::{MS, State, World};
-use crate::hosts::{Faults, Told};
+use super::state::{MS, World, WorldState};
+use crate::hosts::{ChangeResult, Injector};
 use crate::machine::Machine as _;
 use crate::oracle::{Kind, Violation};
 use crate::record::Recorder;
-use crate::report::{Report, panicked};
+use crate::report::{Report, panic_violation};
 use crate::scenario::Scenario;
 
 /// The timeout of a request for a change of the membership.
-const CHANGE_PATIENCE: u64 = 10_000 * MS;
+const CHANGE_TIMEOUT: u64 = 10_000 * MS;
 
 /// Far more events than any run needs. Beyond this, tasks wake each other without end.
-const MOST_EVENTS: u64 = 20_000_000;
+const MAX_EVENTS: u64 = 20_000_000;
 
 /// Runs a scenario, and records it if `record`. Each run has its own thread, because the order of
 /// hash tables depends on what a thread has created before. A panic of a member is a violation.
@@ -42,25 +42,25 @@ pub fn run(scenario: &Scenario, record: bool) -> Report {
         let recorder = Recorder::new(record);
         // The world has to outlive a panic, because the report needs it.
         let world = OnceCell::new();
-        let whole = || runtime.block_on(whole(scenario, recorder.clone(), &world));
-        catch_unwind(AssertUnwindSafe(whole)).unwrap_or_else(|panic| {
+        let body = || runtime.block_on(simulate(scenario, recorder.clone(), &world));
+        catch_unwind(AssertUnwindSafe(body)).unwrap_or_else(|panic| {
             let Some(world) = world.get() else { resume_unwind(panic) };
             let state = &mut *world.lock();
             let now = state.now();
-            state.violation.get_or_insert_with(|| (now, panicked(panic.as_ref())));
+            state.violation.get_or_insert_with(|| (now, panic_violation(panic.as_ref())));
             state.report(&recorder)
         })
     });
     thread.join().unwrap_or_else(|panic| resume_unwind(panic))
 }
 
-async fn whole(scenario: Scenario, recorder: Recorder, kept: &OnceCell<World>) -> Report {
-    let world = kept.get_or_init(|| World::new(scenario, recorder.clone()));
-    let wait = world.begin_service();
+async fn simulate(scenario: Scenario, recorder: Recorder, slot: &OnceCell<World>) -> Report {
+    let world = slot.get_or_init(|| World::new(scenario, recorder.clone()));
+    let wait = world.begin_discovery();
     world.begin(wait);
     world.begin_clients();
-    world.carry_on().await;
-    world.end().await;
+    world.run_events().await;
+    world.shut_down().await;
     world.lock().report(&recorder)
 }
 
@@ -69,127 +69,127 @@ impl World {
     /// exists.
     fn begin(&self, wait: bool) {
         let state = &mut *self.lock();
-        state.oracles.options_are(&state.scenario.options);
+        state.oracles.set_options(&state.scenario.options);
         for host in 0..state.members {
-            let at = state.chances.hosts.below(1000 * MS);
+            let at = state.rngs.hosts.below(1000 * MS);
             if !wait {
-                state.agenda.push(at, Event::Start(Process { host, boot: 0 }));
+                state.scheduler.push(at, Event::Start(Process { host, boot: 0 }));
             }
         }
-        state.plan_faults();
-        state.agenda.push(state.scenario.options.safety_ms * MS, Event::Calm);
+        state.schedule_faults();
+        state.scheduler.push(state.scenario.options.safety_ms * MS, Event::BeginLiveness);
     }
 
     fn begin_clients(&self) {
-        let Some(platform) = self.of_clients() else { return };
+        let Some(platform) = self.client_platform() else { return };
         let clients = self.lock().clients.len();
         for number in 0..clients {
-            drop(platform.spawner.spawn(live(platform.clone(), number)));
+            drop(platform.spawner.spawn(run_client(platform.clone(), number)));
         }
     }
 
     /// Requests a change of the membership from a member, over a new connection.
-    fn ask(&self, host: usize, number: usize, request: MembersRequest) {
-        let Some(platform) = self.of_clients() else { return };
+    fn request_change(&self, host: usize, number: usize, request: MembersRequest) {
+        let Some(platform) = self.client_platform() else { return };
         let world = self.clone();
         let spawner = platform.spawner.clone();
         drop(spawner.spawn(async move {
-            let patience = Sleep::new(world.clone(), CHANGE_PATIENCE);
-            let mut browser = Browser::new(platform);
-            let told = tokio::select! {
+            let timeout = Sleep::new(world.clone(), CHANGE_TIMEOUT);
+            let mut client = HttpClient::new(platform);
+            let result = tokio::select! {
                 biased;
-                told = browser.change(host, &request) => told,
-                () = patience => Told::Unknown,
+                result = client.change_members(host, &request) => result,
+                () = timeout => ChangeResult::Unknown,
             };
-            Faults::told(&mut *world.lock(), number, told);
+            Injector::on_change_result(&mut *world.lock(), number, result);
         }));
     }
 
     /// The machine of all clients.
-    pub(super) fn of_clients(&self) -> Option<Simulated> {
+    pub(super) fn client_platform(&self) -> Option<SimPlatform> {
         let state = self.lock();
         let process = Process { host: state.members, boot: 0 };
         let spawner = state.runtime.get_node(state.hosts[process.host].id)?;
-        Some(Simulated::new(self.clone(), process, spawner))
+        Some(SimPlatform::new(self.clone(), process, spawner))
     }
 
     /// Carries out the scheduled events until the run is over.
-    pub(super) async fn carry_on(&self) {
+    pub(super) async fn run_events(&self) {
         let begin = TimeHandle::current().now_instant() - TimeHandle::current().elapsed();
-        poll_fn(|cx| self.turn(cx, begin)).await;
+        poll_fn(|cx| self.poll_events(cx, begin)).await;
     }
 
     /// Carries out all events whose time has come, and sets the alarm for the next one.
-    fn turn(&self, cx: &mut Context<'_>, begin: std::time::Instant) -> Poll<()> {
+    fn poll_events(&self, cx: &mut Context<'_>, begin: std::time::Instant) -> Poll<()> {
         loop {
             let mut state = self.lock();
-            if state.is_over() {
+            if state.is_done() {
                 return Poll::Ready(());
             }
             let now = state.now();
-            if let Some(event) = state.agenda.pop(now) {
+            if let Some(event) = state.scheduler.pop(now) {
                 drop(state);
-                self.happen(event);
+                self.dispatch(event);
                 continue;
             }
-            let Some(next) = state.agenda.wait(cx.waker()) else { return Poll::Pending };
-            let mut alarm = pin!(madsim::time::sleep(Duration::ZERO));
+            let Some(next) = state.scheduler.register(cx.waker()) else { return Poll::Pending };
+            let mut timer = pin!(madsim::time::sleep(Duration::ZERO));
             // A reset avoids the runtime's shortest sleep of a millisecond.
-            alarm.as_mut().reset(begin + Duration::from_nanos(next));
-            if alarm.poll(cx).is_pending() {
+            timer.as_mut().reset(begin + Duration::from_nanos(next));
+            if timer.poll(cx).is_pending() {
                 return Poll::Pending;
             }
         }
     }
 
-    fn happen(&self, event: Event) {
+    fn dispatch(&self, event: Event) {
         let mut state = self.lock();
         state.stats.events += 1;
         let now = state.now();
         state.digest.add(now);
-        state.digest.add(event.number());
+        state.digest.add(event.digest_key());
         match event {
             Event::Wake(waker) => waker.wake(),
-            Event::Tcp(due) => state.wired(|tcp, wire| tcp.due(wire, due)),
-            Event::Later(later) => Faults::happen(&mut *state, later),
-            Event::Doom(process, doom) => state.doom(process, doom),
-            Event::Power(host) => state.tcp.power_up(host),
-            Event::Ask { host, number, request } => {
+            Event::Tcp(tcp_event) => state.with_tcp(|tcp, wire| tcp.handle(wire, tcp_event)),
+            Event::Fault(fault) => Injector::handle_fault_event(&mut *state, fault),
+            Event::Crash(process, crash) => state.fire_crash(process, crash),
+            Event::PowerOn(host) => state.tcp.power_up(host),
+            Event::MemberChange { host, number, request } => {
                 drop(state);
-                self.ask(host, number, request);
+                self.request_change(host, number, request);
             }
             Event::Start(process) => {
-                let of_service = process.host > state.members;
+                let is_discovery = process.host > state.members;
                 drop(state);
-                if of_service { self.start_service() } else { self.start(process) }
+                if is_discovery { self.start_discovery() } else { self.start(process) }
             }
             Event::Resume(process) => state.resume(process),
-            Event::StopDeadline(process) => state.stop_deadline(process),
-            Event::Calm => state.calm(),
-            Event::Look => state.look(),
+            Event::StopDeadline(process) => state.on_stop_timeout(process),
+            Event::BeginLiveness => state.begin_liveness(),
+            Event::CheckLiveness => state.check_liveness(),
         }
     }
 
     /// Ends all tasks, so that none still refers to the world.
-    async fn end(&self) {
+    async fn shut_down(&self) {
         {
             let state = &mut *self.lock();
             state.tcp.clear();
-            state.agenda.clear();
+            state.scheduler.clear();
             for host in &state.hosts {
                 state.runtime.resume(host.id);
                 state.runtime.kill(host.id);
             }
         }
         madsim::time::sleep(Duration::from_millis(1)).await;
-        self.lock().agenda.clear();
+        self.lock().scheduler.clear();
     }
 }
 
-impl State {
-    fn is_over(&mut self) -> bool {
-        if self.stats.events > MOST_EVENTS {
-            self.violate(Violation {
+impl WorldState {
+    fn is_done(&mut self) -> bool {
+        if self.stats.events > MAX_EVENTS {
+            self.fail(Violation {
                 kind: Kind::Liveness,
                 oracle: "progress",
                 node: None,
@@ -197,18 +197,18 @@ impl State {
                 detail: "too many events: the run does not end".to_owned(),
             });
         }
-        self.over || self.violation.is_some()
+        self.done || self.violation.is_some()
     }
 
     fn report(&mut self, recorder: &Recorder) -> Report {
         self.stats.simulated_ms = self.now() / MS;
         let members = self.scenario.options.members;
         let running = self.hosts.iter().filter_map(|host| host.running.as_ref());
-        running.for_each(|running| self.stats.reached(&running.node().reached()));
-        self.stats.committed(self.oracles.ledger(), members);
+        running.for_each(|running| self.stats.count_limits(&running.node().limits_reached()));
+        self.stats.count_commits(self.oracles.ledger(), members);
         self.stats.misreads = self.hosts.iter().map(|host| host.files.misreads()).sum();
         self.stats.no_space = self.hosts.iter().map(|host| host.files.no_space_count()).sum();
-        self.stats.unopened = self.hosts.iter().map(|host| host.files.unopened_count()).sum();
+        self.stats.unopened = self.hosts.iter().map(|host| host.files.failed_open_count()).sum();
         Report {
             scenario: self.scenario.clone(),
             stats: self.stats.clone(),

@@ -12,7 +12,7 @@
 //! TLS is data: a connection says whether it speaks TLS, and if the two sides differ, the handshake
 //! fails.
 //!
-//! Everything here is plain data on the clock of the [`Agenda`]. `stream` and `listener` have the
+//! Everything here is plain data on the clock of the [`Scheduler`]. `stream` and `listener` have the
 //! handles for programs.
 
 mod close;
@@ -29,17 +29,17 @@ use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::task::Waker;
 
-use super::agenda::Agenda;
 use super::event::Event;
 use super::process::Process;
-use crate::chance::Chance;
+use super::scheduler::Scheduler;
 use crate::network::Network;
+use crate::rng::SimRng;
 use crate::stats::Stats;
 use pipe::Pipe;
 
 pub(super) use connect::DialId;
-pub(super) use listener::{Accepted, Bound};
-pub(super) use stream::Stream;
+pub(super) use listener::{SimIncoming, SimListener};
+pub(super) use stream::SimStream;
 
 /// The first retransmission timeout of a segment, in nanoseconds; it doubles each time.
 const SEGMENT_RTO: u64 = 200_000_000;
@@ -65,28 +65,28 @@ impl Socket {
 #[derive(Debug)]
 pub(super) struct Tcp {
     conns: BTreeMap<u64, Conn>,
-    made: u64,
+    last_id: u64,
     dials: BTreeMap<DialId, connect::Dial>,
-    listeners: BTreeMap<(usize, u16), Listening>,
+    listeners: BTreeMap<(usize, u16), ListenState>,
     /// Whether each machine has power.
-    up: Vec<bool>,
+    powered: Vec<bool>,
 }
 
 #[derive(Debug)]
 struct Conn {
-    ends: [End; 2],
+    ends: [SocketEnd; 2],
     /// `pipes[side]` carries what `ends[side]` writes.
     pipes: [Pipe; 2],
     /// How many segments pass before something on the way resets the connection.
-    breaks_after: Option<u64>,
+    reset_after: Option<u64>,
 }
 
 #[derive(Debug)]
-struct End {
+struct SocketEnd {
     owner: Process,
-    standing: EndState,
+    state: EndState,
     /// The error of all further reads and writes.
-    failed: Option<io::ErrorKind>,
+    error: Option<io::ErrorKind>,
     reader: Option<Waker>,
     writer: Option<Waker>,
 }
@@ -103,7 +103,7 @@ enum EndState {
 }
 
 #[derive(Debug)]
-struct Listening {
+struct ListenState {
     owner: Process,
     tls: bool,
     /// Connections that are not accepted yet.
@@ -113,11 +113,11 @@ struct Listening {
 
 /// A scheduled event of a connection.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Due {
+pub(super) enum TcpEvent {
     /// A SYN arrives.
     Syn(DialId),
     /// The answer to a SYN arrives.
-    Dialled(DialId),
+    SynAck(DialId),
     /// The first segment that this end has sent, and that has not arrived yet, arrives.
     Segment(Socket),
     /// A window update reaches this end: the other end has read.
@@ -129,35 +129,35 @@ pub(super) enum Due {
 /// The network below the connections.
 pub(super) struct Wire<'a> {
     pub(super) now: u64,
-    pub(super) agenda: &'a mut Agenda,
+    pub(super) scheduler: &'a mut Scheduler,
     pub(super) network: &'a Network,
-    pub(super) chance: &'a mut Chance,
+    pub(super) rng: &'a mut SimRng,
     pub(super) stats: &'a mut Stats,
     /// Chance in a million that something on the way resets a connection.
-    pub(super) break_ppm: u64,
+    pub(super) reset_ppm: u64,
 }
 
 impl Wire<'_> {
     /// Draws the delay from one host to another.
     fn delay(&mut self) -> u64 {
-        let (delay, slow) = self.network.delay(self.chance);
+        let (delay, slow) = self.network.delay(self.rng);
         self.stats.slow += u64::from(slow);
         delay
     }
 
     fn is_lost(&mut self) -> bool {
-        let lost = self.chance.hit(self.network.delays.loss_ppm);
+        let lost = self.rng.hit_ppm(self.network.link.loss_ppm);
         self.stats.lost += u64::from(lost);
         lost
     }
 
-    /// Draws how many of `most` bytes a read or write takes.
-    fn part(&mut self, most: usize) -> usize {
-        if most > 1 && self.chance.hit(PARTIAL_PPM) { 1 + self.chance.index(most) } else { most }
+    /// Draws how many of `max` bytes a read or write takes.
+    fn partial_len(&mut self, max: usize) -> usize {
+        if max > 1 && self.rng.hit_ppm(PARTIAL_PPM) { 1 + self.rng.index(max) } else { max }
     }
 
-    fn plan(&mut self, at: u64, due: Due) {
-        self.agenda.push(at, Event::Tcp(due));
+    fn schedule(&mut self, at: u64, event: TcpEvent) {
+        self.scheduler.push(at, Event::Tcp(event));
     }
 }
 
@@ -166,21 +166,21 @@ impl Tcp {
     pub(super) fn new(hosts: usize) -> Self {
         Self {
             conns: BTreeMap::new(),
-            made: 0,
+            last_id: 0,
             dials: BTreeMap::new(),
             listeners: BTreeMap::new(),
-            up: vec![true; hosts],
+            powered: vec![true; hosts],
         }
     }
 
     /// Carries out an event.
-    pub(super) fn due(&mut self, wire: &mut Wire<'_>, due: Due) {
-        match due {
-            Due::Syn(dial) => self.syn(wire, dial),
-            Due::Dialled(dial) => self.dialled(dial),
-            Due::Segment(socket) => self.segment(wire, socket),
-            Due::Window(socket) => self.window(wire, socket),
-            Due::Reset(socket) => self.reset(wire, socket),
+    pub(super) fn handle(&mut self, wire: &mut Wire<'_>, event: TcpEvent) {
+        match event {
+            TcpEvent::Syn(dial) => self.on_syn(wire, dial),
+            TcpEvent::SynAck(dial) => self.on_syn_ack(dial),
+            TcpEvent::Segment(socket) => self.on_segment(wire, socket),
+            TcpEvent::Window(socket) => self.on_window(wire, socket),
+            TcpEvent::Reset(socket) => self.on_reset(wire, socket),
         }
     }
 
@@ -194,23 +194,23 @@ impl Tcp {
 
 impl Conn {
     fn new(owners: [Process; 2]) -> Self {
-        let ends = owners.map(|owner| End {
+        let ends = owners.map(|owner| SocketEnd {
             owner,
-            standing: EndState::Open,
-            failed: None,
+            state: EndState::Open,
+            error: None,
             reader: None,
             writer: None,
         });
-        Self { ends, pipes: Default::default(), breaks_after: None }
+        Self { ends, pipes: Default::default(), reset_after: None }
     }
 
     /// Whether no process can notice any more what happens to it.
-    fn is_over(&self) -> bool {
-        self.ends.iter().all(|end| end.standing != EndState::Open)
+    fn is_closed(&self) -> bool {
+        self.ends.iter().all(|end| end.state != EndState::Open)
     }
 }
 
-impl End {
+impl SocketEnd {
     fn wake(&mut self) {
         for waker in [self.reader.take(), self.writer.take()].into_iter().flatten() {
             waker.wake();

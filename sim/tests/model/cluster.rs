@@ -12,12 +12,12 @@ use stateright::{Model, Property};
 
 use crate::dead::is_dead;
 use crate::invariant::{
-    self, Broken, DURABILITY, ELECTION_SAFETY, LEADER_COMPLETENESS, LOG_MATCHING, NO_PANIC,
-    QUORUM_DURABILITY, STATE_MACHINE_SAFETY,
+    self, DURABILITY, ELECTION_SAFETY, LEADER_COMPLETENESS, LOG_MATCHING, NO_PANIC,
+    QUORUM_DURABILITY, STATE_MACHINE_SAFETY, Violated,
 };
 use crate::member::Member;
 use crate::scope::{Scope, position};
-use crate::table::{Key, Stimulus, Table, Transition};
+use crate::table::{InputKey, Key, Table, Transition};
 
 /// The model of a scope.
 #[derive(Debug)]
@@ -29,7 +29,7 @@ pub(crate) struct Cluster {
 /// A state of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct State {
-    places: Vec<Place>,
+    nodes: Vec<NodeState>,
     /// Entries proposed so far.
     proposed: u8,
     /// Whether the membership change was proposed.
@@ -39,12 +39,12 @@ pub(crate) struct State {
     /// The committed entries.
     ledger: Vec<Committed>,
     /// The first broken invariant.
-    pub(crate) broken: Option<Broken>,
+    pub(crate) violation: Option<Violated>,
 }
 
 /// A member, and the messages to it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-struct Place {
+struct NodeState {
     member: Key,
     /// Ascending.
     inbox: Vec<Key>,
@@ -64,7 +64,7 @@ struct Committed {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Action {
     at: usize,
-    stimulus: Stimulus,
+    stimulus: InputKey,
 }
 
 impl Cluster {
@@ -74,14 +74,14 @@ impl Cluster {
     }
 
     fn members<'a>(&'a self, state: &State) -> Vec<&'a Member> {
-        state.places.iter().map(|place| self.table.member(place.member)).collect()
+        state.nodes.iter().map(|node| self.table.member(node.member)).collect()
     }
 
     /// An action in words.
     pub(crate) fn describe(&self, action: Action) -> String {
         let Action { at, stimulus } = action;
         match stimulus {
-            Stimulus::Deliver(key) => {
+            InputKey::Deliver(key) => {
                 let Message { from, term, body, .. } = self.table.message(key);
                 format!("{} takes from {} in term {term}: {body:?}", at + 1, from.0)
             }
@@ -89,35 +89,35 @@ impl Cluster {
         }
     }
 
-    fn judge(&self, state: &mut State, at: usize, transition: &Transition) -> Result<(), Broken> {
+    fn check(&self, state: &mut State, at: usize, transition: &Transition) -> Result<(), Violated> {
         let members = self.members(state);
         let member = members[at];
-        if let Some(broken) = &transition.broken {
-            self.heed(Err(broken.clone()))?;
+        if let Some(violation) = &transition.violation {
+            self.filter_violation(Err(violation.clone()))?;
         }
-        self.heed(elected(state, at, member, &self.scope))?;
+        self.filter_violation(on_leader(state, at, member, &self.scope))?;
         for (index, voters) in &transition.commits {
             if let Some(id) = member.raft.log().get(*index).map(|entry| entry.id())
                 && member.raft.leads()
             {
                 let disk = |at: usize| &members[at].disk;
-                self.heed(invariant::quorum_durability(id, voters, disk))?;
+                self.filter_violation(invariant::quorum_durability(id, voters, disk))?;
             }
         }
-        self.heed(committed(state, member))?;
+        self.filter_violation(check_commits(state, member))?;
         for other in members {
-            self.heed(invariant::log_matching(member, other))?;
-            self.heed(complete(state, other))?;
+            self.filter_violation(invariant::log_matching(member, other))?;
+            self.filter_violation(check_completeness(state, other))?;
         }
         Ok(())
     }
 
     /// Drops messages that can no longer make a difference.
-    fn bury(&self, state: &mut State) {
+    fn drop_dead_messages(&self, state: &mut State) {
         let members = self.members(state);
         let last_term = self.scope.last_term();
-        for (place, receiver) in state.places.iter_mut().zip(&members) {
-            place.inbox.retain(|key| {
+        for (node, receiver) in state.nodes.iter_mut().zip(&members) {
+            node.inbox.retain(|key| {
                 let message = self.table.message(*key);
                 let sender = members[position(message.from)];
                 !is_dead(message, sender, receiver, last_term)
@@ -126,35 +126,35 @@ impl Cluster {
     }
 
     /// Ignores broken invariants that the scope does not check.
-    fn heed(&self, result: Result<(), Broken>) -> Result<(), Broken> {
+    fn filter_violation(&self, result: Result<(), Violated>) -> Result<(), Violated> {
         match result {
-            Err((name, _)) if self.scope.only.is_some_and(|only| only != name) => Ok(()),
+            Err((name, _)) if self.scope.only_invariant.is_some_and(|only| only != name) => Ok(()),
             other => other,
         }
     }
 }
 
 /// Records that a member leads.
-fn elected(state: &mut State, at: usize, member: &Member, scope: &Scope) -> Result<(), Broken> {
+fn on_leader(state: &mut State, at: usize, member: &Member, scope: &Scope) -> Result<(), Violated> {
     if !member.raft.leads() {
         return Ok(());
     }
     let term = member.raft.term();
-    let place = usize::try_from(term - scope.first_term()).expect("terms are few");
-    if state.leaders.len() <= place {
-        state.leaders.resize(place + 1, None);
+    let slot = usize::try_from(term - scope.first_term()).expect("terms are few");
+    if state.leaders.len() <= slot {
+        state.leaders.resize(slot + 1, None);
     }
-    let own = u8::try_from(at).expect("members are few");
-    let winner = *state.leaders[place].get_or_insert(own);
-    if winner == own {
+    let id = u8::try_from(at).expect("members are few");
+    let winner = *state.leaders[slot].get_or_insert(id);
+    if winner == id {
         return Ok(());
     }
-    let detail = format!("{} and {} lead in term {term}", winner + 1, own + 1);
+    let detail = format!("{} and {} lead in term {term}", winner + 1, id + 1);
     Err((ELECTION_SAFETY, detail))
 }
 
 /// Compares a member's committed entries with the ledger, or adds them to it.
-fn committed(state: &mut State, member: &Member) -> Result<(), Broken> {
+fn check_commits(state: &mut State, member: &Member) -> Result<(), Violated> {
     let (log, commit) = (member.raft.log(), member.raft.commit());
     let within = log.term_at(commit).unwrap_or(0);
     for index in 1..=commit {
@@ -170,8 +170,8 @@ fn committed(state: &mut State, member: &Member) -> Result<(), Broken> {
                 let detail = format!("no leader has committed {:?}", entry.id());
                 return Err((STATE_MACHINE_SAFETY, detail));
             }
-            Some(known) if Committed { within: known.within, ..new.clone() } != *known => {
-                let detail = format!("{index} is {new:?} here and {known:?} elsewhere");
+            Some(first) if Committed { within: first.within, ..new.clone() } != *first => {
+                let detail = format!("{index} is {new:?} here and {first:?} elsewhere");
                 return Err((STATE_MACHINE_SAFETY, detail));
             }
             Some(_) => {}
@@ -181,16 +181,17 @@ fn committed(state: &mut State, member: &Member) -> Result<(), Broken> {
 }
 
 /// Checks that a leader has everything that was committed before its term.
-fn complete(state: &State, member: &Member) -> Result<(), Broken> {
+fn check_completeness(state: &State, member: &Member) -> Result<(), Violated> {
     if !member.raft.leads() {
         return Ok(());
     }
     let term = member.raft.term();
-    for (index, known) in (1..).zip(&state.ledger).filter(|(_, known)| known.within < term) {
-        let own = member.raft.log().term_at(index);
-        if own != Some(known.term) {
+    for (index, first) in (1..).zip(&state.ledger).filter(|(_, first)| first.within < term) {
+        let actual = member.raft.log().term_at(index);
+        if actual != Some(first.term) {
             let id = member.raft.id().0;
-            let detail = format!("{id} leads term {term} with {own:?} at {index}, not {known:?}");
+            let detail =
+                format!("{id} leads term {term} with {actual:?} at {index}, not {first:?}");
             return Err((LEADER_COMPLETENESS, detail));
         }
     }
@@ -202,97 +203,97 @@ impl Model for Cluster {
     type Action = Action;
 
     fn init_states(&self) -> Vec<State> {
-        let place = |at| {
+        let node = |at| {
             let member = self.table.add(Member::new(at, &self.scope));
-            Place { member, inbox: Vec::new() }
+            NodeState { member, inbox: Vec::new() }
         };
         vec![State {
-            places: (0..self.scope.logs.len()).map(place).collect(),
+            nodes: (0..self.scope.logs.len()).map(node).collect(),
             proposed: 0,
             changed: false,
             leaders: Vec::new(),
             ledger: Vec::new(),
-            broken: None,
+            violation: None,
         }]
     }
 
     fn actions(&self, state: &State, actions: &mut Vec<Action>) {
-        if state.broken.is_some() {
+        if state.violation.is_some() {
             return;
         }
         let scope = &self.scope;
         // Until a member has moved, it makes no difference which one does.
         let untouched = scope.is_symmetric()
-            && state.places.iter().all(|place| place.inbox.is_empty())
+            && state.nodes.iter().all(|node| node.inbox.is_empty())
             && self
                 .members(state)
                 .iter()
                 .all(|member| member.raft.term() == scope.first_term() && !member.raft.campaigns());
-        for (at, place) in state.places.iter().enumerate() {
-            let mut may = |stimulus| actions.push(Action { at, stimulus });
-            place.inbox.iter().for_each(|key| may(Stimulus::Deliver(*key)));
-            let member = self.table.member(place.member);
+        for (at, node) in state.nodes.iter().enumerate() {
+            let mut enable = |stimulus| actions.push(Action { at, stimulus });
+            node.inbox.iter().for_each(|key| enable(InputKey::Deliver(*key)));
+            let member = self.table.member(node.member);
             if member.disk.is_busy() {
-                may(Stimulus::Sync);
+                enable(InputKey::Sync);
             }
             if member.raft.leads() {
                 if scope.heartbeats {
-                    may(Stimulus::Tick);
+                    enable(InputKey::Tick);
                 }
                 if state.proposed < scope.proposals {
-                    may(Stimulus::Propose(state.proposed));
+                    enable(InputKey::Propose(state.proposed));
                 }
                 if scope.change.is_some() && !state.changed {
-                    may(Stimulus::Change);
+                    enable(InputKey::Change);
                 }
             } else if at < scope.candidates
                 && member.raft.term() < scope.last_term()
                 && (!untouched || at == 0)
             {
-                may(if scope.pre_vote { Stimulus::Tick } else { Stimulus::Campaign });
+                enable(if scope.pre_vote { InputKey::Tick } else { InputKey::Campaign });
             }
             if scope.crashes {
-                may(Stimulus::Crash);
+                enable(InputKey::Crash);
             }
         }
     }
 
     fn next_state(&self, state: &State, action: Action) -> Option<State> {
         let Action { at, stimulus } = action;
-        let before = &state.places[at];
+        let before = &state.nodes[at];
         let transition = self.table.transition(before.member, stimulus, &self.scope);
-        let known = |(to, key): &(_, Key)| {
-            let place = state.places.get(position(*to));
-            place.is_none_or(|place| place.inbox.binary_search(key).is_ok())
+        let is_known = |(to, key): &(_, Key)| {
+            let node = state.nodes.get(position(*to));
+            node.is_none_or(|node| node.inbox.binary_search(key).is_ok())
         };
-        let still = transition.member == before.member && transition.broken.is_none();
-        if still && transition.sent.iter().all(known) {
+        let unchanged = transition.member == before.member && transition.violation.is_none();
+        if unchanged && transition.sent.iter().all(is_known) {
             return None;
         }
         let mut next = state.clone();
-        next.places[at].member = transition.member;
+        next.nodes[at].member = transition.member;
         for (to, key) in &transition.sent {
-            if let Some(place) = next.places.get_mut(position(*to))
-                && let Err(gap) = place.inbox.binary_search(key)
+            if let Some(node) = next.nodes.get_mut(position(*to))
+                && let Err(gap) = node.inbox.binary_search(key)
             {
-                place.inbox.insert(gap, *key);
+                node.inbox.insert(gap, *key);
             }
         }
-        self.bury(&mut next);
+        self.drop_dead_messages(&mut next);
         match stimulus {
-            Stimulus::Propose(_) => next.proposed += 1,
-            Stimulus::Change => next.changed = true,
+            InputKey::Propose(_) => next.proposed += 1,
+            InputKey::Change => next.changed = true,
             _ => {}
         }
-        if let Err(broken) = self.judge(&mut next, at, transition) {
-            next.broken = Some(broken);
+        if let Err(violation) = self.check(&mut next, at, transition) {
+            next.violation = Some(violation);
         }
         Some(next)
     }
 
     fn properties(&self) -> Vec<Property<Self>> {
         fn holds(state: &State, name: &str) -> bool {
-            state.broken.as_ref().is_none_or(|(broken, _)| *broken != name)
+            state.violation.as_ref().is_none_or(|(violation, _)| *violation != name)
         }
         let mut properties = vec![
             Property::always(ELECTION_SAFETY, |_, s| holds(s, ELECTION_SAFETY)),

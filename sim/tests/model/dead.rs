@@ -16,27 +16,27 @@ pub(crate) fn is_dead(
     last_term: u64,
 ) -> bool {
     let term = message.term;
-    let binds = !matches!(message.body, Body::Vote { pre: true, .. });
-    if term == 0 || receiver.disk.hard.term < term && binds {
+    let is_binding = !matches!(message.body, Body::Vote { pre: true, .. });
+    if term == 0 || receiver.disk.hard.term < term && is_binding {
         return false;
     }
-    let over = receiver.disk.hard.term > term;
-    let last = |member: &Member| member.disk.hard.term == last_term;
+    let is_stale = receiver.disk.hard.term > term;
+    let in_last_term = |member: &Member| member.disk.hard.term == last_term;
     match message.body {
         Body::Appended { .. }
         | Body::AppendRejected { .. }
         | Body::HeartbeatResponse { .. }
         | Body::VoteResponse { pre: false, .. } => cannot_count(receiver, term),
         Body::Vote { pre: false, .. } => {
-            over || receiver.disk.hard.vote.is_some() && cannot_count(sender, term)
+            is_stale || receiver.disk.hard.vote.is_some() && cannot_count(sender, term)
         }
         // The receiver answers with its term, which may be news to the sender.
         Body::Append { .. } | Body::Heartbeat { .. } => {
-            over && last(receiver) && cannot_count(sender, last_term)
+            is_stale && in_last_term(receiver) && cannot_count(sender, last_term)
         }
         // No member asks for votes in a term after the last one.
-        Body::Vote { pre: true, .. } => last(sender),
-        Body::VoteResponse { pre: true, .. } => over || last(receiver),
+        Body::Vote { pre: true, .. } => in_last_term(sender),
+        Body::VoteResponse { pre: true, .. } => is_stale || in_last_term(receiver),
         _ => false,
     }
 }

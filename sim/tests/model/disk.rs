@@ -5,7 +5,7 @@ use std::hash::{Hash, Hasher};
 
 use quorate_core::base::disk::Ticket;
 use quorate_core::base::id::LogId;
-use quorate_core::raft::{Batch, Entry, HardState};
+use quorate_core::raft::{Entry, HardState, WriteBatch};
 
 /// Batches become durable one after the other, each as a whole. A crash loses the others.
 #[derive(Clone, Debug)]
@@ -34,7 +34,7 @@ impl Disk {
     }
 
     /// Begins to write a batch.
-    pub(crate) fn write(&mut self, batch: &Batch) -> Ticket {
+    pub(crate) fn write(&mut self, batch: &WriteBatch) -> Ticket {
         self.last.0 += 1;
         let write = Write { ticket: self.last, hard: batch.hard, entries: batch.entries.clone() };
         self.writes.push_back(write);

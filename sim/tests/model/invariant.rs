@@ -28,12 +28,12 @@ pub(crate) const DURABILITY: &str = "durability";
 pub(crate) const NO_PANIC: &str = "no_panic";
 
 /// A broken invariant and what broke it.
-pub(crate) type Broken = (&'static str, String);
+pub(crate) type Violated = (&'static str, String);
 
 /// Checks a message that leaves a member with this disk.
-pub(crate) fn durability(disk: &Disk, message: &Message) -> Result<(), Broken> {
+pub(crate) fn durability(disk: &Disk, message: &Message) -> Result<(), Violated> {
     let Message { to, term, body, .. } = message;
-    let broken = |what: &str| {
+    let fail = |what: &str| {
         let last = disk.entries.last().map(|entry| entry.id()).unwrap_or_default();
         let detail = format!("{what}, but {:?} and {last:?} are durable: {message:?}", disk.hard);
         Err((DURABILITY, detail))
@@ -46,7 +46,7 @@ pub(crate) fn durability(disk: &Disk, message: &Message) -> Result<(), Broken> {
         return Ok(());
     }
     if disk.hard.term < *term {
-        return broken("speaks in a term");
+        return fail("speaks in a term");
     }
     // An entry of a later term may have replaced what was promised. The promise was kept at the
     // time.
@@ -54,14 +54,14 @@ pub(crate) fn durability(disk: &Disk, message: &Message) -> Result<(), Broken> {
         return Ok(());
     }
     match *body {
-        Body::VoteResponse { granted: true, .. } if disk.hard.vote != Some(*to) => broken("votes"),
-        Body::Appended { index } if index > disk.entries.len() as u64 => broken("acknowledges"),
+        Body::VoteResponse { granted: true, .. } if disk.hard.vote != Some(*to) => fail("votes"),
+        Body::Appended { index } if index > disk.entries.len() as u64 => fail("acknowledges"),
         _ => Ok(()),
     }
 }
 
 /// Compares two logs.
-pub(crate) fn log_matching(one: &Member, other: &Member) -> Result<(), Broken> {
+pub(crate) fn log_matching(one: &Member, other: &Member) -> Result<(), Violated> {
     let (one, other) = (one.raft.log(), other.raft.log());
     let both = one.last().index.min(other.last().index);
     let agreed = (1..=both).rev().find(|index| one.term_at(*index) == other.term_at(*index));
@@ -79,7 +79,7 @@ pub(crate) fn quorum_durability<'a>(
     id: LogId,
     voters: &BTreeSet<MemberId>,
     disk_of: impl Fn(usize) -> &'a Disk,
-) -> Result<(), Broken> {
+) -> Result<(), Violated> {
     let holders = voters.iter().filter(|voter| disk_of(position(**voter)).holds(id)).count();
     if holders >= majority(voters.len()) {
         return Ok(());

@@ -7,16 +7,17 @@ use std::hash::{Hash, Hasher};
 use bytes::Bytes;
 use quorate_core::base::id::{LogId, MemberId};
 use quorate_core::base::note::Note;
-use quorate_core::base::rng::{Rng, Stream};
+use quorate_core::base::rng::{Rng, RngStream};
 use quorate_core::base::time::{Duration, Instant};
+use quorate_core::node::replica::durability::Durability;
 use quorate_core::raft::{
-    Body, Change, Conf, Entry, EntryKind, HardState, Log, Message, Raft, Settings, Start,
+    Body, Conf, Entry, EntryKind, HardState, InitialState, Log, MemberChange, Message, Raft,
+    RaftSettings,
 };
-use quorate_core::replica::durability::Durability;
 
 use crate::disk::Disk;
 use crate::fault::Fault;
-use crate::invariant::{self, Broken};
+use crate::invariant::{self, Violated};
 use crate::scope::{Scope, member_id};
 use crate::table::digest;
 
@@ -37,7 +38,7 @@ pub(crate) enum Input {
     /// An entry with this data is proposed to the member.
     Propose(u8),
     /// A configuration change is proposed to the member.
-    Change(Change),
+    Change(MemberChange),
     /// The oldest write becomes durable.
     Sync,
     /// The member loses its power, and starts again.
@@ -73,7 +74,7 @@ pub(crate) struct Outcome {
     /// The commit indexes that it reached, each with the voters that counted then.
     pub(crate) commits: Vec<(u64, BTreeSet<MemberId>)>,
     /// The invariant that this member alone broke.
-    pub(crate) broken: Option<Broken>,
+    pub(crate) violation: Option<Violated>,
 }
 
 impl Member {
@@ -98,13 +99,17 @@ impl Member {
     }
 
     /// The member after an input.
-    pub(crate) fn after(&self, input: Input, scope: &Scope) -> Outcome {
-        let mut outcome =
-            Outcome { member: self.clone(), sent: Vec::new(), commits: Vec::new(), broken: None };
-        outcome.take(input, scope);
+    pub(crate) fn step(&self, input: Input, scope: &Scope) -> Outcome {
+        let mut outcome = Outcome {
+            member: self.clone(),
+            sent: Vec::new(),
+            commits: Vec::new(),
+            violation: None,
+        };
+        outcome.handle(input, scope);
         outcome.wake(scope);
         while !scope.slow_disk && outcome.member.disk.is_busy() {
-            outcome.take(Input::Sync, scope);
+            outcome.handle(Input::Sync, scope);
             outcome.wake(scope);
         }
         outcome
@@ -114,15 +119,15 @@ impl Member {
 /// Starts a process on the durable data.
 fn start(id: MemberId, disk: &Disk, scope: &Scope) -> Raft {
     let settings =
-        Settings { id, heartbeat_interval: Duration::ZERO, election_timeout: Duration::ZERO };
+        RaftSettings { id, heartbeat_interval: Duration::ZERO, election_timeout: Duration::ZERO };
     let conf = Conf { voters: scope.first_voters().collect(), learners: BTreeSet::new() };
     let log = Log::new(LogId::default(), disk.entries.iter().cloned());
-    let start = Start { hard: disk.hard, log, conf, applied: 0 };
-    Raft::new(settings, start, Rng::new([0; 32], Stream::Election), NOW)
+    let start = InitialState { hard: disk.hard, log, conf, applied: 0 };
+    Raft::new(settings, start, Rng::new([0; 32], RngStream::Election), NOW)
 }
 
 impl Outcome {
-    fn take(&mut self, input: Input, scope: &Scope) {
+    fn handle(&mut self, input: Input, scope: &Scope) {
         let member = &mut self.member;
         match input {
             Input::Deliver(mut message) => {
@@ -148,7 +153,7 @@ impl Outcome {
             Input::Sync => self.sync(scope),
             Input::Crash => self.crash(scope),
         }
-        self.listen();
+        self.record_commits();
     }
 
     fn sync(&mut self, scope: &Scope) {
@@ -210,7 +215,7 @@ impl Outcome {
                         .for_each(|hard| self.member.raft.hard_durable(NOW, hard));
                     batch.written.into_iter().for_each(|written| self.member.raft.written(written));
                 }
-                self.listen();
+                self.record_commits();
             }
         }
         self.send(scope);
@@ -223,7 +228,7 @@ impl Outcome {
             self.member.raft.applied(entry.index);
             if entry.kind == EntryKind::ConfChange {
                 self.change(decode(&entry.data), scope);
-                self.listen();
+                self.record_commits();
             }
             if entries.is_empty() {
                 entries = self.member.raft.to_apply(usize::MAX).into();
@@ -231,14 +236,14 @@ impl Outcome {
         }
     }
 
-    fn change(&mut self, change: Change, scope: &Scope) {
+    fn change(&mut self, change: MemberChange, scope: &Scope) {
         let Member { raft, removed, .. } = &mut self.member;
-        if let Change::Remove(id) = change {
+        if let MemberChange::Remove(id) = change {
             removed.insert(id);
             if scope.fault == Some(Fault::RemovesTwo) && raft.leads() {
-                let own = raft.id();
-                let other = scope.first_voters().find(|other| ![id, own].contains(other));
-                other.into_iter().for_each(|other| raft.change_conf(Change::Remove(other)));
+                let own_id = raft.id();
+                let other = scope.first_voters().find(|other| ![id, own_id].contains(other));
+                other.into_iter().for_each(|other| raft.change_conf(MemberChange::Remove(other)));
             }
         }
         raft.change_conf(change);
@@ -255,14 +260,14 @@ impl Outcome {
         }
         durability.release(|message| self.sent.push(message));
         for message in &self.sent {
-            if let Err(broken) = invariant::durability(disk, message) {
-                self.broken.get_or_insert(broken);
+            if let Err(violation) = invariant::durability(disk, message) {
+                self.violation.get_or_insert(violation);
             }
         }
     }
 
     /// Records which voters counted when something was committed.
-    fn listen(&mut self) {
+    fn record_commits(&mut self) {
         let raft = &mut self.member.raft;
         for note in raft.take_notes() {
             if let Note::Committed { last } = note {
@@ -274,20 +279,20 @@ impl Outcome {
 
 /// Encodes a configuration change for an entry. Raft does not know etcd's encoding, only the node
 /// does.
-fn encode(change: Change) -> Bytes {
+fn encode(change: MemberChange) -> Bytes {
     let (kind, id) = match change {
-        Change::AddVoter(id) => (b'+', id),
-        Change::AddLearner(id) => (b'~', id),
-        Change::Remove(id) => (b'-', id),
+        MemberChange::AddVoter(id) => (b'+', id),
+        MemberChange::AddLearner(id) => (b'~', id),
+        MemberChange::Remove(id) => (b'-', id),
     };
     Bytes::from(vec![kind, u8::try_from(id.0).expect("members are few")])
 }
 
-fn decode(data: &[u8]) -> Change {
+fn decode(data: &[u8]) -> MemberChange {
     let id = MemberId(u64::from(data[1]));
     match data[0] {
-        b'+' => Change::AddVoter(id),
-        b'~' => Change::AddLearner(id),
-        _ => Change::Remove(id),
+        b'+' => MemberChange::AddVoter(id),
+        b'~' => MemberChange::AddLearner(id),
+        _ => MemberChange::Remove(id),
     }
 }

@@ -1,7 +1,7 @@
 //! Scopes: how much one exploration covers.
 
 use quorate_core::base::id::MemberId;
-use quorate_core::raft::Change;
+use quorate_core::raft::MemberChange;
 
 use crate::fault::Fault;
 
@@ -22,7 +22,7 @@ pub(crate) struct Scope {
     /// How many members may campaign: the first ones. The others vote and follow.
     pub(crate) candidates: usize,
     /// A membership change that may be proposed to a leader, once.
-    pub(crate) change: Option<Change>,
+    pub(crate) change: Option<MemberChange>,
     /// Whether members may lose their power, at any time and any number of times.
     pub(crate) crashes: bool,
     /// Whether writes take time. Otherwise everything is durable at once.
@@ -33,7 +33,7 @@ pub(crate) struct Scope {
     /// The deliberate fault, if any.
     pub(crate) fault: Option<Fault>,
     /// The only invariant to check, if not all.
-    pub(crate) only: Option<&'static str>,
+    pub(crate) only_invariant: Option<&'static str>,
 }
 
 impl Scope {
@@ -51,7 +51,7 @@ impl Scope {
             slow_disk: false,
             heartbeats: false,
             fault: None,
-            only: None,
+            only_invariant: None,
         }
     }
 
@@ -98,9 +98,9 @@ impl Scope {
                 "slow_disk" => self.slow_disk = value > 0,
                 "heartbeats" => self.heartbeats = value > 0,
                 "voters" => self.voters = usize::from(value).clamp(1, 3),
-                "add" => self.change = Some(Change::AddVoter(MemberId(value.into()))),
-                "learn" => self.change = Some(Change::AddLearner(MemberId(value.into()))),
-                "remove" => self.change = Some(Change::Remove(MemberId(value.into()))),
+                "add" => self.change = Some(MemberChange::AddVoter(MemberId(value.into()))),
+                "learn" => self.change = Some(MemberChange::AddLearner(MemberId(value.into()))),
+                "remove" => self.change = Some(MemberChange::Remove(MemberId(value.into()))),
                 _ => return Err(format!("{name} is no part of a scope")),
             }
         }

@@ -10,9 +10,9 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Mutex, MutexGuard, PoisonError, RwLock};
 
 use quorate_core::base::id::MemberId;
-use quorate_core::raft::{Change, Message};
+use quorate_core::raft::{MemberChange, Message};
 
-use crate::invariant::{Broken, NO_PANIC};
+use crate::invariant::{NO_PANIC, Violated};
 use crate::member::{Input, Member};
 use crate::scope::Scope;
 use crate::slots::Slots;
@@ -22,7 +22,7 @@ pub(crate) type Key = u32;
 
 /// An input, with numbers in place of messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Stimulus {
+pub(crate) enum InputKey {
     /// See [`Input::Deliver`].
     Deliver(Key),
     /// See [`Input::Tick`].
@@ -49,24 +49,24 @@ pub(crate) struct Transition {
     /// See [`Outcome::commits`](crate::member::Outcome::commits).
     pub(crate) commits: Vec<(u64, BTreeSet<MemberId>)>,
     /// The invariant that this member alone broke.
-    pub(crate) broken: Option<Broken>,
+    pub(crate) violation: Option<Violated>,
 }
 
 /// Items that were seen, each with a number.
 #[derive(Debug)]
-struct Numbered<T> {
+struct Interner<T> {
     keys: Mutex<BTreeMap<u64, Key>>,
     items: Slots<T>,
 }
 
-impl<T: Hash> Numbered<T> {
+impl<T: Hash> Interner<T> {
     fn new() -> Self {
         Self { keys: Mutex::default(), items: Slots::new() }
     }
 
     /// The number of an item. Items with the same digest count as equal. With 64 bits and a million
     /// items, the chance of any collision is one in ten million.
-    fn key(&self, item: T) -> Key {
+    fn intern(&self, item: T) -> Key {
         let mut keys = lock(&self.keys);
         let next = Key::try_from(keys.len()).expect("the table is smaller");
         *keys.entry(digest(&item)).or_insert_with(|| {
@@ -91,9 +91,9 @@ pub(crate) fn digest(item: &impl Hash) -> u64 {
 /// All members, messages and transitions that were seen.
 #[derive(Debug)]
 pub(crate) struct Table {
-    members: Numbered<Member>,
-    messages: Numbered<Message>,
-    known: RwLock<BTreeMap<(Key, Stimulus), Key>>,
+    members: Interner<Member>,
+    messages: Interner<Message>,
+    cache: RwLock<BTreeMap<(Key, InputKey), Key>>,
     transitions: Slots<Transition>,
 }
 
@@ -101,16 +101,16 @@ impl Table {
     /// An empty table.
     pub(crate) fn new() -> Self {
         Self {
-            members: Numbered::new(),
-            messages: Numbered::new(),
-            known: RwLock::default(),
+            members: Interner::new(),
+            messages: Interner::new(),
+            cache: RwLock::default(),
             transitions: Slots::new(),
         }
     }
 
     /// The number of a member state.
     pub(crate) fn add(&self, member: Member) -> Key {
-        self.members.key(member)
+        self.members.intern(member)
     }
 
     /// The member with this number.
@@ -124,19 +124,19 @@ impl Table {
     }
 
     /// How many different member states were seen.
-    pub(crate) fn members(&self) -> usize {
+    pub(crate) fn member_count(&self) -> usize {
         lock(&self.members.keys).len()
     }
 
     /// The result of an input for a member.
-    pub(crate) fn transition(&self, member: Key, input: Stimulus, scope: &Scope) -> &Transition {
+    pub(crate) fn transition(&self, member: Key, input: InputKey, scope: &Scope) -> &Transition {
         let at = (member, input);
-        let known = self.known.read().unwrap_or_else(PoisonError::into_inner).get(&at).copied();
-        let key = known.unwrap_or_else(|| {
-            let transition = self.work_out(member, input, scope);
-            let mut known = self.known.write().unwrap_or_else(PoisonError::into_inner);
-            let next = Key::try_from(known.len()).expect("the table is smaller");
-            *known.entry(at).or_insert_with(|| {
+        let cached = self.cache.read().unwrap_or_else(PoisonError::into_inner).get(&at).copied();
+        let key = cached.unwrap_or_else(|| {
+            let transition = self.compute(member, input, scope);
+            let mut cache = self.cache.write().unwrap_or_else(PoisonError::into_inner);
+            let next = Key::try_from(cache.len()).expect("the table is smaller");
+            *cache.entry(at).or_insert_with(|| {
                 self.transitions.put(next, transition);
                 next
             })
@@ -144,34 +144,34 @@ impl Table {
         self.transitions.get(key)
     }
 
-    fn work_out(&self, member: Key, input: Stimulus, scope: &Scope) -> Transition {
+    fn compute(&self, member: Key, input: InputKey, scope: &Scope) -> Transition {
         let input = match input {
-            Stimulus::Deliver(key) => Input::Deliver(self.message(key).clone()),
-            Stimulus::Tick => Input::Tick,
-            Stimulus::Campaign => Input::Campaign,
-            Stimulus::Propose(number) => Input::Propose(number),
-            Stimulus::Change => Input::Change(change(scope)),
-            Stimulus::Sync => Input::Sync,
-            Stimulus::Crash => Input::Crash,
+            InputKey::Deliver(key) => Input::Deliver(self.message(key).clone()),
+            InputKey::Tick => Input::Tick,
+            InputKey::Campaign => Input::Campaign,
+            InputKey::Propose(number) => Input::Propose(number),
+            InputKey::Change => Input::Change(change(scope)),
+            InputKey::Sync => Input::Sync,
+            InputKey::Crash => Input::Crash,
         };
         let before = self.member(member);
-        match catch_unwind(AssertUnwindSafe(|| before.after(input, scope))) {
+        match catch_unwind(AssertUnwindSafe(|| before.step(input, scope))) {
             Ok(outcome) => Transition {
                 member: self.add(outcome.member),
-                sent: outcome.sent.into_iter().map(|m| (m.to, self.messages.key(m))).collect(),
+                sent: outcome.sent.into_iter().map(|m| (m.to, self.messages.intern(m))).collect(),
                 commits: outcome.commits,
-                broken: outcome.broken,
+                violation: outcome.violation,
             },
             Err(panic) => {
-                let text = panic.downcast_ref::<&str>().map(|words| (*words).to_owned());
-                let words = panic.downcast_ref::<String>().cloned().or(text);
-                let broken = Some((NO_PANIC, words.unwrap_or_default()));
-                Transition { member, sent: Vec::new(), commits: Vec::new(), broken }
+                let text = panic.downcast_ref::<&str>().map(|s| (*s).to_owned());
+                let message = panic.downcast_ref::<String>().cloned().or(text);
+                let violation = Some((NO_PANIC, message.unwrap_or_default()));
+                Transition { member, sent: Vec::new(), commits: Vec::new(), violation }
             }
         }
     }
 }
 
-fn change(scope: &Scope) -> Change {
+fn change(scope: &Scope) -> MemberChange {
     scope.change.expect("a change is proposed only where the scope has one")
 }

@@ -2,51 +2,51 @@
 
 use std::collections::BTreeSet;
 
-use quorate_core::base::http::{Answer, Call};
+use quorate_core::base::http::{Call, CallResponse};
 use quorate_core::base::id::{LogId, MemberId};
 use quorate_core::base::time::{Instant, Now};
 use quorate_core::base::timer::Timer;
-use quorate_core::config::{Config, Reached};
+use quorate_core::config::{BoundsReached, Config};
 use quorate_core::interface::{Input, Output, Response, View};
-use quorate_core::keyspace;
 use quorate_core::node::Node;
 use quorate_core::raft::{Entry, Message};
-use quorate_core::store::{Command, Image};
-use sim::machine::{Machine, RaftStatus, Served, Shown};
+use quorate_core::state::v2::store::{Command, StoreImage};
+use quorate_core::state::v3::keyspace;
+use sim::machine::{Machine, PeerReply, RaftStatus, ReadResponse};
 
 /// What is around the member.
-pub(super) trait Wrap: Default {
+pub(super) trait NodeWrapper: Default {
     /// Has the member handle an input.
     fn handle(&mut self, node: &mut Node, now: Now, input: Input, out: &mut Vec<Output>);
 }
 
 /// The member with its wrap.
-pub(super) struct Wrapped<W>(Node, W);
+pub(super) struct WrappedNode<W>(Node, W);
 
-impl<W: Wrap> Machine for Wrapped<W> {
+impl<W: NodeWrapper> Machine for WrappedNode<W> {
     fn new(config: Config, seed: [u8; 32], now: Now) -> Self {
         Self(Node::new(config, seed, now), W::default())
     }
 
     fn handle(&mut self, now: Now, input: Input, out: &mut Vec<Output>) {
-        let Self(node, wrap) = self;
-        wrap.handle(node, now, input, out);
+        let Self(node, wrapper) = self;
+        wrapper.handle(node, now, input, out);
     }
 
     fn deadline(&self) -> Option<(Instant, Timer)> {
         self.0.deadline()
     }
 
-    fn read(&self, view: Option<&View>, request: &Command) -> Option<Shown> {
+    fn read(&self, view: Option<&View>, request: &Command) -> Option<ReadResponse> {
         self.0.read(view, request)
     }
 
-    fn serve(view: &View, call: &Call) -> Option<Served> {
+    fn serve(view: &View, call: &Call) -> Option<PeerReply> {
         <Node as Machine>::serve(view, call)
     }
 
-    fn confirmed(view: &View, answered: &Response) -> Answer {
-        <Node as Machine>::confirmed(view, answered)
+    fn serve_confirmed(view: &View, response: &Response) -> CallResponse {
+        <Node as Machine>::serve_confirmed(view, response)
     }
 
     fn recode(message: Message) -> Message {
@@ -69,27 +69,27 @@ impl<W: Wrap> Machine for Wrapped<W> {
         self.0.entry(index)
     }
 
-    fn standing(&self) -> Option<RaftStatus> {
-        self.0.standing()
+    fn raft_status(&self) -> Option<RaftStatus> {
+        self.0.raft_status()
     }
 
-    fn reached(&self) -> Reached {
-        self.0.reached()
+    fn limits_reached(&self) -> BoundsReached {
+        self.0.limits_reached()
     }
 
     fn voters(&self) -> Option<&BTreeSet<MemberId>> {
         self.0.voters()
     }
 
-    fn why_learner(&self, learner: MemberId) -> Option<String> {
-        self.0.why_learner(learner)
+    fn promotion_blocker(&self, learner: MemberId) -> Option<String> {
+        self.0.promotion_blocker(learner)
     }
 
-    fn image(&self) -> Option<&Image> {
+    fn image(&self) -> Option<&StoreImage> {
         self.0.image()
     }
 
-    fn keys(&self) -> Option<&keyspace::Image> {
+    fn keys(&self) -> Option<&keyspace::KeyspaceImage> {
         self.0.keys()
     }
 }

@@ -10,32 +10,32 @@ use tempfile::TempDir;
 use tokio::signal::unix::{SignalKind, signal};
 
 /// The exit status after Ctrl-C: 128 and the number of the signal.
-const INTERRUPTED: i32 = 130;
+const EXIT_INTERRUPTED: i32 = 130;
 
 /// What has to go at the end.
-struct Left {
-    home: Option<TempDir>,
+struct CleanupState {
+    root: Option<TempDir>,
     processes: Vec<Pid>,
 }
 
-static LEFT: Mutex<Left> = Mutex::new(Left { home: None, processes: Vec::new() });
+static STATE: Mutex<CleanupState> = Mutex::new(CleanupState { root: None, processes: Vec::new() });
 
-fn left() -> MutexGuard<'static, Left> {
-    LEFT.lock().unwrap_or_else(PoisonError::into_inner)
+fn lock_state() -> MutexGuard<'static, CleanupState> {
+    STATE.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Removes the data at the end of the run.
-pub(crate) struct Cleanup;
+pub(crate) struct CleanupGuard;
 
-impl Drop for Cleanup {
+impl Drop for CleanupGuard {
     fn drop(&mut self) {
-        drop(left().home.take());
+        drop(lock_state().root.take());
     }
 }
 
 /// Makes the directory for all data, and watches for signals.
-pub(crate) fn begin() -> io::Result<Cleanup> {
-    left().home = Some(tempfile::Builder::new().prefix("quorate-bench-").tempdir()?);
+pub(crate) fn install() -> io::Result<CleanupGuard> {
+    lock_state().root = Some(tempfile::Builder::new().prefix("quorate-bench-").tempdir()?);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build()?;
     let (mut interrupt, mut terminate) = {
         let _context = runtime.enter();
@@ -49,30 +49,30 @@ pub(crate) fn begin() -> io::Result<Cleanup> {
             }
         });
         // The lock is kept until the process ends, so that no server starts any more.
-        let mut left = left();
-        for process in &left.processes {
+        let mut state = lock_state();
+        for process in &state.processes {
             // It may have ended by itself.
             let _ = kill_process(*process, Signal::KILL);
             let _ = waitpid(Some(*process), WaitOptions::empty());
         }
-        drop(left.home.take());
-        std::process::exit(INTERRUPTED);
+        drop(state.root.take());
+        std::process::exit(EXIT_INTERRUPTED);
     });
-    Ok(Cleanup)
+    Ok(CleanupGuard)
 }
 
 /// A new directory for the data of one cluster.
 pub(crate) fn directory() -> io::Result<TempDir> {
-    let left = left();
-    let home = left.home.as_ref().ok_or(io::ErrorKind::NotFound)?;
-    tempfile::tempdir_in(home)
+    let state = lock_state();
+    let root = state.root.as_ref().ok_or(io::ErrorKind::NotFound)?;
+    tempfile::tempdir_in(root)
 }
 
 /// Starts a process that is killed if the run is interrupted.
 pub(crate) fn spawn(command: &mut Command) -> io::Result<Child> {
-    let mut left = left();
+    let mut state = lock_state();
     let child = command.spawn()?;
-    left.processes.push(Pid::from_child(&child));
+    state.processes.push(Pid::from_child(&child));
     Ok(child)
 }
 
@@ -80,5 +80,5 @@ pub(crate) fn spawn(command: &mut Command) -> io::Result<Child> {
 pub(crate) fn reap(child: &mut Child) {
     // Only a process that was waited for already makes this fail.
     let _ = child.wait();
-    left().processes.retain(|process| *process != Pid::from_child(child));
+    lock_state().processes.retain(|process| *process != Pid::from_child(child));
 }

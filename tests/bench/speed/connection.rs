@@ -8,37 +8,38 @@ use std::io::{self, Read as _};
 use std::net::{SocketAddr, TcpStream};
 use std::time::Instant;
 
-use crate::request::What;
-pub(crate) use grpc::Grpc;
-pub(crate) use http1::Http1;
-pub(crate) use http2::{Event, Http2};
+use crate::request::RequestKind;
+pub(crate) use grpc::GrpcConnection;
+pub(crate) use http1::Http1Client;
+pub(crate) use http2::{Http2Client, StreamEvent};
 
 /// A connection that carries requests. It shares the processor with the servers, so it reads only
 /// what it needs.
-pub(crate) trait Connection: Sized {
+pub(crate) trait LoadConnection: Sized {
     /// How many requests are on their way at once.
-    const AT_ONCE: usize;
+    const MAX_IN_FLIGHT: usize;
 
     /// Connects to a server, for requests of this kind.
-    fn connect(address: SocketAddr, what: What) -> io::Result<Self>;
+    fn connect(address: SocketAddr, kind: RequestKind) -> io::Result<Self>;
 
     /// The socket.
     fn socket(&self) -> &TcpStream;
 
     /// Adds a request to those that are sent next.
-    fn add(&mut self, request: &[u8], now: Instant);
+    fn enqueue(&mut self, request: &[u8], now: Instant);
 
     /// Sends what was added. It is little, so the socket has room for it.
-    fn send(&mut self) -> io::Result<()>;
+    fn flush(&mut self) -> io::Result<()>;
 
-    /// Reads all that has arrived, and adds the requests that are over to `over`.
-    fn receive(&mut self, buffer: &mut [u8], over: &mut Vec<Over>) -> io::Result<()>;
+    /// Reads all that has arrived, and adds the requests that are over to `finished`.
+    fn receive(&mut self, buffer: &mut [u8], finished: &mut Vec<FinishedRequest>)
+    -> io::Result<()>;
 }
 
 /// A request that is over.
-pub(crate) struct Over {
+pub(crate) struct FinishedRequest {
     /// When it was sent.
-    pub(crate) since: Instant,
+    pub(crate) sent_at: Instant,
     /// Whether it succeeded.
     pub(crate) succeeded: bool,
 }

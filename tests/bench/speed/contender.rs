@@ -5,28 +5,28 @@ use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::limit;
+use crate::baseline;
 
 /// A server to measure.
 pub(crate) struct Contender {
     /// Its name and version.
     pub(crate) name: String,
     /// Its program.
-    pub(crate) program: PathBuf,
+    pub(crate) binary: PathBuf,
     /// Whether it can serve the v2 API. etcd 3.6 cannot.
     pub(crate) has_v2: bool,
-    kind: Kind,
+    kind: ServerKind,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Kind {
+enum ServerKind {
     Quorate,
     Etcd,
-    Limit,
+    Baseline,
 }
 
 /// Where a member runs.
-pub(crate) struct Place {
+pub(crate) struct MemberSpec {
     /// Its name.
     pub(crate) name: String,
     /// The port for clients.
@@ -46,20 +46,21 @@ pub(crate) fn find() -> Result<Vec<Contender>, Box<dyn Error>> {
         .map_or_else(|| env!("CARGO_BIN_EXE_quorate").into(), PathBuf::from);
     let version = version(&quorate).map_err(|error| format!("{}: {error}", quorate.display()))?;
     let name = format!("Quorate {version}");
-    let mut all = vec![Contender { name, program: quorate, has_v2: true, kind: Kind::Quorate }];
-    for program in etcd_programs() {
-        match self::version(&program) {
+    let mut all =
+        vec![Contender { name, binary: quorate, has_v2: true, kind: ServerKind::Quorate }];
+    for binary in etcd_binaries() {
+        match self::version(&binary) {
             Ok(version) => {
                 let has_v2 =
                     version.split('.').map_while(|part| part.parse::<u32>().ok()).lt([3, 6]);
                 all.push(Contender {
                     name: format!("etcd {version}"),
-                    program,
+                    binary,
                     has_v2,
-                    kind: Kind::Etcd,
+                    kind: ServerKind::Etcd,
                 });
             }
-            Err(error) => eprintln!("LEFT OUT: {}: {error}", program.display()),
+            Err(error) => eprintln!("LEFT OUT: {}: {error}", binary.display()),
         }
     }
     if all.len() == 1 {
@@ -68,25 +69,25 @@ pub(crate) fn find() -> Result<Vec<Contender>, Box<dyn Error>> {
              or set QUORATE_BENCH_ETCD."
         );
     }
-    let program = std::env::current_exe()?;
-    all.push(Contender { name: "limit".into(), program, has_v2: true, kind: Kind::Limit });
+    let binary = std::env::current_exe()?;
+    all.push(Contender { name: "limit".into(), binary, has_v2: true, kind: ServerKind::Baseline });
     Ok(all)
 }
 
-fn etcd_programs() -> Vec<PathBuf> {
-    let programs = std::env::var_os("QUORATE_BENCH_ETCD").unwrap_or_else(|| "etcd".into());
-    std::env::split_paths(&programs).filter(|path| !path.as_os_str().is_empty()).collect()
+fn etcd_binaries() -> Vec<PathBuf> {
+    let binaries = std::env::var_os("QUORATE_BENCH_ETCD").unwrap_or_else(|| "etcd".into());
+    std::env::split_paths(&binaries).filter(|path| !path.as_os_str().is_empty()).collect()
 }
 
 /// The `etcdctl` for all contenders: the first that is next to an etcd, or the one on the path.
 pub(crate) fn etcdctl() -> PathBuf {
-    let mut siblings = etcd_programs().into_iter().map(|etcd| etcd.with_file_name("etcdctl"));
+    let mut siblings = etcd_binaries().into_iter().map(|etcd| etcd.with_file_name("etcdctl"));
     siblings.find(|path| path.is_file()).unwrap_or_else(|| "etcdctl".into())
 }
 
 /// The last word of the first line that `--version` prints.
-fn version(program: &Path) -> Result<String, Box<dyn Error>> {
-    let output = Command::new(program).arg("--version").output()?;
+fn version(binary: &Path) -> Result<String, Box<dyn Error>> {
+    let output = Command::new(binary).arg("--version").output()?;
     let text = String::from_utf8(output.stdout)?;
     let version = text.lines().next().and_then(|line| line.split_whitespace().last());
     Ok(version.ok_or("--version prints nothing")?.to_owned())
@@ -95,36 +96,36 @@ fn version(program: &Path) -> Result<String, Box<dyn Error>> {
 impl Contender {
     /// Whether this is Quorate.
     pub(crate) fn is_quorate(&self) -> bool {
-        self.kind == Kind::Quorate
+        self.kind == ServerKind::Quorate
     }
 
     /// Whether this is the server that does the least.
-    pub(crate) fn is_limit(&self) -> bool {
-        self.kind == Kind::Limit
+    pub(crate) fn is_baseline(&self) -> bool {
+        self.kind == ServerKind::Baseline
     }
 
     /// Whether this is a version of etcd.
     pub(crate) fn is_etcd(&self) -> bool {
-        self.kind == Kind::Etcd
+        self.kind == ServerKind::Etcd
     }
 
     /// The command that starts a member. `flags` are those of etcd.
-    pub(crate) fn command(&self, place: &Place, cluster: &str, flags: &[String]) -> Command {
-        let mut command = Command::new(&self.program);
+    pub(crate) fn command(&self, spec: &MemberSpec, cluster: &str, flags: &[String]) -> Command {
+        let mut command = Command::new(&self.binary);
         // Both servers read flags from the environment, and cargo sets options of the allocator.
         command.env_clear();
-        if self.is_limit() {
-            command.args([limit::MODE, &place.client.to_string()]).arg(&place.directory);
+        if self.is_baseline() {
+            command.args([baseline::MODE_FLAG, &spec.client.to_string()]).arg(&spec.directory);
             return command;
         }
         if self.is_etcd() {
             command.args(["--logger=zap", "--log-level=error"]);
             command.args(self.has_v2.then_some("--enable-v2"));
         }
-        let (client, peer) = (url(place.client), url(place.peer));
+        let (client, peer) = (url(spec.client), url(spec.peer));
         command
-            .args(["--name", &place.name])
-            .args([OsStr::new("--data-dir"), place.directory.as_os_str()])
+            .args(["--name", &spec.name])
+            .args([OsStr::new("--data-dir"), spec.directory.as_os_str()])
             .args(["--listen-client-urls", &client, "--advertise-client-urls", &client])
             .args(["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &peer])
             .args(["--initial-cluster", cluster])

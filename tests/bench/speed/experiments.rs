@@ -1,9 +1,9 @@
 //! What is measured.
 
+mod binary_size;
+mod failover;
 mod growth;
 mod large;
-mod leader;
-mod program;
 mod recording;
 mod snapshot;
 mod store;
@@ -14,42 +14,42 @@ mod watch;
 use std::error::Error;
 
 use crate::contender::Contender;
-use crate::figure::Row;
-use crate::settings::Settings;
+use crate::metric::MetricSpec;
+use crate::settings::BenchSettings;
 
 /// The figures of one measurement, in the order of the rows. NaN is a figure that was not measured.
 /// Infinity is the time of an operation that timed out.
-type Figures = Result<Vec<f64>, Box<dyn Error>>;
-type Measure = dyn Fn(&Contender, &Settings) -> Figures;
+type MeasureResult = Result<Vec<f64>, Box<dyn Error>>;
+type MeasureFn = dyn Fn(&Contender, &BenchSettings) -> MeasureResult;
 
 /// One measurement, which gives one or several figures.
 pub(crate) struct Experiment {
     /// The word that selects it.
     pub(crate) name: String,
     /// What the figures are.
-    pub(crate) rows: Vec<Row>,
+    pub(crate) rows: Vec<MetricSpec>,
     /// Whether a contender is measured.
     pub(crate) applies_to: fn(&Contender) -> bool,
     /// Measures a contender once, on an empty data directory.
-    pub(crate) measure: Box<Measure>,
+    pub(crate) measure: Box<MeasureFn>,
 }
 
 impl Experiment {
     fn new(
         name: impl Into<String>,
-        rows: Vec<Row>,
-        measure: impl Fn(&Contender, &Settings) -> Figures + 'static,
+        rows: Vec<MetricSpec>,
+        measure: impl Fn(&Contender, &BenchSettings) -> MeasureResult + 'static,
     ) -> Self {
-        let applies_to = |contender: &Contender| contender.has_v2 && !contender.is_limit();
+        let applies_to = |contender: &Contender| contender.has_v2 && !contender.is_baseline();
         Self { name: name.into(), rows, applies_to, measure: Box::new(measure) }
     }
 
-    fn with_limit(self) -> Self {
+    fn with_baseline(self) -> Self {
         Self { applies_to: |contender| contender.has_v2, ..self }
     }
 
     fn without_v2(self) -> Self {
-        Self { applies_to: |contender| !contender.is_limit(), ..self }
+        Self { applies_to: |contender| !contender.is_baseline(), ..self }
     }
 
     fn quorate_only(self) -> Self {
@@ -61,30 +61,33 @@ impl Experiment {
 ///
 /// # Errors
 /// A word selects nothing.
-pub(crate) fn choose(words: &[&str], settings: &Settings) -> Result<Vec<Experiment>, String> {
+pub(crate) fn select(
+    filters: &[&str],
+    settings: &BenchSettings,
+) -> Result<Vec<Experiment>, String> {
     let mut all = throughput::all();
     all.extend(v3::all(settings).into_iter().map(Experiment::without_v2));
     all.extend([
         watch::experiment(settings),
         store::experiment(settings),
-        leader::experiment(),
+        failover::experiment(),
         growth::experiment(settings),
         snapshot::experiment(settings),
-        program::experiment(),
+        binary_size::experiment(),
         recording::experiment(),
     ]);
     all.extend(large::all(settings));
-    for word in words {
-        if !all.iter().any(|experiment| experiment.name.starts_with(word)) {
+    for filter in filters {
+        if !all.iter().any(|experiment| experiment.name.starts_with(filter)) {
             let names: Vec<&str> = all.iter().map(|experiment| experiment.name.as_str()).collect();
             return Err(format!(
-                "no experiment begins with {word}; there are {}",
+                "no experiment begins with {filter}; there are {}",
                 names.join(", ")
             ));
         }
     }
-    let is_chosen =
-        |name: &str| words.is_empty() || words.iter().any(|word| name.starts_with(word));
-    all.retain(|experiment| is_chosen(&experiment.name));
+    let is_selected =
+        |name: &str| filters.is_empty() || filters.iter().any(|filter| name.starts_with(filter));
+    all.retain(|experiment| is_selected(&experiment.name));
     Ok(all)
 }

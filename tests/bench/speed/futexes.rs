@@ -12,8 +12,8 @@ use rustix::process::Signal;
 use crate::process::Process;
 
 /// How long a tool may take until it counts.
-const ATTACHING: Duration = Duration::from_millis(500);
-const EVENT: &str = "syscalls:sys_enter_futex";
+const ATTACH_DELAY: Duration = Duration::from_millis(500);
+const FUTEX_EVENT: &str = "syscalls:sys_enter_futex";
 
 /// Counts while `work` runs. `directory` is for the report of the tool.
 ///
@@ -26,12 +26,12 @@ pub(crate) fn count<T>(
 ) -> Result<(f64, T), Box<dyn Error>> {
     let ids: Vec<String> = ids.iter().map(u32::to_string).collect();
     let report = directory.join("futexes");
-    let has_perf = quiet(Command::new("perf").args(["stat", "-e", EVENT, "true"]));
+    let has_perf = succeeds(Command::new("perf").args(["stat", "-e", FUTEX_EVENT, "true"]));
     let mut tool = if has_perf {
         let mut perf = Command::new("perf");
-        perf.args(["stat", "-x", ",", "-e", EVENT, "-p", &ids.join(",")]);
+        perf.args(["stat", "-x", ",", "-e", FUTEX_EVENT, "-p", &ids.join(",")]);
         perf
-    } else if quiet(Command::new("strace").arg("--version")) {
+    } else if succeeds(Command::new("strace").arg("--version")) {
         eprint!("(strace slows the server down; perf would not) ");
         let mut strace = Command::new("strace");
         strace.args(["-f", "-c", "-e", "trace=futex"]);
@@ -42,25 +42,25 @@ pub(crate) fn count<T>(
     };
     tool.arg("-o").arg(&report).stdout(Stdio::null()).stderr(Stdio::null());
     let tool = Process::start(&mut tool)?;
-    sleep(ATTACHING);
-    let done = work()?;
-    tool.end(Signal::INT)?;
+    sleep(ATTACH_DELAY);
+    let result = work()?;
+    tool.stop(Signal::INT)?;
     let text = fs::read_to_string(&report)?;
-    let count = text.lines().find_map(if has_perf { of_perf } else { of_strace });
-    Ok((count.ok_or("the report has no count")?, done))
+    let count = text.lines().find_map(if has_perf { parse_perf } else { parse_strace });
+    Ok((count.ok_or("the report has no count")?, result))
 }
 
 /// `1234,,syscalls:sys_enter_futex,…`
-fn of_perf(line: &str) -> Option<f64> {
-    line.contains(EVENT).then(|| line.split(',').next()?.parse().ok())?
+fn parse_perf(line: &str) -> Option<f64> {
+    line.contains(FUTEX_EVENT).then(|| line.split(',').next()?.parse().ok())?
 }
 
 /// `  0.00    0.000000           0      1234           futex`
-fn of_strace(line: &str) -> Option<f64> {
+fn parse_strace(line: &str) -> Option<f64> {
     line.ends_with(" futex").then(|| line.split_whitespace().nth(3)?.parse().ok())?
 }
 
-fn quiet(command: &mut Command) -> bool {
+fn succeeds(command: &mut Command) -> bool {
     let status = command.stdout(Stdio::null()).stderr(Stdio::null()).status();
     status.is_ok_and(|status| status.success())
 }

@@ -6,7 +6,7 @@ use std::path::Path;
 use procfs::process::Process;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-use crate::settings::NUMBERS;
+use crate::settings::NUMERIC_VARS;
 
 /// Allows this process and the servers as many connections as the system does.
 pub(crate) fn raise_file_limit() {
@@ -16,15 +16,15 @@ pub(crate) fn raise_file_limit() {
 }
 
 /// Warns if syncs cost nothing where the data is.
-pub(crate) fn warn_of_memory_disk() {
-    let place = std::env::temp_dir();
-    if ["tmpfs", "ramfs"].contains(&file_system(&place).as_str()) {
-        eprintln!("{} is in memory: set TMPDIR to a directory on a disk", place.display());
+pub(crate) fn warn_if_tmpfs() {
+    let dir = std::env::temp_dir();
+    if ["tmpfs", "ramfs"].contains(&file_system(&dir).as_str()) {
+        eprintln!("{} is in memory: set TMPDIR to a directory on a disk", dir.display());
     }
 }
 
 /// The machine and the command, as Markdown.
-pub(crate) fn describe(words: &[&str]) -> String {
+pub(crate) fn describe(filters: &[&str]) -> String {
     let cores = std::thread::available_parallelism().map_or(0, usize::from);
     let processors = fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
     let model =
@@ -32,12 +32,13 @@ pub(crate) fn describe(words: &[&str]) -> String {
     let model = model.map_or("unknown processor", str::trim);
     let kernel = fs::read_to_string("/proc/sys/kernel/osrelease").unwrap_or_default();
     let files = file_system(&std::env::temp_dir());
-    let set =
-        NUMBERS.iter().filter_map(|name| Some(format!("{name}={}", std::env::var(name).ok()?)));
+    let set = NUMERIC_VARS
+        .iter()
+        .filter_map(|name| Some(format!("{name}={}", std::env::var(name).ok()?)));
     let mut command: Vec<String> = set.collect();
     command.push("cargo bench -p quorate --bench speed".into());
-    if !words.is_empty() {
-        command.push(format!("-- {}", words.join(" ")));
+    if !filters.is_empty() {
+        command.push(format!("-- {}", filters.join(" ")));
     }
     format!(
         "Machine: {cores} cores ({model}), Linux {}, {files}. Command:\n\n```console\n$ {}\n```",

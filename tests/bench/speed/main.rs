@@ -5,7 +5,7 @@
 //! $ cargo bench -p quorate --bench speed -- put-1-256 watch  # what begins like this
 //! ```
 //!
-//! All servers sync each write and keep their data below the temporary directory, so `TMPDIR` has to
+//! All servers sync each write and keep their data below the temporary directory, so `DEFAULT_TMPDIR` has to
 //! be on the disk to measure. They are measured in turns. So a machine that slows down slows all of
 //! them, and the ratios hold. A server that only speaks HTTP and syncs a log, the *limit*, shows what
 //! the machine can do.
@@ -20,16 +20,16 @@
 //! | `QUORATE_BENCH_ETCD` | programs of etcd, separated by colons | `etcd` on the path |
 //! | `QUORATE_BENCH_QUORATE` | another program of Quorate | the one that cargo built |
 
-mod ask;
+mod baseline;
 mod cleanup;
+mod client;
 mod connection;
 mod contender;
 mod experiments;
-mod figure;
 mod futexes;
-mod limit;
 mod load;
 mod machine;
+mod metric;
 mod process;
 mod request;
 mod servers;
@@ -43,27 +43,27 @@ use std::process::ExitCode;
 
 use contender::Contender;
 use experiments::Experiment;
-use settings::Settings;
-use table::Line;
+use settings::BenchSettings;
+use table::ResultRow;
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     if let [mode, port, directory] = &arguments[..]
-        && mode == limit::MODE
+        && mode == baseline::MODE_FLAG
     {
-        return ended(limit::serve(port, directory));
+        return exit_code(baseline::serve(port, directory));
     }
     // `cargo test --all-targets` runs benchmarks too, but without this word.
     if !arguments.iter().any(|argument| argument == "--bench") {
         eprintln!("nothing is measured: run this with `cargo bench`, or give --bench");
         return ExitCode::SUCCESS;
     }
-    let words: Vec<&str> =
+    let filters: Vec<&str> =
         arguments.iter().map(String::as_str).filter(|word| *word != "--bench").collect();
-    ended(run(&words))
+    exit_code(run(&filters))
 }
 
-fn ended(result: Result<(), Box<dyn Error>>) -> ExitCode {
+fn exit_code(result: Result<(), Box<dyn Error>>) -> ExitCode {
     match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
@@ -73,19 +73,19 @@ fn ended(result: Result<(), Box<dyn Error>>) -> ExitCode {
     }
 }
 
-fn run(words: &[&str]) -> Result<(), Box<dyn Error>> {
-    let settings = Settings::read()?;
-    let chosen = experiments::choose(words, &settings)?;
-    let _cleanup = cleanup::begin()?;
+fn run(filters: &[&str]) -> Result<(), Box<dyn Error>> {
+    let settings = BenchSettings::from_env()?;
+    let selected = experiments::select(filters, &settings)?;
+    let _cleanup = cleanup::install()?;
     machine::raise_file_limit();
-    machine::warn_of_memory_disk();
+    machine::warn_if_tmpfs();
     let contenders = contender::find()?;
     let (mut lines, mut failures) = (Vec::new(), 0);
-    for experiment in &chosen {
-        lines.extend(in_turns(experiment, &contenders, &settings, &mut failures));
+    for experiment in &selected {
+        lines.extend(run_rounds(experiment, &contenders, &settings, &mut failures));
     }
     println!("{}", table::render(&lines, &contenders));
-    println!("{}", machine::describe(words));
+    println!("{}", machine::describe(filters));
     if failures > 0 {
         return Err(format!("{failures} measurements failed, as reported above").into());
     }
@@ -93,17 +93,17 @@ fn run(words: &[&str]) -> Result<(), Box<dyn Error>> {
 }
 
 /// Measures all contenders, one after the other, in each round.
-fn in_turns(
+fn run_rounds(
     experiment: &Experiment,
     contenders: &[Contender],
-    settings: &Settings,
+    settings: &BenchSettings,
     failures: &mut usize,
-) -> Vec<Line> {
+) -> Vec<ResultRow> {
     let rows = &experiment.rows;
-    let mut lines: Vec<Line> =
-        rows.iter().map(|row| Line::new(row.clone(), contenders.len())).collect();
+    let mut lines: Vec<ResultRow> =
+        rows.iter().map(|row| ResultRow::new(row.clone(), contenders.len())).collect();
     for round in 1..=settings.rounds {
-        for (place, contender) in contenders.iter().enumerate() {
+        for (index, contender) in contenders.iter().enumerate() {
             if !(experiment.applies_to)(contender) {
                 continue;
             }
@@ -116,10 +116,10 @@ fn in_turns(
                     continue;
                 }
             };
-            let texts = rows.iter().zip(&figures).map(|(row, figure)| row.unit.text(*figure));
+            let texts = rows.iter().zip(&figures).map(|(row, figure)| row.unit.format(*figure));
             eprintln!("{}", texts.collect::<Vec<_>>().join(", "));
             for (line, figure) in lines.iter_mut().zip(figures) {
-                line.add(place, round, figure);
+                line.add(index, round, figure);
             }
         }
     }

@@ -16,7 +16,7 @@ pub(crate) struct Process(Child);
 
 /// What processes have used since they started.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Usage {
+pub(crate) struct ResourceUsage {
     /// Processor time in seconds.
     pub(crate) cpu: f64,
     /// Bytes that were written to disks.
@@ -35,12 +35,12 @@ impl Process {
     }
 
     /// How it ended, if it has.
-    pub(crate) fn ended(&mut self) -> io::Result<Option<ExitStatus>> {
+    pub(crate) fn try_wait(&mut self) -> io::Result<Option<ExitStatus>> {
         self.0.try_wait()
     }
 
     /// Sends a signal and waits for the end.
-    pub(crate) fn end(mut self, signal: Signal) -> io::Result<()> {
+    pub(crate) fn stop(mut self, signal: Signal) -> io::Result<()> {
         kill_process(Pid::from_child(&self.0), signal)?;
         cleanup::reap(&mut self.0);
         Ok(())
@@ -48,7 +48,7 @@ impl Process {
 
     /// The bytes of memory that it occupies.
     pub(crate) fn memory(&self) -> Result<f64, ProcError> {
-        let kibibytes = entry(self.id())?.status()?.vmrss.unwrap_or_default();
+        let kibibytes = proc_entry(self.id())?.status()?.vmrss.unwrap_or_default();
         Ok(kibibytes as f64 * 1024.0)
     }
 }
@@ -56,7 +56,7 @@ impl Process {
 /// The bytes of anonymous memory of the process with this ID. Unlike pages of mapped files, the
 /// kernel cannot reclaim them.
 pub(crate) fn anonymous_memory(id: u32) -> Result<f64, ProcError> {
-    Ok(entry(id)?.status()?.rssanon.unwrap_or_default() as f64 * 1024.0)
+    Ok(proc_entry(id)?.status()?.rssanon.unwrap_or_default() as f64 * 1024.0)
 }
 
 impl Drop for Process {
@@ -67,17 +67,17 @@ impl Drop for Process {
     }
 }
 
-impl Usage {
+impl ResourceUsage {
     /// What the process with this ID has used.
     pub(crate) fn of(id: u32) -> Result<Self, ProcError> {
-        let entry = entry(id)?;
+        let entry = proc_entry(id)?;
         let stat = entry.stat()?;
         let cpu = (stat.utime + stat.stime) as f64 / procfs::ticks_per_second() as f64;
         Ok(Self { cpu, written: entry.io()?.write_bytes as f64 })
     }
 }
 
-impl Sub for Usage {
+impl Sub for ResourceUsage {
     type Output = Self;
 
     fn sub(self, before: Self) -> Self {
@@ -85,7 +85,7 @@ impl Sub for Usage {
     }
 }
 
-impl Sum for Usage {
+impl Sum for ResourceUsage {
     fn sum<I: Iterator<Item = Self>>(all: I) -> Self {
         all.fold(Self::default(), |sum, one| Self {
             cpu: sum.cpu + one.cpu,
@@ -94,6 +94,6 @@ impl Sum for Usage {
     }
 }
 
-fn entry(id: u32) -> Result<Entry, ProcError> {
+fn proc_entry(id: u32) -> Result<Entry, ProcError> {
     Entry::new(id.cast_signed())
 }

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use quorate_core::api::v3;
-use quorate_core::messages::kv::{
+use quorate_core::proto::kv::{
     Compare, CompareResult, CompareTarget, Operand, Operation, PutRequest, RangeRequest, RequestOp,
     TxnRequest,
 };
@@ -12,13 +12,13 @@ pub(crate) const VALUE_BYTES: usize = 256;
 /// The bytes of a value in a large store.
 pub(crate) const LARGE_VALUE_BYTES: usize = 4096;
 /// The keys of a page.
-pub(crate) const PAGE: u64 = 500;
+pub(crate) const PAGE_KEYS: u64 = 500;
 /// The digits of a key. Keys have equal lengths, so that a request can be reused.
-const DIGITS: usize = 8;
+const KEY_DIGITS: usize = 8;
 
 /// What a request does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum What {
+pub(crate) enum RequestKind {
     /// Writes a key of the v2 API.
     Put,
     /// Reads it from the member's own state.
@@ -26,12 +26,12 @@ pub(crate) enum What {
     /// Reads it after a quorum has confirmed the state.
     QuorumGet,
     /// Calls the v3 API.
-    V3(Call),
+    V3(V3CallKind),
 }
 
 /// A call of the v3 API.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Call {
+pub(crate) enum V3CallKind {
     /// Writes a key.
     Put,
     /// Writes a key with a small value.
@@ -51,15 +51,15 @@ pub(crate) enum Call {
 }
 
 /// A request whose key can be replaced.
-pub(crate) struct Request {
+pub(crate) struct RequestTemplate {
     text: Vec<u8>,
     /// Where its digits are.
-    keys: Vec<usize>,
+    key_offsets: Vec<usize>,
 }
 
-impl What {
+impl RequestKind {
     /// The request, for key 0.
-    pub(crate) fn request(self) -> Request {
+    pub(crate) fn request(self) -> RequestTemplate {
         let text = match self {
             Self::V3(call) => framed(&call.request()),
             Self::Put => {
@@ -71,10 +71,10 @@ impl What {
             Self::Get => head("GET", "", "").into(),
             Self::QuorumGet => head("GET", "?quorum=true", "").into(),
         };
-        let digits = digits();
-        let places = text.windows(DIGITS).enumerate();
-        let keys = places.filter(|(_, part)| *part == digits.as_bytes()).map(|(at, _)| at);
-        Request { keys: keys.collect(), text }
+        let digits = zero_key();
+        let windows = text.windows(KEY_DIGITS).enumerate();
+        let offsets = windows.filter(|(_, part)| *part == digits.as_bytes()).map(|(at, _)| at);
+        RequestTemplate { key_offsets: offsets.collect(), text }
     }
 
     /// Whether it calls the v3 API.
@@ -89,38 +89,40 @@ impl What {
 }
 
 /// The digits of key 0.
-fn digits() -> String {
-    format!("{:0DIGITS$}", 0)
+fn zero_key() -> String {
+    format!("{:0KEY_DIGITS$}", 0)
 }
 
 fn head(method: &str, query: &str, headers: &str) -> String {
-    let digits = digits();
+    let digits = zero_key();
     format!("{method} /v2/keys/bench/{digits}{query} HTTP/1.1\r\nHost: bench\r\n{headers}\r\n")
 }
 
-impl Call {
+impl V3CallKind {
     /// The request, for key 0.
-    fn request(self) -> v3::Request {
-        let key = Bytes::from(format!("bench/{}", digits()));
+    fn request(self) -> v3::RpcRequest {
+        let key = Bytes::from(format!("bench/{}", zero_key()));
         let put = PutRequest { key: key.clone(), value: value().into(), ..PutRequest::default() };
         let get = RangeRequest { key: key.clone(), ..RangeRequest::default() };
         match self {
-            Self::Put => v3::Request::Put(put),
-            Self::SmallPut => v3::Request::Put(PutRequest { value: key, ..put }),
+            Self::Put => v3::RpcRequest::Put(put),
+            Self::SmallPut => v3::RpcRequest::Put(PutRequest { value: key, ..put }),
             Self::LargePut => {
                 let value = value().repeat(LARGE_VALUE_BYTES / VALUE_BYTES).into();
-                v3::Request::Put(PutRequest { value, ..put })
+                v3::RpcRequest::Put(PutRequest { value, ..put })
             }
-            Self::Get => v3::Request::Range(get),
-            Self::SerializableGet => v3::Request::Range(RangeRequest { serializable: true, ..get }),
+            Self::Get => v3::RpcRequest::Range(get),
+            Self::SerializableGet => {
+                v3::RpcRequest::Range(RangeRequest { serializable: true, ..get })
+            }
             Self::Range => {
                 let (key, range_end) = ("bench/00000".into(), "bench/00001".into());
-                v3::Request::Range(RangeRequest { key, range_end, ..get })
+                v3::RpcRequest::Range(RangeRequest { key, range_end, ..get })
             }
             // The API server of Kubernetes lists its objects like this.
             Self::Page => {
                 let range_end = "bench0".into();
-                v3::Request::Range(RangeRequest { range_end, limit: PAGE as i64, ..get })
+                v3::RpcRequest::Range(RangeRequest { range_end, limit: PAGE_KEYS as i64, ..get })
             }
             Self::Txn => {
                 let compare = Compare {
@@ -132,14 +134,14 @@ impl Call {
                 };
                 let then = RequestOp { request: Some(Operation::Put(put)) };
                 let (compare, success) = (vec![compare], vec![then]);
-                v3::Request::Txn(TxnRequest { compare, success, ..TxnRequest::default() })
+                v3::RpcRequest::Txn(TxnRequest { compare, success, ..TxnRequest::default() })
             }
         }
     }
 }
 
 /// A message of gRPC, with its length before it.
-pub(crate) fn framed(request: &v3::Request) -> Vec<u8> {
+pub(crate) fn framed(request: &v3::RpcRequest) -> Vec<u8> {
     let message = request.encode();
     let length = (message.len() as u32).to_be_bytes();
     [&[0][..], &length, &message].concat()
@@ -150,16 +152,16 @@ pub(crate) fn value() -> String {
     (b'a'..=b'z').cycle().take(VALUE_BYTES).map(char::from).collect()
 }
 
-impl Request {
+impl RequestTemplate {
     /// The request for the key with this number.
-    pub(crate) fn about(&mut self, mut key: u64) -> &[u8] {
-        let mut digits = [0; DIGITS];
+    pub(crate) fn for_key(&mut self, mut key: u64) -> &[u8] {
+        let mut digits = [0; KEY_DIGITS];
         for digit in digits.iter_mut().rev() {
             *digit = b'0' + (key % 10) as u8;
             key /= 10;
         }
-        for place in &self.keys {
-            self.text[*place..][..DIGITS].copy_from_slice(&digits);
+        for offset in &self.key_offsets {
+            self.text[*offset..][..KEY_DIGITS].copy_from_slice(&digits);
         }
         &self.text
     }
@@ -167,7 +169,7 @@ impl Request {
 
 /// The head of an answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Answer {
+pub(crate) struct ResponseLayout {
     /// Whether the status is 200 or the like.
     pub(crate) succeeded: bool,
     /// Where the body begins.
@@ -176,22 +178,22 @@ pub(crate) struct Answer {
     pub(crate) end: Option<usize>,
 }
 
-impl Answer {
+impl ResponseLayout {
     /// Reads the head of an answer, once it is complete. It reads only what a client must know,
     /// because it shares the processor with the server.
     pub(crate) fn read(text: &[u8]) -> Option<Self> {
-        const LENGTH: &[u8] = b"content-length:";
+        const CONTENT_LENGTH: &[u8] = b"content-length:";
         let (mut at, mut length) = (0, None);
         loop {
-            let feed = at + text[at..].iter().position(|byte| *byte == b'\n')?;
-            let line = text[at..feed].trim_ascii_end();
-            at = feed + 1;
+            let newline = at + text[at..].iter().position(|byte| *byte == b'\n')?;
+            let line = text[at..newline].trim_ascii_end();
+            at = newline + 1;
             if line.is_empty() {
                 let succeeded = text.get(9) == Some(&b'2');
                 return Some(Self { succeeded, body: at, end: length.map(|length| at + length) });
             }
-            if let Some((name, value)) = line.split_at_checked(LENGTH.len())
-                && name.eq_ignore_ascii_case(LENGTH)
+            if let Some((name, value)) = line.split_at_checked(CONTENT_LENGTH.len())
+                && name.eq_ignore_ascii_case(CONTENT_LENGTH)
             {
                 length = str::from_utf8(value.trim_ascii()).ok()?.parse::<usize>().ok();
             }

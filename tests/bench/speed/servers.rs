@@ -14,34 +14,34 @@ use procfs::ProcError;
 use rustix::process::Signal;
 use tempfile::TempDir;
 
-use crate::ask::{ask, call, metric};
 use crate::cleanup;
-use crate::contender::{Contender, Place, url};
-use crate::process::{Process, Usage};
-use crate::request::{Call, What};
+use crate::client::{call, metric, send_request};
+use crate::contender::{Contender, MemberSpec, url};
+use crate::process::{Process, ResourceUsage};
+use crate::request::{RequestKind, V3CallKind};
 
 /// How long a server may take until it answers. It may have to read a million keys.
-const PATIENCE: Duration = Duration::from_secs(120);
+const START_TIMEOUT: Duration = Duration::from_secs(120);
 /// Between two questions whether a server answers.
-const PAUSE: Duration = Duration::from_millis(2);
+const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 /// The members of a cluster, on an empty data directory. They are killed when this goes out of
 /// scope, and their data is removed.
-pub(crate) struct Servers {
-    members: Vec<Member>,
+pub(crate) struct BenchCluster {
+    members: Vec<BenchMember>,
     data: TempDir,
     /// The value of `--initial-cluster`.
     cluster: String,
 }
 
-struct Member {
+struct BenchMember {
     address: SocketAddr,
     command: Command,
     process: Option<Process>,
     log: PathBuf,
 }
 
-impl Servers {
+impl BenchCluster {
     /// Starts a new cluster and waits until each member has taken a write. Returns how long that
     /// took, too.
     pub(crate) fn start(
@@ -50,55 +50,61 @@ impl Servers {
         flags: &[String],
     ) -> Result<(Self, Duration), Box<dyn Error>> {
         let data = cleanup::directory()?;
-        let places = (0..members).map(|n| place(&data, n)).collect::<io::Result<Vec<_>>>()?;
-        let peers = places.iter().map(|place| format!("{}={}", place.name, url(place.peer)));
+        let specs = (0..members).map(|n| member_spec(&data, n)).collect::<io::Result<Vec<_>>>()?;
+        let peers = specs.iter().map(|spec| format!("{}={}", spec.name, url(spec.peer)));
         let cluster = peers.collect::<Vec<_>>().join(",");
-        let begun = Instant::now();
+        let started = Instant::now();
         let mut servers = Self { members: Vec::new(), data, cluster };
-        for place in &places {
-            servers.spawn(contender, place, flags)?;
+        for spec in &specs {
+            servers.spawn(contender, spec, flags)?;
         }
-        let write = if contender.has_v2 { What::Put } else { What::V3(Call::Put) };
-        servers.await_answers(write)?;
-        Ok((servers, begun.elapsed()))
+        let write =
+            if contender.has_v2 { RequestKind::Put } else { RequestKind::V3(V3CallKind::Put) };
+        servers.await_serving(write)?;
+        Ok((servers, started.elapsed()))
     }
 
     /// Waits until a request for the first key succeeds at each member.
-    pub(crate) fn await_answers(&mut self, what: What) -> Result<(), Box<dyn Error>> {
-        self.members.iter_mut().try_for_each(|member| member.await_answer(what))
+    pub(crate) fn await_serving(&mut self, kind: RequestKind) -> Result<(), Box<dyn Error>> {
+        self.members.iter_mut().try_for_each(|member| member.await_serving(kind))
     }
 
     /// Adds a member through the v2 API, and starts it. Returns its number.
     pub(crate) fn join(&mut self, contender: &Contender, flags: &[String]) -> io::Result<usize> {
         let number = self.members.len();
-        let place = place(&self.data, number)?;
-        let body = format!(r#"{{"peerURLs":["{}"]}}"#, url(place.peer));
+        let spec = member_spec(&self.data, number)?;
+        let body = format!(r#"{{"peerURLs":["{}"]}}"#, url(spec.peer));
         let request = format!(
             "POST /v2/members HTTP/1.1\r\nHost: bench\r\nContent-Type: application/json\r\n\
              Content-Length: {}\r\n\r\n{body}",
             body.len()
         );
-        ask(self.address(0), request.as_bytes())?;
-        self.cluster += &format!(",{}={}", place.name, url(place.peer));
+        send_request(self.address(0), request.as_bytes())?;
+        self.cluster += &format!(",{}={}", spec.name, url(spec.peer));
         let flags = [flags, &["--initial-cluster-state=existing".into()]].concat();
-        self.spawn(contender, &place, &flags)?;
+        self.spawn(contender, &spec, &flags)?;
         Ok(number)
     }
 
-    fn spawn(&mut self, contender: &Contender, place: &Place, flags: &[String]) -> io::Result<()> {
-        let log = place.directory.with_extension("log");
-        let mut command = contender.command(place, &self.cluster, flags);
+    fn spawn(
+        &mut self,
+        contender: &Contender,
+        spec: &MemberSpec,
+        flags: &[String],
+    ) -> io::Result<()> {
+        let log = spec.directory.with_extension("log");
+        let mut command = contender.command(spec, &self.cluster, flags);
         let output = File::create(&log)?;
         command.stdout(output.try_clone()?).stderr(output);
         let process = Some(Process::start(&mut command)?);
-        let address = SocketAddr::from((Ipv4Addr::LOCALHOST, place.client));
-        self.members.push(Member { address, command, process, log });
+        let address = SocketAddr::from((Ipv4Addr::LOCALHOST, spec.client));
+        self.members.push(BenchMember { address, command, process, log });
         Ok(())
     }
 
     /// Stops a member as an operator would.
     pub(crate) fn stop(&mut self, member: usize) -> io::Result<()> {
-        self.members[member].process.take().map_or(Ok(()), |process| process.end(Signal::TERM))
+        self.members[member].process.take().map_or(Ok(()), |process| process.stop(Signal::TERM))
     }
 
     /// Starts a stopped member, and does not wait for it.
@@ -115,10 +121,10 @@ impl Servers {
 
     /// The number of the leader.
     pub(crate) fn leader(&self) -> Result<usize, Box<dyn Error>> {
-        let leads = |member: &Member| {
-            metric(member.address, "etcd_server_is_leader").is_ok_and(|leads| leads > 0.0)
+        let is_leader = |member: &BenchMember| {
+            metric(member.address, "etcd_server_is_leader").is_ok_and(|value| value > 0.0)
         };
-        Ok(self.members.iter().position(leads).ok_or("there is no leader")?)
+        Ok(self.members.iter().position(is_leader).ok_or("there is no leader")?)
     }
 
     /// Where clients connect to a member.
@@ -127,7 +133,7 @@ impl Servers {
     }
 
     /// The process ID of a member.
-    pub(crate) fn id(&self, member: usize) -> Result<u32, Box<dyn Error>> {
+    pub(crate) fn pid(&self, member: usize) -> Result<u32, Box<dyn Error>> {
         Ok(self.members[member].process.as_ref().ok_or("the member is stopped")?.id())
     }
 
@@ -138,10 +144,10 @@ impl Servers {
             return Err("there are several members".into());
         }
         self.stop(0)?;
-        let begun = Instant::now();
+        let started = Instant::now();
         self.resume(0)?;
-        self.await_answers(What::Get)?;
-        Ok(begun.elapsed())
+        self.await_serving(RequestKind::Get)?;
+        Ok(started.elapsed())
     }
 
     /// Kills the member with this address.
@@ -162,13 +168,13 @@ impl Servers {
     }
 
     /// The IDs of the processes.
-    pub(crate) fn ids(&self) -> Vec<u32> {
+    pub(crate) fn pids(&self) -> Vec<u32> {
         self.processes().map(Process::id).collect()
     }
 
     /// What all members have used together.
-    pub(crate) fn usage(&self) -> Result<Usage, ProcError> {
-        self.processes().map(|process| Usage::of(process.id())).sum()
+    pub(crate) fn usage(&self) -> Result<ResourceUsage, ProcError> {
+        self.processes().map(|process| ResourceUsage::of(process.id())).sum()
     }
 
     /// The bytes of memory that all members occupy together.
@@ -181,28 +187,28 @@ impl Servers {
     }
 }
 
-impl Member {
+impl BenchMember {
     /// Waits until a request for the first key succeeds.
-    fn await_answer(&mut self, what: What) -> Result<(), Box<dyn Error>> {
-        let begun = Instant::now();
+    fn await_serving(&mut self, kind: RequestKind) -> Result<(), Box<dyn Error>> {
+        let started = Instant::now();
         let address = self.address;
-        let succeeds = || match what {
-            What::V3(method) => call(address, method, 0).is_ok(),
-            _ => ask(address, what.request().about(0)).is_ok(),
+        let succeeds = || match kind {
+            RequestKind::V3(method) => call(address, method, 0).is_ok(),
+            _ => send_request(address, kind.request().for_key(0)).is_ok(),
         };
         while !succeeds() {
             self.check_running()?;
-            if begun.elapsed() > PATIENCE {
+            if started.elapsed() > START_TIMEOUT {
                 return Err(self.failure("it does not answer"));
             }
-            sleep(PAUSE);
+            sleep(POLL_INTERVAL);
         }
         Ok(())
     }
 
     fn check_running(&mut self) -> Result<(), Box<dyn Error>> {
-        let ended = self.process.as_mut().map_or(Ok(None), Process::ended)?;
-        ended.map_or(Ok(()), |status| Err(self.failure(&status.to_string())))
+        let status = self.process.as_mut().map_or(Ok(None), Process::try_wait)?;
+        status.map_or(Ok(()), |status| Err(self.failure(&status.to_string())))
     }
 
     fn failure(&self, state: &str) -> Box<dyn Error> {
@@ -213,23 +219,23 @@ impl Member {
     }
 }
 
-fn place(data: &TempDir, number: usize) -> io::Result<Place> {
+fn member_spec(data: &TempDir, number: usize) -> io::Result<MemberSpec> {
     let name = format!("m{number}");
     let directory = data.path().join(&name);
-    Ok(Place { name, client: free_port()?, peer: free_port()?, directory })
+    Ok(MemberSpec { name, client: free_port()?, peer: free_port()?, directory })
 }
 
 /// A free port below those that the system gives to connections. Otherwise a connection could take
 /// the port of a server that is being restarted.
 fn free_port() -> io::Result<u16> {
-    const FIRST: u16 = 10_000;
-    const COUNT: u16 = 20_000;
+    const FIRST_PORT: u16 = 10_000;
+    const PORT_COUNT: u16 = 20_000;
     static NEXT: AtomicU16 = AtomicU16::new(0);
     // Benchmarks that run side by side begin at different ports.
-    let begin = std::process::id() % u32::from(COUNT);
-    for _ in 0..COUNT {
+    let begin = std::process::id() % u32::from(PORT_COUNT);
+    for _ in 0..PORT_COUNT {
         let next = u32::from(NEXT.fetch_add(1, Ordering::Relaxed));
-        let port = FIRST + ((begin + next) % u32::from(COUNT)) as u16;
+        let port = FIRST_PORT + ((begin + next) % u32::from(PORT_COUNT)) as u16;
         if TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok() {
             return Ok(port);
         }

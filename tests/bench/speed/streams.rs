@@ -5,14 +5,14 @@ use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
 /// The end of the head of an answer.
-const HEAD: &[u8] = b"\r\n\r\n";
+const HEAD_END: &[u8] = b"\r\n\r\n";
 /// The end of an event: that of the node, and that of the event.
-const EVENT: &[u8] = b"}}";
+const EVENT_END: &[u8] = b"}}";
 
 /// Open watch streams.
-pub(crate) struct Streams(Vec<TcpStream>);
+pub(crate) struct V2Watchers(Vec<TcpStream>);
 
-impl Streams {
+impl V2Watchers {
     /// Opens streams, and waits until the server has answered each.
     pub(crate) fn open(address: SocketAddr, count: usize) -> io::Result<Self> {
         (0..count).map(|_| watch(address)).collect::<io::Result<_>>().map(Self)
@@ -22,7 +22,7 @@ impl Streams {
     ///
     /// The streams are read one after the other. So this thread mostly sleeps while the server works.
     pub(crate) fn await_event(&mut self) -> io::Result<()> {
-        self.0.iter_mut().try_for_each(|stream| read_until(stream, EVENT))
+        self.0.iter_mut().try_for_each(|stream| read_until(stream, EVENT_END))
     }
 }
 
@@ -32,20 +32,20 @@ fn watch(address: SocketAddr) -> io::Result<TcpStream> {
     stream.write_all(
         b"GET /v2/keys/bench?wait=true&stream=true&recursive=true HTTP/1.1\r\nHost: bench\r\n\r\n",
     )?;
-    read_until(&mut stream, HEAD)?;
+    read_until(&mut stream, HEAD_END)?;
     Ok(stream)
 }
 
 fn read_until(stream: &mut TcpStream, end: &[u8]) -> io::Result<()> {
-    let (mut seen, mut piece) = (0, [0; 4096]);
+    let (mut seen, mut buffer) = (0, [0; 4096]);
     loop {
-        let read = stream.read(&mut piece[seen..])?;
+        let read = stream.read(&mut buffer[seen..])?;
         if read == 0 {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
         seen += read;
         // It is near the end, if it is there.
-        if piece[..seen].windows(end.len()).rev().any(|window| window == end) {
+        if buffer[..seen].windows(end.len()).rev().any(|window| window == end) {
             return Ok(());
         }
     }

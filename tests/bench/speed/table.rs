@@ -1,11 +1,11 @@
 //! The table of all results, as Markdown.
 
 use crate::contender::Contender;
-use crate::figure::{Goal, Row, digits};
+use crate::metric::{MetricGoal, MetricSpec, format_number};
 
 /// A row with the figures of all contenders.
-pub(crate) struct Line {
-    row: Row,
+pub(crate) struct ResultRow {
+    row: MetricSpec,
     /// Rounds and their figures, for each contender.
     figures: Vec<Vec<(usize, f64)>>,
 }
@@ -13,14 +13,14 @@ pub(crate) struct Line {
 /// The middle and the extremes of some figures.
 #[derive(Clone, Copy)]
 struct Spread {
-    least: f64,
+    min: f64,
     median: f64,
-    most: f64,
+    max: f64,
 }
 
-impl Line {
+impl ResultRow {
     /// A row without figures.
-    pub(crate) fn new(row: Row, contenders: usize) -> Self {
+    pub(crate) fn new(row: MetricSpec, contenders: usize) -> Self {
         Self { row, figures: vec![Vec::new(); contenders] }
     }
 
@@ -36,24 +36,26 @@ impl Line {
     }
 
     /// The contender that Quorate has to beat: the faster etcd, or the limit.
-    fn rival(&self, contenders: &[Contender]) -> Option<usize> {
-        let places = 0..contenders.len();
+    fn reference(&self, contenders: &[Contender]) -> Option<usize> {
+        let indexes = 0..contenders.len();
         match self.row.goal {
-            Goal::AtMost(_) => None,
-            Goal::OfLimit(_) => places.into_iter().find(|place| contenders[*place].is_limit()),
-            Goal::MoreThanEtcd(_) | Goal::LessThanEtcd(_) => {
-                let etcd = places.filter(|place| contenders[*place].is_etcd());
-                let medians = etcd.filter_map(|place| Some((place, self.spread(place)?.median)));
-                let sign = if self.row.goal.wants_less() { -1.0 } else { 1.0 };
+            MetricGoal::AtMost(_) => None,
+            MetricGoal::OfBaseline(_) => {
+                indexes.into_iter().find(|index| contenders[*index].is_baseline())
+            }
+            MetricGoal::MoreThanEtcd(_) | MetricGoal::LessThanEtcd(_) => {
+                let etcd = indexes.filter(|index| contenders[*index].is_etcd());
+                let medians = etcd.filter_map(|index| Some((index, self.spread(index)?.median)));
+                let sign = if self.row.goal.is_lower_better() { -1.0 } else { 1.0 };
                 let best = medians.max_by(|(_, a), (_, b)| (a * sign).total_cmp(&(b * sign)));
-                best.map(|(place, _)| place)
+                best.map(|(index, _)| index)
             }
         }
     }
 
     /// Quorate's figure as a part of its rival's in the same round.
     fn ratio(&self, contenders: &[Contender]) -> Option<Spread> {
-        let theirs = &self.figures[self.rival(contenders)?];
+        let theirs = &self.figures[self.reference(contenders)?];
         Spread::of(self.figures[0].iter().filter_map(|(round, ours)| {
             let (_, theirs) = theirs.iter().find(|(other, _)| other == round)?;
             (*theirs > 0.0).then_some(ours / theirs)
@@ -62,14 +64,15 @@ impl Line {
 
     fn render(&self, contenders: &[Contender]) -> String {
         let mut cells = vec![self.row.title.clone()];
-        let figures = (0..contenders.len()).map(|place| self.spread(place));
-        cells.extend(figures.map(|spread| text(spread, |figure| self.row.unit.text(figure))));
+        let figures = (0..contenders.len()).map(|index| self.spread(index));
+        cells.extend(figures.map(|spread| text(spread, |figure| self.row.unit.format(figure))));
         let ratio = self.ratio(contenders);
-        cells.push(text(ratio, digits));
-        let judged = if matches!(self.row.goal, Goal::AtMost(_)) { self.spread(0) } else { ratio };
+        cells.push(text(ratio, format_number));
+        let compared =
+            if matches!(self.row.goal, MetricGoal::AtMost(_)) { self.spread(0) } else { ratio };
         cells.push(self.row.goal.bound().map_or_else(String::new, |bound| {
-            let less = self.row.goal.wants_less();
-            let verdict = match judged.map(|judged| judged.median) {
+            let less = self.row.goal.is_lower_better();
+            let verdict = match compared.map(|compared| compared.median) {
                 None => "not measured",
                 Some(figure) if (figure <= bound) == less || figure == bound => "reached",
                 Some(_) => "missed",
@@ -90,19 +93,19 @@ impl Spread {
         } else {
             sorted[middle]
         };
-        Some(Self { least: *sorted.first()?, median, most: *sorted.last()? })
+        Some(Self { min: *sorted.first()?, median, max: *sorted.last()? })
     }
 }
 
 /// The median, and the extremes if they differ.
 fn text(spread: Option<Spread>, text: impl Fn(f64) -> String) -> String {
-    let Some(Spread { least, median, most }) = spread else { return "–".into() };
-    let (least, median, most) = (text(least), text(median), text(most));
-    if least == most { median } else { format!("{median} ({least} to {most})") }
+    let Some(Spread { min, median, max }) = spread else { return "–".into() };
+    let (min, median, max) = (text(min), text(median), text(max));
+    if min == max { median } else { format!("{median} ({min} to {max})") }
 }
 
 /// Renders all lines.
-pub(crate) fn render(lines: &[Line], contenders: &[Contender]) -> String {
+pub(crate) fn render(lines: &[ResultRow], contenders: &[Contender]) -> String {
     let names = contenders.iter().map(|contender| contender.name.as_str());
     let heads: Vec<&str> = ["figure"].into_iter().chain(names).chain(["ratio", "goal"]).collect();
     let mut table = format!("| {} |\n|{}\n", heads.join(" | "), "---|".repeat(heads.len()));

@@ -15,7 +15,7 @@ use sha2::{Digest as _, Sha256};
 use crate::base::http::Reply;
 
 /// The colours and fonts of all pages.
-const LOOK: &str = include_str!("look.css");
+const BASE_STYLE: &str = include_str!("look.css");
 /// A ring of three members.
 const ICON: &str = "data:image/svg+xml,%3Csvg xmlns='http://www.w3.org/2000/svg' viewBox='0 0 16 \
                     16'%3E%3Cpath d='M8 3 3 12h10z' fill='none' stroke='%236b7a8f'/%3E%3Cg \
@@ -40,12 +40,12 @@ impl Page<'_> {
         let refresh = refresh
             .map(|seconds| format!("<meta http-equiv=\"refresh\" content=\"{seconds}\">\n"))
             .unwrap_or_default();
-        let style = format!("\n{LOOK}{style}");
+        let style = format!("\n{BASE_STYLE}{style}");
         let mut scripts = String::new();
-        let mut allowed = format!("style-src {}", hash(&style));
+        let mut allowed = format!("style-src {}", csp_hash(&style));
         if !script.is_empty() {
             let script = format!("\n\"use strict\";\n{script}");
-            allowed.push_str(&format!("; script-src {}; connect-src 'self'", hash(&script)));
+            allowed.push_str(&format!("; script-src {}; connect-src 'self'", csp_hash(&script)));
             scripts = format!("<script>{script}</script>\n");
         }
         let html = format!(
@@ -76,7 +76,7 @@ impl Page<'_> {
 }
 
 /// The source that allows exactly this text in a policy.
-pub(super) fn hash(text: &str) -> String {
+pub(super) fn csp_hash(text: &str) -> String {
     format!("'sha256-{}'", STANDARD.encode(Sha256::digest(text)))
 }
 
@@ -101,7 +101,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nothing_that_was_written_by_others_is_markup() {
+    fn markup_characters_are_escaped() {
         assert_eq!(escape("<a href=\"x\">&'"), "&lt;a href=&quot;x&quot;&gt;&amp;&#39;");
     }
 }

@@ -3,33 +3,33 @@ use alloc::vec;
 use serde_json::{Value, json};
 
 use super::*;
+use crate::api::diagnosis::MemberReport;
 use crate::api::v2::fixture::{MEMBER, head, header, text, view};
 use crate::api::{Route, route};
-use crate::diagnosis::MemberReport;
-use crate::messages::auth::{EmptyRequest, UserAddRequest, UserGrantRoleRequest};
-use crate::messages::log::Proposal;
-use crate::users::{Users, password};
+use crate::proto::auth::{EmptyRequest, UserAddRequest, UserGrantRoleRequest};
+use crate::proto::log::Proposal;
+use crate::state::v3::auth::{Users, password};
 
-const BROWSER: &str = "text/html,application/xhtml+xml,application/xml;q=0.9,*/*;q=0.8";
+const BROWSER_ACCEPT: &str = "text/html,application/xhtml+xml,application/xml;q=0.9,*/*;q=0.8";
 
-fn routed(method: Method, path: &str, accept: &str) -> Route {
+fn route_accepting(method: Method, path: &str, accept: &str) -> Route {
     let headers = vec![("accept".into(), accept.into())];
-    route(&Head { headers, ..head(method, path) })
+    route(&RequestHead { headers, ..head(method, path) })
 }
 
 #[test]
 fn only_browsers_get_a_page() {
     for (method, path, accept, expected) in [
-        (Method::Get, "/", BROWSER, Some(Part::Page)),
-        (Method::Head, "/?x=1", "TEXT/HTML", Some(Part::Page)),
+        (Method::Get, "/", BROWSER_ACCEPT, Some(PageResource::Page)),
+        (Method::Head, "/?x=1", "TEXT/HTML", Some(PageResource::Page)),
         (Method::Get, "/", "*/*", None),
         (Method::Get, "/", "application/json, text/htmlx", None),
-        (Method::Put, "/", BROWSER, None),
-        (Method::Get, "/index.html", BROWSER, None),
-        (Method::Get, "/quorate/status", "*/*", Some(Part::Report)),
-        (Method::Head, "/quorate/status", "", Some(Part::Report)),
+        (Method::Put, "/", BROWSER_ACCEPT, None),
+        (Method::Get, "/index.html", BROWSER_ACCEPT, None),
+        (Method::Get, "/quorate/status", "*/*", Some(PageResource::Report)),
+        (Method::Head, "/quorate/status", "", Some(PageResource::Report)),
     ] {
-        match (routed(method, path, accept), expected) {
+        match (route_accepting(method, path, accept), expected) {
             (Route::Page(part), Some(expected)) => assert_eq!(part, expected, "{path}"),
             (Route::Reply(reply), None) => {
                 assert_eq!((reply.status, text(&reply)), (404, "404 page not found\n"), "{path}");
@@ -37,7 +37,9 @@ fn only_browsers_get_a_page() {
             (route, _) => panic!("{method:?} {path} for {accept} leads to {route:?}"),
         }
     }
-    let Route::Reply(refused) = routed(Method::Put, REPORT, "") else { panic!("it is no page") };
+    let Route::Reply(refused) = route_accepting(Method::Put, REPORT_PATH, "") else {
+        panic!("it is no page")
+    };
     assert_eq!((refused.status, header(&refused, "Allow")), (405, Some("GET,HEAD")));
 }
 
@@ -47,13 +49,13 @@ fn between<'a>(text: &'a str, begin: &str, end: &str) -> &'a str {
 }
 
 #[test]
-fn the_browser_runs_only_what_the_page_brings() {
+fn csp_allows_only_inline_style_and_script() {
     let page = page();
     let policy = header(&page, "Content-Security-Policy").expect("a policy");
     for (tag, rule) in [("style", "style-src"), ("script", "script-src")] {
-        let own = between(text(&page), &alloc::format!("<{tag}>"), &alloc::format!("</{tag}>"));
+        let inline = between(text(&page), &alloc::format!("<{tag}>"), &alloc::format!("</{tag}>"));
         let allowed = between(policy, &alloc::format!("{rule} "), ";");
-        assert_eq!(allowed, html::hash(own));
+        assert_eq!(allowed, html::csp_hash(inline));
         assert_eq!(text(&page).matches(&*alloc::format!("<{tag}")).count(), 1);
     }
     assert!(policy.starts_with("default-src 'none'; ") && !policy.contains("unsafe"), "{policy}");
@@ -64,7 +66,7 @@ fn the_browser_runs_only_what_the_page_brings() {
 }
 
 #[test]
-fn users_of_the_v3_api_protect_the_page() {
+fn page_needs_root_when_v3_auth_is_enabled() {
     let mut users = Users::new();
     let mut change = |proposal| users.change(&proposal).unwrap().unwrap();
     let mut root = Proposal::UserAdd(UserAddRequest { name: "root".into(), ..Default::default() });
@@ -78,14 +80,16 @@ fn users_of_the_v3_api_protect_the_page() {
     assert!(!needs_root(&open));
     users.change(&Proposal::AuthEnable(EmptyRequest {})).unwrap().unwrap();
     assert!(needs_root(&View { users: users.image(), ..view() }));
-    let refused = refused();
+    let refused = unauthorized();
     assert_eq!(refused.status, 401);
-    assert!(header(&refused, "WWW-Authenticate").is_some_and(|way| way.starts_with("Basic ")));
+    assert!(
+        header(&refused, "WWW-Authenticate").is_some_and(|scheme| scheme.starts_with("Basic "))
+    );
 }
 
 #[test]
-fn the_data_has_the_report_and_the_last_minutes() {
-    let recent = Recent { step: 5, committed: vec![1, 2], ..Recent::default() };
+fn page_data_has_report_and_recent_history() {
+    let recent = RecentSeries { step: 5, committed: vec![1, 2], ..RecentSeries::default() };
     let name = "</script><script>alert(1)</script>";
     let member = MemberReport {
         id: "a1".into(),
@@ -93,16 +97,16 @@ fn the_data_has_the_report_and_the_last_minutes() {
         recent: Some(recent),
         ..MemberReport::default()
     };
-    let found = Report { members: vec![member], ..Report::default() };
-    let reply = report(&found, Some(MEMBER), Wall::from_unix_nanos(0));
+    let found = ClusterReport { members: vec![member], ..ClusterReport::default() };
+    let reply = report(&found, Some(MEMBER), WallTime::from_unix_nanos(0));
     assert_eq!(header(&reply, "Content-Type"), Some("application/json"));
     assert_eq!(header(&reply, "X-Content-Type-Options"), Some("nosniff"));
-    let shown: Value = serde_json::from_str(text(&reply)).unwrap();
-    assert_eq!(shown["report"], serde_json::to_value(&found).unwrap());
-    assert_eq!(shown["report"]["members"][0]["name"], name);
-    assert_eq!(shown["recent"]["a1"]["committed"], json!([1, 2]));
+    let data: Value = serde_json::from_str(text(&reply)).unwrap();
+    assert_eq!(data["report"], serde_json::to_value(&found).unwrap());
+    assert_eq!(data["report"]["members"][0]["name"], name);
+    assert_eq!(data["recent"]["a1"]["committed"], json!([1, 2]));
     assert_eq!(
-        (&shown["at"], &shown["asked"]),
+        (&data["at"], &data["asked"]),
         (&json!("1970-01-01T00:00:00Z"), &json!("8211f1d0f64f3269"))
     );
 }

@@ -7,18 +7,19 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use prost::Message as _;
 
-use crate::base::http::{Head, Method, Reply};
-use crate::base::reply;
+use crate::base::http::reply;
+use crate::base::http::{Method, Reply, RequestHead};
+pub use crate::compat::api::peer::leases::*;
 use crate::interface::Response;
-use crate::interface::v3::{Ask, Told};
-use crate::messages::lease::{
-    LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseTimeToLiveResponse,
+use crate::interface::v3::{NodeRequest, NodeResponse};
+use crate::peer::leases::{
+    KEEP_ALIVE_PATH, LeaseInternalRequest, LeaseInternalResponse, TIME_TO_LIVE_PATH,
 };
-use crate::wire::leases::{InternalRequest, InternalResponse, KEEP_ALIVE, TIME_TO_LIVE};
+use crate::proto::lease::{LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseTimeToLiveResponse};
 
 /// What a member wants to know of a lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Question {
+pub enum LeaseQuery {
     /// Whether it begins again.
     KeepAlive(i64),
     /// How long it still lives.
@@ -26,46 +27,47 @@ pub enum Question {
 }
 
 /// Whether a path is one of these two.
-pub fn is_of_leases(path: &str) -> bool {
-    path == KEEP_ALIVE || path == TIME_TO_LIVE
+pub fn is_lease_path(path: &str) -> bool {
+    path == KEEP_ALIVE_PATH || path == TIME_TO_LIVE_PATH
 }
 
-impl Question {
+impl LeaseQuery {
     /// Reads a question.
     ///
     /// # Errors
     /// The reply to a malformed request.
-    pub fn read(head: &Head, body: &[u8]) -> Result<Self, Reply> {
+    pub fn read(head: &RequestHead, body: &[u8]) -> Result<Self, Reply> {
         if head.method != Method::Post {
             return Err(reply::method_not_allowed(&[Method::Post]));
         }
-        let read = if head.path == KEEP_ALIVE {
+        let read = if head.path == KEEP_ALIVE_PATH {
             LeaseKeepAliveRequest::decode(body).ok().map(|request| Self::KeepAlive(request.id))
         } else {
-            let request = InternalRequest::decode(body).ok().and_then(|request| request.request);
+            let request =
+                LeaseInternalRequest::decode(body).ok().and_then(|request| request.request);
             request.map(|request| Self::TimeToLive(request.id))
         };
-        read.ok_or_else(|| reply::failure(400, "error unmarshalling request\n"))
+        read.ok_or_else(|| reply::text_error(400, "error unmarshalling request\n"))
     }
 
     /// What to ask the node.
-    pub fn ask(self) -> Ask {
-        Ask::Forwarded(Box::new(match self {
-            Self::KeepAlive(id) => Ask::KeepAlive(id),
-            Self::TimeToLive(id) => Ask::TimeToLive(id),
+    pub fn ask(self) -> NodeRequest {
+        NodeRequest::Forwarded(Box::new(match self {
+            Self::KeepAlive(id) => NodeRequest::KeepAlive(id),
+            Self::TimeToLive(id) => NodeRequest::TimeToLive(id),
         }))
     }
 
     /// The reply, after the answer of the node.
     pub fn reply(self, response: &Response) -> Reply {
         let body = match (self, response) {
-            (_, Response::V3(Told::Lease(None))) => {
-                return reply::failure(404, "lease not found\n");
+            (_, Response::V3(NodeResponse::Lease(None))) => {
+                return reply::text_error(404, "lease not found\n");
             }
-            (Self::KeepAlive(id), Response::V3(Told::Lease(Some(lease)))) => {
+            (Self::KeepAlive(id), Response::V3(NodeResponse::Lease(Some(lease)))) => {
                 LeaseKeepAliveResponse { header: None, id, ttl: lease.granted }.encode_to_vec()
             }
-            (Self::TimeToLive(id), Response::V3(Told::Lease(Some(lease)))) => {
+            (Self::TimeToLive(id), Response::V3(NodeResponse::Lease(Some(lease)))) => {
                 let response = Some(LeaseTimeToLiveResponse {
                     header: None,
                     id,
@@ -73,9 +75,9 @@ impl Question {
                     granted_ttl: lease.granted,
                     keys: Vec::new(),
                 });
-                InternalResponse { response }.encode_to_vec()
+                LeaseInternalResponse { response }.encode_to_vec()
             }
-            _ => return reply::failure(503, "this member does not lead\n"),
+            _ => return reply::text_error(503, "this member does not lead\n"),
         };
         let headers = Vec::from([("Content-Type", "application/protobuf".into())]);
         Reply { status: 200, headers, body: Bytes::from(body) }
@@ -86,29 +88,30 @@ impl Question {
 mod tests {
     use super::*;
     use crate::api::v2::fixture;
-    use crate::interface::v3::{Refused, Remaining};
-    use crate::messages::lease::LeaseTimeToLiveRequest;
+    use crate::interface::v3::{LeaseTtl, NodeError};
+    use crate::proto::lease::LeaseTimeToLiveRequest;
 
     #[test]
-    fn the_leader_answers_in_the_form_of_etcd() {
-        let alive = Response::V3(Told::Lease(Some(Remaining { granted: 60, left: 20 })));
-        let head = fixture::head(Method::Post, KEEP_ALIVE);
+    fn leader_replies_in_etcd_format() {
+        let alive = Response::V3(NodeResponse::Lease(Some(LeaseTtl { granted: 60, left: 20 })));
+        let head = fixture::head(Method::Post, KEEP_ALIVE_PATH);
         let body = LeaseKeepAliveRequest { id: 7 }.encode_to_vec();
-        let question = Question::read(&head, &body).unwrap();
-        assert_eq!(question, Question::KeepAlive(7));
-        let answer = LeaseKeepAliveResponse::decode(question.reply(&alive).body).unwrap();
-        assert_eq!((answer.id, answer.ttl), (7, 60));
+        let query = LeaseQuery::read(&head, &body).unwrap();
+        assert_eq!(query, LeaseQuery::KeepAlive(7));
+        let decoded = LeaseKeepAliveResponse::decode(query.reply(&alive).body).unwrap();
+        assert_eq!((decoded.id, decoded.ttl), (7, 60));
 
-        let head = fixture::head(Method::Post, TIME_TO_LIVE);
+        let head = fixture::head(Method::Post, TIME_TO_LIVE_PATH);
         let request = Some(LeaseTimeToLiveRequest { id: 7, keys: false });
-        let question = Question::read(&head, &InternalRequest { request }.encode_to_vec()).unwrap();
-        let answer =
-            InternalResponse::decode(question.reply(&alive).body).unwrap().response.unwrap();
-        assert_eq!((answer.id, answer.ttl, answer.granted_ttl), (7, 20, 60));
+        let query =
+            LeaseQuery::read(&head, &LeaseInternalRequest { request }.encode_to_vec()).unwrap();
+        let decoded =
+            LeaseInternalResponse::decode(query.reply(&alive).body).unwrap().response.unwrap();
+        assert_eq!((decoded.id, decoded.ttl, decoded.granted_ttl), (7, 20, 60));
 
-        assert_eq!(question.reply(&Response::V3(Told::Lease(None))).status, 404);
-        let refused = Response::V3(Told::Refused(Refused::NotLeader));
-        assert_eq!(question.reply(&refused).status, 503);
-        assert_eq!(Question::read(&head, b"\xff").unwrap_err().status, 400);
+        assert_eq!(query.reply(&Response::V3(NodeResponse::Lease(None))).status, 404);
+        let refused = Response::V3(NodeResponse::Refused(NodeError::NotLeader));
+        assert_eq!(query.reply(&refused).status, 503);
+        assert_eq!(LeaseQuery::read(&head, b"\xff").unwrap_err().status, 400);
     }
 }

@@ -1,16 +1,16 @@
-//! The resources of a checkpoint [transfer](crate::wire::transfer).
+//! The resources of a checkpoint [transfer](crate::peer::transfer).
 
 use alloc::string::ToString as _;
 use alloc::vec;
 
-use crate::base::http::{Head, Reply};
-use crate::base::reply;
+use crate::base::http::reply;
+use crate::base::http::{Reply, RequestHead};
 use crate::interface::View;
-use crate::wire::transfer::{APPLIED_BYTES, Report, requested_range};
+use crate::peer::transfer::{APPLIED_BYTES_HEADER, TransferReport, requested_range};
 
 /// How far this member is with fetching a checkpoint.
 pub(super) fn status(view: &View) -> Reply {
-    let report = Report {
+    let report = TransferReport {
         member: view.member.unwrap_or_default(),
         status: view.transfers().incoming.clone().unwrap_or_default(),
         damaged: view.transfers().damaged.clone(),
@@ -19,7 +19,7 @@ pub(super) fn status(view: &View) -> Reply {
 }
 
 /// A chunk of the file `name`. Only a follower to which the file is offered gets it.
-pub(super) fn chunk(head: &Head, name: &str, view: &View) -> Result<Reply, Reply> {
+pub(super) fn chunk(head: &RequestHead, name: &str, view: &View) -> Result<Reply, Reply> {
     let not_offered = || reply::text(404, "this file is not offered\n");
     let from = view.local().ok_or_else(not_offered)?.check_download(head)?;
     let transfers = view.transfers();
@@ -29,7 +29,7 @@ pub(super) fn chunk(head: &Head, name: &str, view: &View) -> Result<Reply, Reply
     let range = range.ok_or_else(|| reply::text(416, "offset and length do not fit the file\n"))?;
     let headers = vec![
         ("Content-Type", "application/octet-stream".into()),
-        (APPLIED_BYTES, transfers.applied_bytes.to_string()),
+        (APPLIED_BYTES_HEADER, transfers.applied_bytes.to_string()),
     ];
     Ok(Reply { status: 200, headers, body: file.slice(range) })
 }
@@ -42,38 +42,42 @@ mod tests {
     use super::*;
     use crate::api::v2::fixture::{CLUSTER, MEMBER, view};
     use crate::base::http::Method;
-    use crate::base::id::{ClusterId, MemberId, Owner};
+    use crate::base::id::{ClusterId, LogOwner, MemberId};
     use crate::base::time::Duration;
     use crate::base::transfer::{TransferStatus, Transfers};
-    use crate::cluster::identity::Incarnation;
-    use crate::wire::transfer::chunk_request;
+    use crate::peer::transfer::chunk_request;
+    use crate::state::cluster::identity::Incarnation;
 
     /// The reply of a leader that offers the file `a` to the member `follower`.
-    fn reply(follower: MemberId, asker: Owner, name: &str, query: &str) -> Reply {
+    fn reply(follower: MemberId, requester: LogOwner, name: &str, query: &str) -> Reply {
         let mut view = view();
         let offered = Some(Arc::new(BTreeMap::from([("a".into(), "content".into())])));
         let outgoing = vec![(follower, TransferStatus::default())];
         view.keys.transfers = Some(Arc::new(Transfers { outgoing, offered, ..Default::default() }));
         let call =
-            chunk_request("", name, 0..0, (asker, Incarnation::new(&[1; 32])), Duration::ZERO);
+            chunk_request("", name, 0..0, (requester, Incarnation::new(&[1; 32])), Duration::ZERO);
         let headers = call.headers.into_iter().map(|(name, value)| (name.to_lowercase(), value));
         let (method, path) = (Method::Get, call.url);
-        let head = Head { method, path, query: query.into(), headers: headers.collect() };
+        let head = RequestHead { method, path, query: query.into(), headers: headers.collect() };
         let (Ok(reply) | Err(reply)) = chunk(&head, name, &view);
         reply
     }
 
     #[test]
-    fn chunk_is_served_only_to_the_follower_that_it_is_offered_to() {
-        let (asker, query) = (Owner { member: MEMBER, cluster: CLUSTER }, "offset=1&length=4");
-        assert_eq!(reply(MEMBER, asker, "a", query).body, "onte");
-        assert_eq!(reply(MEMBER, asker, "b", query).status, 404);
-        assert_eq!(reply(MemberId(7), asker, "a", query).status, 404);
-        assert_eq!(reply(MEMBER, Owner { cluster: ClusterId(7), ..asker }, "a", query).status, 412);
+    fn chunk_is_served_only_to_the_offered_follower() {
+        let (requester, query) =
+            (LogOwner { member: MEMBER, cluster: CLUSTER }, "offset=1&length=4");
+        assert_eq!(reply(MEMBER, requester, "a", query).body, "onte");
+        assert_eq!(reply(MEMBER, requester, "b", query).status, 404);
+        assert_eq!(reply(MemberId(7), requester, "a", query).status, 404);
+        assert_eq!(
+            reply(MEMBER, LogOwner { cluster: ClusterId(7), ..requester }, "a", query).status,
+            412
+        );
         for query in
             ["", "offset=1&length=7", "offset=-1&length=1", "offset=1&length=18446744073709551615"]
         {
-            assert_eq!(reply(MEMBER, asker, "a", query).status, 416, "{query}");
+            assert_eq!(reply(MEMBER, requester, "a", query).status, 416, "{query}");
         }
     }
 }

@@ -6,18 +6,19 @@ use alloc::boxed::Box;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use crate::auth::{Access, Auth, ROOT_NAME, Role, User};
-use crate::base::http::{Head, Method, Reply};
-use crate::base::json::Writer;
-use crate::base::reply;
+use crate::base::http::reply;
+use crate::base::http::{Method, Reply, RequestHead};
+use crate::base::json::JsonWriter;
+pub use crate::compat::api::v2::auth::*;
 use crate::interface::View;
+use crate::state::v2::auth::{Access, Auth, ROOT_NAME, V2Role, V2User};
 
 /// The longest body that is read, in bytes.
 pub const BODY_LIMIT: usize = 1 << 20;
 
 /// The resource of a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Target {
+pub enum AuthTarget {
     /// `/v2/auth/enable`
     Enable,
     /// `/v2/auth/users`
@@ -32,14 +33,14 @@ pub enum Target {
 
 /// What to do with a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Parsed {
+pub enum AuthAction {
     /// Send this reply.
     Read(Reply),
     /// Carry this out, step by step.
-    Change(Box<change::Change>),
+    Change(Box<change::AuthChange>),
 }
 
-impl Target {
+impl AuthTarget {
     /// Finds the resource for the part of a path below `/v2/auth`, and its methods.
     ///
     /// # Errors
@@ -74,7 +75,7 @@ impl Target {
 }
 
 /// The reply to an unauthorized request that is not about a key.
-pub fn refused() -> Reply {
+pub fn unauthorized() -> Reply {
     reply::message(401, "Insufficient credentials")
 }
 
@@ -84,50 +85,58 @@ pub fn busy() -> Reply {
 }
 
 /// Reads a request. `salt` is random bytes from the platform's entropy.
-pub fn parse(head: &Head, target: &Target, body: &[u8], view: &View, salt: [u8; 32]) -> Parsed {
+pub fn parse(
+    head: &RequestHead,
+    target: &AuthTarget,
+    body: &[u8],
+    view: &View,
+    salt: [u8; 32],
+) -> AuthAction {
     if view.cluster.version.is_none() {
-        let words = "Not capable of accessing auth feature during rolling upgrades.";
-        return Parsed::Read(reply::message(500, words));
+        let message = "Not capable of accessing auth feature during rolling upgrades.";
+        return AuthAction::Read(reply::message(500, message));
     }
     if head.method == Method::Get {
-        return Parsed::Read(reply::with_cluster(read(target, &view.auth), view.cluster_id));
+        return AuthAction::Read(reply::with_cluster(read(target, &view.auth), view.cluster_id));
     }
-    match change::Change::read(head.method, target, body, salt) {
-        Ok(change) => Parsed::Change(Box::new(change)),
-        Err(refused) => Parsed::Read(reply::with_cluster(refused, view.cluster_id)),
+    match change::AuthChange::read(head.method, target, body, salt) {
+        Ok(change) => AuthAction::Change(Box::new(change)),
+        Err(refused) => AuthAction::Read(reply::with_cluster(refused, view.cluster_id)),
     }
 }
 
-fn read(target: &Target, auth: &Auth) -> Reply {
-    let mut body = Writer::default();
+fn read(target: &AuthTarget, auth: &Auth) -> Reply {
+    let mut body = JsonWriter::default();
     match target {
-        Target::Enable => body.object(|fields| fields.bool("enabled", auth.enabled)),
-        Target::Users => body.object(|fields| {
+        AuthTarget::Enable => body.object(|fields| fields.bool("enabled", auth.enabled)),
+        AuthTarget::Users => body.object(|fields| {
             let users = auth.users.values().map(|stored| &stored.value);
             match auth.users.is_empty() {
                 true => fields.null("users"),
-                false => fields.value("users", |w| w.array(users, |w, user| listed(w, user, auth))),
+                false => {
+                    fields.value("users", |w| w.array(users, |w, user| write_user(w, user, auth)))
+                }
             }
         }),
-        Target::User(name) => {
-            let Some(user) = auth.user(name) else { return no_user(name) };
+        AuthTarget::User(name) => {
+            let Some(user) = auth.user(name) else { return user_not_found(name) };
             let mut roles = user.roles.iter().flatten();
-            if let Some(gone) = roles.find(|role| auth.role(role).is_none()) {
-                return no_role(gone);
+            if let Some(missing) = roles.find(|role| auth.role(role).is_none()) {
+                return role_not_found(missing);
             }
-            listed(&mut body, user, auth);
+            write_user(&mut body, user, auth);
         }
-        Target::Roles => {
+        AuthTarget::Roles => {
             let mut names: Vec<&str> = auth.roles.keys().map(String::as_str).collect();
             names.push(ROOT_NAME);
             names.sort_unstable();
             let roles = names.into_iter().filter_map(|name| auth.role(name));
             body.object(|fields| {
-                fields.value("roles", |w| w.array(roles, |w, role: Role| role.write(w)));
+                fields.value("roles", |w| w.array(roles, |w, role: V2Role| role.write(w)));
             });
         }
-        Target::Role(name) => {
-            let Some(role) = auth.role(name) else { return no_role(name) };
+        AuthTarget::Role(name) => {
+            let Some(role) = auth.role(name) else { return role_not_found(name) };
             role.write(&mut body);
         }
     }
@@ -135,9 +144,9 @@ fn read(target: &Target, auth: &Auth) -> Reply {
 }
 
 /// Writes a user with its roles in full. Roles that no longer exist are left out.
-fn listed(writer: &mut Writer, user: &User, auth: &Auth) {
+fn write_user(writer: &mut JsonWriter, user: &V2User, auth: &Auth) {
     let roles = user.roles.iter().flatten().filter_map(|name| auth.role(name));
-    let roles: Vec<Role> = roles.collect();
+    let roles: Vec<V2Role> = roles.collect();
     writer.object(|fields| {
         fields.string("user", user.user.as_bytes());
         if !roles.is_empty() {
@@ -147,14 +156,14 @@ fn listed(writer: &mut Writer, user: &User, auth: &Auth) {
 }
 
 /// An error in the words of etcd's store of users.
-fn failure(status: u16, words: &str) -> Reply {
-    reply::message(status, &alloc::format!("auth: {words}"))
+fn failure(status: u16, message: &str) -> Reply {
+    reply::message(status, &alloc::format!("auth: {message}"))
 }
 
-fn no_user(name: &str) -> Reply {
+fn user_not_found(name: &str) -> Reply {
     failure(404, &alloc::format!("User {name} does not exist."))
 }
 
-fn no_role(name: &str) -> Reply {
+fn role_not_found(name: &str) -> Reply {
     failure(404, &alloc::format!("Role {name} does not exist."))
 }

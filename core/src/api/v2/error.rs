@@ -3,14 +3,15 @@
 use alloc::string::{String, ToString as _};
 
 use crate::base::http::Reply;
+use crate::base::http::reply;
 use crate::base::id::ClusterId;
-use crate::base::json::Writer;
-use crate::base::reply;
-use crate::store;
+use crate::base::json::JsonWriter;
+pub use crate::compat::api::v2::error::*;
+use crate::state::v2::store;
 
 /// The error codes that clients see. etcd lists a few more, which no release ever sends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Code {
+pub enum V2Code {
     /// 100
     KeyNotFound,
     /// 101
@@ -48,15 +49,15 @@ pub enum Code {
 }
 
 /// What the API replies for a code.
-struct Row {
+struct CodeInfo {
     number: u64,
     status: u16,
     message: &'static str,
 }
 
-impl Code {
+impl V2Code {
     /// The table: number, HTTP status and message.
-    const fn row(self) -> Row {
+    const fn info(self) -> CodeInfo {
         let (number, status, message) = match self {
             Self::KeyNotFound => (100, 404, "Key not found"),
             Self::CompareFailed => (101, 412, "Compare failed"),
@@ -78,64 +79,64 @@ impl Code {
                 (401, 400, "The event in requested index is outdated and cleared")
             }
         };
-        Row { number, status, message }
+        CodeInfo { number, status, message }
     }
 }
 
-impl From<store::Code> for Code {
-    fn from(code: store::Code) -> Self {
+impl From<store::StoreErrorCode> for V2Code {
+    fn from(code: store::StoreErrorCode) -> Self {
         match code {
-            store::Code::KeyNotFound => Self::KeyNotFound,
-            store::Code::CompareFailed => Self::CompareFailed,
-            store::Code::NotAFile => Self::NotAFile,
-            store::Code::NotADirectory => Self::NotADirectory,
-            store::Code::KeyExists => Self::KeyExists,
-            store::Code::RootReadOnly => Self::RootReadOnly,
-            store::Code::DirectoryNotEmpty => Self::DirectoryNotEmpty,
-            store::Code::EventIndexCleared => Self::EventIndexCleared,
+            store::StoreErrorCode::KeyNotFound => Self::KeyNotFound,
+            store::StoreErrorCode::CompareFailed => Self::CompareFailed,
+            store::StoreErrorCode::NotAFile => Self::NotAFile,
+            store::StoreErrorCode::NotADirectory => Self::NotADirectory,
+            store::StoreErrorCode::KeyExists => Self::KeyExists,
+            store::StoreErrorCode::RootReadOnly => Self::RootReadOnly,
+            store::StoreErrorCode::DirectoryNotEmpty => Self::DirectoryNotEmpty,
+            store::StoreErrorCode::EventIndexCleared => Self::EventIndexCleared,
         }
     }
 }
 
 /// An error of the v2 API.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Error {
+pub struct V2Error {
     /// The code.
-    pub code: Code,
+    pub code: V2Code,
     /// What the error is about. If it is empty, the reply leaves it out.
     pub cause: String,
     /// The store index at that time; 0 if the store was not asked.
     pub index: u64,
 }
 
-impl Error {
+impl V2Error {
     /// An error that does not come from the store.
-    pub fn new(code: Code, cause: impl Into<String>) -> Self {
+    pub fn new(code: V2Code, cause: impl Into<String>) -> Self {
         Self { code, cause: cause.into(), index: 0 }
     }
 
     /// The reply to the client. `cluster` is this member's, once it is known.
     pub fn reply(&self, cluster: Option<ClusterId>) -> Reply {
-        let row = self.code.row();
-        let mut body = Writer::default();
+        let info = self.code.info();
+        let mut body = JsonWriter::default();
         body.object(|fields| {
-            fields.uint("errorCode", row.number);
-            fields.string("message", row.message.as_bytes());
+            fields.uint("errorCode", info.number);
+            fields.string("message", info.message.as_bytes());
             if !self.cause.is_empty() {
                 fields.string("cause", self.cause.as_bytes());
             }
             fields.uint("index", self.index);
         });
-        let mut reply = reply::json(row.status, body.finish_line());
+        let mut reply = reply::json(info.status, body.finish_line());
         reply.headers.push(("X-Etcd-Index", self.index.to_string()));
         reply::with_cluster(reply, cluster)
     }
 }
 
-impl From<&store::Error> for Error {
+impl From<&store::StoreError> for V2Error {
     /// The store gives full paths. Clients see them without the prefix of all keys. If nothing
     /// remains, the reply leaves the cause out.
-    fn from(error: &store::Error) -> Self {
+    fn from(error: &store::StoreError) -> Self {
         let cause = error.cause.strip_prefix(super::keys::ROOT).unwrap_or(&error.cause);
         Self { code: error.code.into(), cause: cause.into(), index: error.index }
     }

@@ -5,16 +5,16 @@ use alloc::string::ToString as _;
 use alloc::sync::Arc;
 use alloc::vec;
 
-use crate::base::http::{Head, Method, Reply};
+use crate::base::http::{Method, Reply, RequestHead};
 use crate::base::id::{ClusterId, MemberId};
 use crate::base::member::Member;
 use crate::base::time::ExpiryClock;
 use crate::base::url::Url;
-use crate::cluster::Cluster;
-use crate::cluster::identity::Introduction;
-use crate::cluster::version::Personality;
-use crate::interface::{Stamp, View};
-use crate::store::Store;
+use crate::interface::{IndexStamp, View};
+use crate::state::cluster::Cluster;
+use crate::state::cluster::identity::Introduction;
+use crate::state::cluster::version::VersionProfile;
+use crate::state::v2::store::Store;
 
 pub(crate) const MEMBER: MemberId = MemberId(0x8211_f1d0_f64f_3269);
 pub(crate) const CLUSTER: ClusterId = ClusterId(0xef37_ad9d_c622_a7c4);
@@ -31,7 +31,7 @@ pub(crate) fn view() -> View {
     let members = BTreeMap::from([(MEMBER, member)]);
     let version = Some("3.4.0".to_string());
     View {
-        personality: Personality::V3_4,
+        personality: VersionProfile::V3_4,
         member: Some(MEMBER),
         cluster_id: Some(CLUSTER),
         said: Introduction::default(),
@@ -42,13 +42,13 @@ pub(crate) fn view() -> View {
         cluster: Arc::new(Cluster { members, version, ..Cluster::default() }),
         auth: Arc::default(),
         store: Store::new().image(),
-        keys: crate::keyspace::Keyspace::new().image(),
-        users: crate::users::Users::new().image(),
+        keys: crate::state::v3::keyspace::Keyspace::new().image(),
+        users: crate::state::v3::auth::Users::new().image(),
         alarms: Arc::default(),
-        tally: crate::interface::v3::Tally::default(),
+        tally: crate::interface::v3::ApplyCounters::default(),
         has_v3: false,
         clock: ExpiryClock::default(),
-        stamp: Stamp { store_index: 3, raft_index: 4, raft_term: 2 },
+        stamp: IndexStamp { store_index: 3, raft_index: 4, raft_term: 2 },
         applied: 4,
         term: 2,
         leader: Some(MEMBER),
@@ -63,9 +63,9 @@ pub(crate) fn with_cluster(view: &View, change: impl FnOnce(&mut Cluster)) -> Vi
 }
 
 /// A request without headers.
-pub(crate) fn head(method: Method, target: &str) -> Head {
+pub(crate) fn head(method: Method, target: &str) -> RequestHead {
     let (path, query) = target.split_once('?').unwrap_or((target, ""));
-    Head { method, path: path.to_string(), query: query.to_string(), headers: vec![] }
+    RequestHead { method, path: path.to_string(), query: query.to_string(), headers: vec![] }
 }
 
 /// The body of a reply as text.

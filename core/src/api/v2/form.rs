@@ -12,12 +12,12 @@ use bytes::Bytes;
 
 use super::media;
 use crate::api::path::{self, BadEscape};
-use crate::base::http::{Head, Method};
+use crate::base::http::{Method, RequestHead};
 use crate::base::scan;
 
 /// The parameters that `/v2/keys` knows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Name {
+pub(crate) enum Param {
     Dir,
     NoValueOnSuccess,
     PrevExist,
@@ -34,7 +34,7 @@ pub(crate) enum Name {
     WaitIndex,
 }
 
-impl Name {
+impl Param {
     const ALL: [Self; 14] = [
         Self::Dir,
         Self::NoValueOnSuccess,
@@ -77,11 +77,11 @@ impl Name {
 /// the query.
 #[derive(Debug, Default)]
 pub(crate) struct Form {
-    values: [Option<Bytes>; Name::ALL.len()],
+    values: [Option<Bytes>; Param::ALL.len()],
 }
 
 /// Whether this request has a body to read.
-pub(crate) fn has_body(head: &Head) -> bool {
+pub(crate) fn has_body(head: &RequestHead) -> bool {
     body_is_form(head) == Ok(true)
 }
 
@@ -90,55 +90,55 @@ impl Form {
     ///
     /// # Errors
     /// The first fault, in Go's words. The body is checked before the query.
-    pub(crate) fn read(head: &Head, body: &[u8]) -> Result<Self, String> {
+    pub(crate) fn read(head: &RequestHead, body: &[u8]) -> Result<Self, String> {
         let mut form = Self::default();
         if body_is_form(head)? {
-            form.take(body)?;
+            form.parse_pairs(body)?;
         }
-        form.take(head.query.as_bytes())?;
+        form.parse_pairs(head.query.as_bytes())?;
         Ok(form)
     }
 
     /// The value of a parameter, where it was given.
-    pub(crate) fn value(&self, name: Name) -> Option<&Bytes> {
+    pub(crate) fn value(&self, name: Param) -> Option<&Bytes> {
         self.values[name as usize].as_ref()
     }
 
     /// Takes a parameter out, where it was given.
-    pub(crate) fn take_value(&mut self, name: Name) -> Option<Bytes> {
+    pub(crate) fn take_value(&mut self, name: Param) -> Option<Bytes> {
         self.values[name as usize].take()
     }
 
-    fn take(&mut self, pairs: &[u8]) -> Result<(), String> {
+    fn parse_pairs(&mut self, pairs: &[u8]) -> Result<(), String> {
         // Most forms have a single value, often a long one, and nothing to decode.
         let is_special = |byte| (byte == b'&') | (byte == b';') | (byte == b'+') | (byte == b'%');
-        if !scan::has(pairs, is_special) {
-            let (name, value) = halves(pairs);
-            self.keep(name, value);
+        if !scan::any_byte(pairs, is_special) {
+            let (name, value) = split_pair(pairs);
+            self.insert(name, value);
             return Ok(());
         }
         if pairs.contains(&b';') {
             return Err("invalid semicolon separator in query".to_owned());
         }
-        let mut left = pairs;
-        while !left.is_empty() {
+        let mut rest = pairs;
+        while !rest.is_empty() {
             // Values can be long.
-            let end = scan::find(left, b'&').unwrap_or(left.len());
-            let pair = &left[..end];
-            left = left.get(end + 1..).unwrap_or_default();
+            let end = scan::find(rest, b'&').unwrap_or(rest.len());
+            let pair = &rest[..end];
+            rest = rest.get(end + 1..).unwrap_or_default();
             if pair.is_empty() {
                 continue;
             }
-            let (name, value) = halves(pair);
+            let (name, value) = split_pair(pair);
             let (name, value) = (unescape(name)?, unescape(value)?);
-            self.keep(&name, &value);
+            self.insert(&name, &value);
         }
         Ok(())
     }
 
     /// Keeps a value, if it is the first of a known parameter.
-    fn keep(&mut self, name: &[u8], value: &[u8]) {
-        let known = Name::ALL.into_iter().find(|known| known.as_str().as_bytes() == name);
+    fn insert(&mut self, name: &[u8], value: &[u8]) {
+        let known = Param::ALL.into_iter().find(|known| known.as_str().as_bytes() == name);
         if let Some(known) = known {
             self.values[known as usize].get_or_insert_with(|| Bytes::copy_from_slice(value));
         }
@@ -146,7 +146,7 @@ impl Form {
 }
 
 /// The name and the value of a pair.
-fn halves(pair: &[u8]) -> (&[u8], &[u8]) {
+fn split_pair(pair: &[u8]) -> (&[u8], &[u8]) {
     match scan::find(pair, b'=') {
         Some(at) => (&pair[..at], &pair[at + 1..]),
         None => (pair, b""),
@@ -154,7 +154,7 @@ fn halves(pair: &[u8]) -> (&[u8], &[u8]) {
 }
 
 /// Only PUT and POST have a body that counts, and only if its Content-Type is that of a form.
-fn body_is_form(head: &Head) -> Result<bool, &'static str> {
+fn body_is_form(head: &RequestHead) -> Result<bool, &'static str> {
     if !matches!(head.method, Method::Put | Method::Post) {
         return Ok(false);
     }
@@ -166,13 +166,13 @@ fn body_is_form(head: &Head) -> Result<bool, &'static str> {
 
 fn unescape(text: &[u8]) -> Result<Cow<'_, [u8]>, String> {
     let mut decoded = if text.contains(&b'+') {
-        let blanks = text.iter().map(|byte| if *byte == b'+' { b' ' } else { *byte }).collect();
-        Cow::Owned(blanks)
+        let spaced = text.iter().map(|byte| if *byte == b'+' { b' ' } else { *byte }).collect();
+        Cow::Owned(spaced)
     } else {
         Cow::Borrowed(text)
     };
     // Quote a malformed escape from the original text, as it was sent.
-    let malformed = |bad: BadEscape| format!("invalid URL escape {}", quote(bad.of(text)));
+    let malformed = |bad: BadEscape| format!("invalid URL escape {}", quote(bad.text_in(text)));
     if decoded.contains(&b'%') {
         decoded = Cow::Owned(path::decode(&decoded).map_err(malformed)?.into_owned());
     }

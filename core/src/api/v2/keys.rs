@@ -6,14 +6,15 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use super::error::{Code, Error};
-use super::form::{Form, Name};
-use super::read::Read;
+use super::error::{V2Code, V2Error};
+use super::form::{Form, Param};
+use super::read::LocalRead;
 use crate::api::limits;
-use crate::auth::Access;
-use crate::base::http::{Head, Method, Reply};
+use crate::base::http::{Method, Reply, RequestHead};
 use crate::base::id::ClusterId;
-use crate::store::{Command, Expiry, Verb, Watch};
+pub use crate::compat::api::v2::keys::*;
+use crate::state::v2::auth::Access;
+use crate::state::v2::store::{Command, Expiry, Verb, Watch};
 
 /// The path of all client keys in the store.
 pub(crate) const ROOT: &str = "/1";
@@ -24,7 +25,7 @@ pub const DEPTH_LIMIT: usize = 512;
 
 /// The key that a request is about.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Target {
+pub struct KeyTarget {
     /// The key from the path, decoded. It need not be UTF-8.
     key: Vec<u8>,
     /// Its length without a slash at the end.
@@ -35,9 +36,9 @@ pub struct Target {
 
 /// What a request asks for.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Parsed {
+pub enum KeyAction {
     /// A plain read, which is answered from the view.
-    Read(Read),
+    Read(LocalRead),
     /// A watch.
     Watch(Watch),
     /// A write or a quorum read, which goes through the log.
@@ -49,7 +50,7 @@ pub enum Parsed {
     },
 }
 
-impl Target {
+impl KeyTarget {
     /// `key` is what follows `/v2/keys` in a clean path.
     pub(crate) fn new(key: &[u8], reads_body: bool) -> Self {
         let len = key.strip_suffix(b"/").unwrap_or(key).len();
@@ -57,11 +58,11 @@ impl Target {
     }
 
     /// The permission that the client needs for a parsed request.
-    pub fn access<'a>(&'a self, method: Method, parsed: &Parsed) -> Access<'a> {
+    pub fn access<'a>(&'a self, method: Method, parsed: &KeyAction) -> Access<'a> {
         let recursive = match parsed {
-            Parsed::Read(read) => read.recursive,
-            Parsed::Watch(watch) => watch.recursive,
-            Parsed::Command { command, .. } => command.recursive,
+            KeyAction::Read(read) => read.recursive,
+            KeyAction::Watch(watch) => watch.recursive,
+            KeyAction::Command { command, .. } => command.recursive,
         };
         // A parsed key is UTF-8: all others were refused.
         let key = str::from_utf8(&self.key).unwrap_or_default();
@@ -69,8 +70,8 @@ impl Target {
     }
 
     /// The path in the store.
-    fn path(&self) -> Result<String, Error> {
-        let invalid = |cause: String| Error::new(Code::InvalidField, cause);
+    fn path(&self) -> Result<String, V2Error> {
+        let invalid = |cause: String| V2Error::new(V2Code::InvalidField, cause);
         let key = str::from_utf8(&self.key[..self.len])
             .map_err(|_| invalid("key is not UTF-8".into()))?;
         if key.bytes().filter(|byte| *byte == b'/').count() > DEPTH_LIMIT {
@@ -81,36 +82,36 @@ impl Target {
 }
 
 /// The reply to an unauthorized request.
-pub fn refused(cluster: Option<ClusterId>) -> Reply {
-    Error::new(Code::Unauthorized, "Insufficient credentials").reply(cluster)
+pub fn unauthorized(cluster: Option<ClusterId>) -> Reply {
+    V2Error::new(V2Code::Unauthorized, "Insufficient credentials").reply(cluster)
 }
 
 /// The reply to a form that is too long.
 pub fn body_too_long(cluster: Option<ClusterId>) -> Reply {
-    Error::new(Code::InvalidForm, "http: POST too large").reply(cluster)
+    V2Error::new(V2Code::InvalidForm, "http: POST too large").reply(cluster)
 }
 
 /// The reply to a body that ends before its announced length.
-pub fn body_is_cut_off(cluster: Option<ClusterId>) -> Reply {
-    Error::new(Code::InvalidForm, limits::CUT_OFF).reply(cluster)
+pub fn body_truncated(cluster: Option<ClusterId>) -> Reply {
+    V2Error::new(V2Code::InvalidForm, limits::UNEXPECTED_EOF).reply(cluster)
 }
 
 /// The reply to a watch when `limit` watches are open already.
 pub fn too_many_watches(limit: usize, cluster: Option<ClusterId>) -> Reply {
-    Error::new(Code::RaftInternal, limits::too_many_watches(limit)).reply(cluster)
+    V2Error::new(V2Code::RaftInternal, limits::too_many_watches(limit)).reply(cluster)
 }
 
 /// Whether a request waits for something that may never happen.
 ///
 /// A client that has closed its sending side may be gone. It still gets its replies, but nothing is
 /// kept waiting for it.
-pub fn waits(head: &Head) -> bool {
+pub fn is_watch(head: &RequestHead) -> bool {
     if head.method != Method::Get || head.query.is_empty() {
         return false;
     }
     let is_set = |form: &Form, name| flag(form, name) == Ok(true);
     Form::read(head, &[])
-        .is_ok_and(|form| is_set(&form, Name::Wait) && !is_set(&form, Name::Quorum))
+        .is_ok_and(|form| is_set(&form, Param::Wait) && !is_set(&form, Param::Quorum))
 }
 
 /// Parses a request to `/v2/keys`. `cluster` is this member's, once it is known.
@@ -119,43 +120,44 @@ pub fn waits(head: &Head) -> bool {
 /// The reply to a malformed request. It reports the fault that comes first in etcd's order. Unlike
 /// in etcd, a key that is not UTF-8 or is nested too deeply is refused (error 209).
 pub fn parse(
-    head: &Head,
-    target: &Target,
+    head: &RequestHead,
+    target: &KeyTarget,
     body: &[u8],
     cluster: Option<ClusterId>,
-) -> Result<Parsed, Reply> {
-    understand(head, target, body).map_err(|error| error.reply(cluster))
+) -> Result<KeyAction, Reply> {
+    parse_action(head, target, body).map_err(|error| error.reply(cluster))
 }
 
-fn understand(head: &Head, target: &Target, body: &[u8]) -> Result<Parsed, Error> {
-    let mut form = Form::read(head, body).map_err(|cause| Error::new(Code::InvalidForm, cause))?;
+fn parse_action(head: &RequestHead, target: &KeyTarget, body: &[u8]) -> Result<KeyAction, V2Error> {
+    let mut form =
+        Form::read(head, body).map_err(|cause| V2Error::new(V2Code::InvalidForm, cause))?;
     // Check every parameter, whatever the method, in the order in which etcd reports faults.
-    let prev_index = index(&form, Name::PrevIndex)?;
-    let since = index(&form, Name::WaitIndex)?;
-    let recursive = flag(&form, Name::Recursive)?;
-    let sorted = flag(&form, Name::Sorted)?;
-    let wait = flag(&form, Name::Wait)?;
-    let dir = flag(&form, Name::Dir)?;
-    let quorum = flag(&form, Name::Quorum)?;
-    let stream = flag(&form, Name::Stream)?;
+    let prev_index = index(&form, Param::PrevIndex)?;
+    let since = index(&form, Param::WaitIndex)?;
+    let recursive = flag(&form, Param::Recursive)?;
+    let sorted = flag(&form, Param::Sorted)?;
+    let wait = flag(&form, Param::Wait)?;
+    let dir = flag(&form, Param::Dir)?;
+    let quorum = flag(&form, Param::Quorum)?;
+    let stream = flag(&form, Param::Stream)?;
     if wait && head.method != Method::Get {
         let cause = "\"wait\" can only be used with GET requests";
-        return Err(Error::new(Code::InvalidField, cause));
+        return Err(V2Error::new(V2Code::InvalidField, cause));
     }
-    if form.value(Name::PrevValue).is_some_and(Bytes::is_empty) {
-        return Err(Error::new(Code::PrevValueRequired, "\"prevValue\" cannot be empty"));
+    if form.value(Param::PrevValue).is_some_and(Bytes::is_empty) {
+        return Err(V2Error::new(V2Code::PrevValueRequired, "\"prevValue\" cannot be empty"));
     }
-    let no_value_on_success = flag(&form, Name::NoValueOnSuccess)?;
+    let no_value_on_success = flag(&form, Param::NoValueOnSuccess)?;
     let expiry = ttl(&form)?;
-    let prev_exist = choice(&form, Name::PrevExist)?;
-    let refresh = choice(&form, Name::Refresh)?;
+    let prev_exist = optional_flag(&form, Param::PrevExist)?;
+    let refresh = optional_flag(&form, Param::Refresh)?;
     if refresh == Some(true) {
-        if form.value(Name::Value).is_some_and(|value| !value.is_empty()) {
+        if form.value(Param::Value).is_some_and(|value| !value.is_empty()) {
             let cause = "A value was provided on a refresh";
-            return Err(Error::new(Code::RefreshWithValue, cause));
+            return Err(V2Error::new(V2Code::RefreshWithValue, cause));
         }
         if expiry == Expiry::Never {
-            return Err(Error::new(Code::RefreshWithoutTtl, "No TTL value set"));
+            return Err(V2Error::new(V2Code::RefreshWithoutTtl, "No TTL value set"));
         }
     }
     let path = target.path()?;
@@ -165,11 +167,11 @@ fn understand(head: &Head, target: &Target, body: &[u8]) -> Result<Parsed, Error
         Method::Delete => Verb::Delete,
         // `quorum` overrides `wait`.
         Method::Get if quorum => Verb::Get,
-        _ if wait => return Ok(Parsed::Watch(Watch { path, recursive, stream, since })),
-        _ => return Ok(Parsed::Read(Read { path, recursive })),
+        _ if wait => return Ok(KeyAction::Watch(Watch { path, recursive, stream, since })),
+        _ => return Ok(KeyAction::Read(LocalRead { path, recursive })),
     };
     let mut value = |name| form.take_value(name).unwrap_or_default();
-    let (value, prev_value) = (value(Name::Value), value(Name::PrevValue));
+    let (value, prev_value) = (value(Param::Value), value(Param::PrevValue));
     let rest = Command::new(verb, path);
     let command = Command {
         value,
@@ -183,41 +185,42 @@ fn understand(head: &Head, target: &Target, body: &[u8]) -> Result<Parsed, Error
         refresh,
         ..rest
     };
-    Ok(Parsed::Command { command, no_value_on_success })
+    Ok(KeyAction::Command { command, no_value_on_success })
 }
 
 /// A store index; 0 if it is absent.
-fn index(form: &Form, name: Name) -> Result<u64, Error> {
+fn index(form: &Form, name: Param) -> Result<u64, V2Error> {
     let Some(text) = form.value(name) else { return Ok(0) };
-    uint(text).ok_or_else(|| invalid(Code::IndexNotANumber, name))
+    uint(text).ok_or_else(|| invalid(V2Code::IndexNotANumber, name))
 }
 
 /// A boolean; false if it is absent.
-fn flag(form: &Form, name: Name) -> Result<bool, Error> {
+fn flag(form: &Form, name: Param) -> Result<bool, V2Error> {
     let Some(text) = form.value(name) else { return Ok(false) };
-    boolean(text).ok_or_else(|| invalid(Code::InvalidField, name))
+    boolean(text).ok_or_else(|| invalid(V2Code::InvalidField, name))
 }
 
 /// A boolean that may be absent. As in etcd, the error has no quotes around the name.
-fn choice(form: &Form, name: Name) -> Result<Option<bool>, Error> {
+fn optional_flag(form: &Form, name: Param) -> Result<Option<bool>, V2Error> {
     let Some(text) = form.value(name) else { return Ok(None) };
-    let unclear = || Error::new(Code::InvalidField, format!("invalid value for {}", name.as_str()));
-    boolean(text).map(Some).ok_or_else(unclear)
+    let error =
+        || V2Error::new(V2Code::InvalidField, format!("invalid value for {}", name.as_str()));
+    boolean(text).map(Some).ok_or_else(error)
 }
 
 /// A time to live in seconds. Empty text means none.
-fn ttl(form: &Form) -> Result<Expiry, Error> {
-    match form.value(Name::Ttl).filter(|text| !text.is_empty()) {
+fn ttl(form: &Form) -> Result<Expiry, V2Error> {
+    match form.value(Param::Ttl).filter(|text| !text.is_empty()) {
         None => Ok(Expiry::Never),
         Some(text) => {
-            let seconds = uint(text).ok_or_else(|| invalid(Code::TtlNotANumber, Name::Ttl))?;
+            let seconds = uint(text).ok_or_else(|| invalid(V2Code::TtlNotANumber, Param::Ttl))?;
             Ok(Expiry::After(seconds))
         }
     }
 }
 
-fn invalid(code: Code, name: Name) -> Error {
-    Error::new(code, format!("invalid value for \"{}\"", name.as_str()))
+fn invalid(code: V2Code, name: Param) -> V2Error {
+    V2Error::new(code, format!("invalid value for \"{}\"", name.as_str()))
 }
 
 /// A number of decimal digits only, which fits into 64 bits.

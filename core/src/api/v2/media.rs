@@ -126,9 +126,9 @@ mod tests {
     use super::is_form;
 
     #[test]
-    fn judges_as_go_does() {
+    fn content_type_is_parsed_as_in_go() {
         const PARAMETER: Result<bool, &str> = Err("mime: invalid media parameter");
-        for (text, verdict) in [
+        for (text, expected) in [
             ("application/x-www-form-urlencoded", Ok(true)),
             (" Application/X-WWW-Form-Urlencoded ; Charset = \"utf-8\" ; ", Ok(true)),
             ("application/x-www-form-urlencoded; a=1; A=1", Ok(true)),
@@ -149,15 +149,15 @@ mod tests {
             ("a/", Err("mime: expected token after slash")),
             ("a/b c", Err("mime: unexpected content after media subtype")),
         ] {
-            assert_eq!(is_form(text), verdict, "{text}");
+            assert_eq!(is_form(text), expected, "{text}");
         }
     }
 
     proptest! {
         #[test]
-        fn never_panics(text in any::<String>(), close in "[a/;=\" \\\\é]{0,16}") {
+        fn content_type_parsing_never_panics(text in any::<String>(), almost_valid in "[a/;=\" \\\\é]{0,16}") {
             let _ = is_form(&text);
-            let _ = is_form(&close);
+            let _ = is_form(&almost_valid);
         }
     }
 }

@@ -5,9 +5,9 @@ pub mod change;
 use alloc::vec::Vec;
 
 use crate::base::http::Reply;
-use crate::base::json::Writer;
+use crate::base::http::reply;
+use crate::base::json::JsonWriter;
 use crate::base::member::Member;
-use crate::base::reply;
 use crate::interface::View;
 
 /// `GET /v2/members`: all members, by ID. There are none until this member has decided how to
@@ -16,9 +16,9 @@ pub(crate) fn list(view: &View) -> Reply {
     if view.cluster_id.is_none() {
         return reply::message(503, "this member is still starting and cannot list members yet");
     }
-    let mut body = Writer::default();
+    let mut body = JsonWriter::default();
     body.object(|fields| {
-        fields.value("members", |w| w.array(view.cluster.members.values(), member));
+        fields.value("members", |w| w.array(view.cluster.members.values(), write_member));
     });
     reply::with_cluster(reply::json(200, body.finish_line()), view.cluster_id)
 }
@@ -28,8 +28,8 @@ pub(crate) fn leader(view: &View) -> Reply {
     let leader = view.leader.and_then(|id| view.cluster.members.get(&id));
     let reply = match leader {
         Some(leader) => {
-            let mut body = Writer::default();
-            member(&mut body, leader);
+            let mut body = JsonWriter::default();
+            write_member(&mut body, leader);
             reply::json(200, body.finish_line())
         }
         None => reply::message(503, "During election"),
@@ -57,7 +57,7 @@ pub(crate) fn machines(view: &View) -> Reply {
 }
 
 /// Writes a member, always with all four fields.
-fn member(writer: &mut Writer, member: &Member) {
+fn write_member(writer: &mut JsonWriter, member: &Member) {
     writer.object(|fields| {
         fields.plain_string("id", member.id);
         fields.string("name", member.name.as_bytes());

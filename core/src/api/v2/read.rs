@@ -4,25 +4,26 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::error::{Code, Error};
+use super::error::{V2Code, V2Error};
 use crate::base::http::Reply;
-use crate::interface::response::failure_text;
-use crate::interface::{Failure, Response, View};
+pub use crate::compat::api::v2::read::*;
+use crate::interface::response::failure_message;
+use crate::interface::{RequestFailure, Response, View};
 
 /// How many members a reply names. The log names all.
-const NAMED: usize = 5;
+const MAX_NAMED_MEMBERS: usize = 5;
 
 /// A read that does not go through the log, and may be stale. It has no `sorted`, because children
 /// are always listed in order.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Read {
+pub struct LocalRead {
     /// The full store path.
     pub path: String,
     /// Whether everything below the path is listed.
     pub recursive: bool,
 }
 
-impl Read {
+impl LocalRead {
     /// Bytes of the [budget](crate::api::budget) for the response. Counting stops above `limit`.
     pub fn cost(&self, view: &View, limit: usize) -> usize {
         view.store.listing_cost(&self.path, self.recursive, limit)
@@ -43,24 +44,28 @@ pub const fn admit(view: &View) -> bool {
 
 /// The reply when this member was not ready in time. It tells what the member waits for.
 pub fn not_ready(view: Option<&View>) -> Reply {
-    let late = failure_text(&Failure::TimedOut);
+    let timeout = failure_message(&RequestFailure::TimedOut);
     let Some(view) = view.filter(|view| !view.ready) else {
-        return Error::new(Code::RaftInternal, late).reply(view.and_then(|view| view.cluster_id));
+        return V2Error::new(V2Code::RaftInternal, timeout)
+            .reply(view.and_then(|view| view.cluster_id));
     };
     let others = view.cluster.members.values().filter(|member| Some(member.id) != view.member);
-    let others: Vec<&str> =
-        others.map(|member| &*member.name).filter(|name| !name.is_empty()).take(NAMED).collect();
-    let whom = match &*others.join(", ") {
+    let others: Vec<&str> = others
+        .map(|member| &*member.name)
+        .filter(|name| !name.is_empty())
+        .take(MAX_NAMED_MEMBERS)
+        .collect();
+    let peers = match &*others.join(", ") {
         "" => String::new(),
         names => format!(" with {names}"),
     };
-    let why = if view.formed {
+    let reason = if view.formed {
         "this member has restarted and has not yet reached a quorum"
     } else {
         "this member is still waiting to form a cluster"
     };
-    let cause = format!("{late}: {why}{whom}; see its log for what is missing");
-    Error::new(Code::RaftInternal, cause).reply(view.cluster_id)
+    let cause = format!("{timeout}: {reason}{peers}; see its log for what is missing");
+    V2Error::new(V2Code::RaftInternal, cause).reply(view.cluster_id)
 }
 
 #[cfg(test)]
@@ -73,28 +78,32 @@ mod tests {
     use crate::base::id::MemberId;
 
     #[test]
-    fn a_member_that_is_not_ready_says_what_it_waits_for() {
+    fn unready_member_reports_what_it_waits_for() {
         let mut view = with_cluster(&view(), |cluster| {
             let mut other = cluster.members.values().next().expect("there is one").clone();
             (other.id, other.name) = (MemberId(1), "n2".into());
             cluster.members.insert(other.id, other);
         });
         view.ready = false;
-        let told = |view: &View| text(&not_ready(Some(view))).to_owned();
+        let message = |view: &View| text(&not_ready(Some(view))).to_owned();
         assert!(
-            told(&view).contains("has not yet reached a quorum with n2; see its log"),
+            message(&view).contains("has not yet reached a quorum with n2; see its log"),
             "{}",
-            told(&view)
+            message(&view)
         );
         view.formed = false;
         assert!(
-            told(&view).contains("still waiting to form a cluster with n2; see its log"),
+            message(&view).contains("still waiting to form a cluster with n2; see its log"),
             "{}",
-            told(&view)
+            message(&view)
         );
         view.cluster = Arc::default();
-        assert!(told(&view).contains("waiting to form a cluster; see its log"), "{}", told(&view));
+        assert!(
+            message(&view).contains("waiting to form a cluster; see its log"),
+            "{}",
+            message(&view)
+        );
         view.ready = true;
-        assert!(told(&view).contains(r#""cause":"etcdserver: request timed out","#));
+        assert!(message(&view).contains(r#""cause":"etcdserver: request timed out","#));
     }
 }

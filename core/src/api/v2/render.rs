@@ -5,27 +5,28 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use super::error::{Code, Error};
+use super::error::{V2Code, V2Error};
 use super::keys::ROOT;
 use crate::base::http::Reply;
+use crate::base::http::reply;
 use crate::base::id::{ClusterId, hex};
-use crate::base::json::Writer;
-use crate::base::reply;
-use crate::base::time::Wall;
+use crate::base::json::JsonWriter;
+use crate::base::time::WallTime;
 use crate::base::time::rfc3339::Rfc3339;
-use crate::interface::response::failure_text;
-use crate::interface::{Response, Stamp};
-use crate::store::{Action, Event, NodeView};
+pub use crate::compat::api::v2::render::*;
+use crate::interface::response::failure_message;
+use crate::interface::{IndexStamp, Response};
+use crate::state::v2::store::{Action, NodeView, StoreEvent};
 
 const NANOS_PER_SECOND: i128 = 1_000_000_000;
 
 /// What a reply depends on besides the response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Context {
+pub struct RenderContext {
     /// This member's cluster, once it is known.
     pub cluster: Option<ClusterId>,
     /// The time from which the remaining times to live are computed.
-    pub now: Wall,
+    pub now: WallTime,
     /// `noValueOnSuccess`: whether the reply to a successful write leaves out the stored node.
     pub no_value_on_success: bool,
 }
@@ -46,27 +47,27 @@ pub enum Rendered {
 /// A whole answer about keys. Its headers become text only where they are written, because nearly every
 /// answer has them.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Success {
+pub struct KeysReply {
     /// The status code.
     pub status: u16,
     /// The headers.
-    pub marks: Marks,
+    pub marks: KeysHeaders,
     /// The body.
     pub body: Vec<u8>,
 }
 
 /// What the headers of an answer about keys say.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Marks {
+pub struct KeysHeaders {
     /// The index of the event, or of the store.
     pub index: u64,
     /// The indexes of the log.
-    pub stamp: Stamp,
+    pub stamp: IndexStamp,
     /// This member's cluster, once it is known.
     pub cluster: Option<ClusterId>,
 }
 
-impl Marks {
+impl KeysHeaders {
     /// Passes the name and the value of each header to `write`.
     pub fn each(&self, mut write: impl FnMut(&'static str, &str)) {
         let mut digits = itoa::Buffer::new();
@@ -80,8 +81,8 @@ impl Marks {
     }
 }
 
-impl From<Success> for Reply {
-    fn from(Success { status, marks, body }: Success) -> Self {
+impl From<KeysReply> for Reply {
+    fn from(KeysReply { status, marks, body }: KeysReply) -> Self {
         let mut headers = Vec::with_capacity(5);
         marks.each(|name, value| headers.push((name, value.to_owned())));
         Self { status, headers, body: body.into() }
@@ -89,22 +90,25 @@ impl From<Success> for Reply {
 }
 
 /// Renders a response to a request of `/v2/keys`.
-pub fn render(response: &Response, context: Context) -> Rendered {
+pub fn render(response: &Response, context: RenderContext) -> Rendered {
     match response {
         Response::Keys { result: Ok(event), stamp } => {
-            Rendered::Whole(succeeded(event, *stamp, context, Vec::new()).into())
+            Rendered::Whole(render_event(event, *stamp, context, Vec::new()).into())
         }
         Response::Keys { result: Err(error), .. } | Response::WatchRefused(error) => {
-            Rendered::Whole(Error::from(error).reply(context.cluster))
+            Rendered::Whole(V2Error::from(error).reply(context.cluster))
         }
         Response::Watching { stamp } => {
-            let marks = Marks { index: stamp.store_index, stamp: *stamp, cluster: context.cluster };
-            Rendered::Head(Success { status: 200, marks, body: Vec::new() }.into())
+            let marks =
+                KeysHeaders { index: stamp.store_index, stamp: *stamp, cluster: context.cluster };
+            Rendered::Head(KeysReply { status: 200, marks, body: Vec::new() }.into())
         }
-        Response::Event(event) => Rendered::Part(line(event, context.now, true, Vec::new()).into()),
+        Response::Event(event) => {
+            Rendered::Part(event_json(event, context.now, true, Vec::new()).into())
+        }
         Response::WatchEnded => Rendered::End,
         Response::Failed(failure) => {
-            let error = Error::new(Code::RaftInternal, failure_text(failure));
+            let error = V2Error::new(V2Code::RaftInternal, failure_message(failure));
             Rendered::Whole(error.reply(context.cluster))
         }
         // Other resources render these. The node never sends them for a key.
@@ -120,52 +124,58 @@ pub fn success(
     response: &Response,
     cluster: Option<ClusterId>,
     no_value_on_success: bool,
-    now: impl FnOnce() -> Wall,
+    now: impl FnOnce() -> WallTime,
     buffer: impl FnOnce() -> Vec<u8>,
-) -> Option<Success> {
+) -> Option<KeysReply> {
     let Response::Keys { result: Ok(event), stamp } = response else { return None };
-    let mut shown = [Some(&event.node), event.prev.as_ref()].into_iter().flatten();
-    let timeless = shown.all(|node| node.expiration.is_none() && node.nodes.is_empty());
-    let now = if timeless { Wall::from_unix_nanos(0) } else { now() };
-    Some(succeeded(event, *stamp, Context { cluster, now, no_value_on_success }, buffer()))
+    let mut nodes = [Some(&event.node), event.prev.as_ref()].into_iter().flatten();
+    let has_no_ttl = nodes.all(|node| node.expiration.is_none() && node.nodes.is_empty());
+    let now = if has_no_ttl { WallTime::from_unix_nanos(0) } else { now() };
+    Some(render_event(event, *stamp, RenderContext { cluster, now, no_value_on_success }, buffer()))
 }
 
-fn succeeded(event: &Event, stamp: Stamp, context: Context, buffer: Vec<u8>) -> Success {
+fn render_event(
+    event: &StoreEvent,
+    stamp: IndexStamp,
+    context: RenderContext,
+    buffer: Vec<u8>,
+) -> KeysReply {
     let status = match event.action {
         Action::Create => 201,
         Action::Set if event.prev.is_none() => 201,
         _ => 200,
     };
-    let writes = matches!(
+    let is_write = matches!(
         event.action,
         Action::Set | Action::Create | Action::Update | Action::CompareAndSwap
     );
-    let body = line(event, context.now, !(context.no_value_on_success && writes), buffer);
+    let body = event_json(event, context.now, !(context.no_value_on_success && is_write), buffer);
     // The index of the event itself, because the store may have moved on since.
-    let marks = Marks { index: event.index, stamp, cluster: context.cluster };
-    Success { status, marks, body }
+    let marks = KeysHeaders { index: event.index, stamp, cluster: context.cluster };
+    KeysReply { status, marks, body }
 }
 
 /// An event as one line of JSON, with or without its nodes.
-fn line(event: &Event, now: Wall, nodes: bool, buffer: Vec<u8>) -> Vec<u8> {
-    const ROOM_PER_NODE: usize = 160;
+fn event_json(event: &StoreEvent, now: WallTime, nodes: bool, buffer: Vec<u8>) -> Vec<u8> {
+    const BYTES_PER_NODE: usize = 160;
     let values = [Some(&event.node), event.prev.as_ref()];
     let values = values.into_iter().flatten().filter_map(|node| node.value.as_ref());
-    let room = ROOM_PER_NODE * (2 + event.node.nodes.len()) + values.map(Bytes::len).sum::<usize>();
-    let mut writer = Writer::reusing(buffer, if nodes { room } else { 0 });
+    let capacity =
+        BYTES_PER_NODE * (2 + event.node.nodes.len()) + values.map(Bytes::len).sum::<usize>();
+    let mut writer = JsonWriter::with_buffer(buffer, if nodes { capacity } else { 0 });
     writer.object(|fields| {
         fields.string("action", event.action.name().as_bytes());
         if nodes {
-            fields.value("node", |writer| node(writer, &event.node, now));
+            fields.value("node", |writer| write_node(writer, &event.node, now));
             if let Some(prev) = &event.prev {
-                fields.value("prevNode", |writer| node(writer, prev, now));
+                fields.value("prevNode", |writer| write_node(writer, prev, now));
             }
         }
     });
     writer.finish_buffer()
 }
 
-fn node(writer: &mut Writer, view: &NodeView, now: Wall) {
+fn write_node(writer: &mut JsonWriter, view: &NodeView, now: WallTime) {
     writer.object(|fields| {
         let key = view.path.strip_prefix(ROOT).unwrap_or(&view.path);
         if !key.is_empty() {
@@ -175,7 +185,7 @@ fn node(writer: &mut Writer, view: &NodeView, now: Wall) {
             fields.string("value", value);
         }
         if view.dir {
-            fields.yes("dir");
+            fields.set_true("dir");
         }
         if let Some(expiration) = view.expiration {
             fields.plain_string("expiration", Rfc3339(expiration));
@@ -185,7 +195,7 @@ fn node(writer: &mut Writer, view: &NodeView, now: Wall) {
             }
         }
         if !view.nodes.is_empty() {
-            fields.value("nodes", |w| w.array(&view.nodes, |w, child| node(w, child, now)));
+            fields.value("nodes", |w| w.array(&view.nodes, |w, child| write_node(w, child, now)));
         }
         if view.modified_index != 0 {
             fields.uint("modifiedIndex", view.modified_index);
@@ -197,7 +207,7 @@ fn node(writer: &mut Writer, view: &NodeView, now: Wall) {
 }
 
 /// Whole seconds until `expiration`, rounded up. Negative once a whole second has passed since.
-fn seconds_left(expiration: i64, now: Wall) -> i64 {
+fn seconds_left(expiration: i64, now: WallTime) -> i64 {
     // 128 bits, because a time to live that overflows wraps into the distant past. The two
     // negations turn rounding down into rounding up.
     let left = i128::from(expiration) - i128::from(now.unix_nanos());

@@ -4,16 +4,17 @@ use alloc::format;
 use alloc::string::{String, ToString as _};
 
 use crate::base::http::Reply;
-use crate::base::json::{Fields, Writer};
-use crate::base::reply;
+use crate::base::http::reply;
+use crate::base::json::{JsonWriter, ObjectWriter};
 use crate::base::time::rfc3339::Rfc3339;
 use crate::base::time::{Duration, Now};
+pub use crate::compat::api::v2::stats::*;
 use crate::interface::View;
-use crate::interface::stats::{Latency, Stats, Traffic};
+use crate::interface::stats::{Latency, MemberStats, Traffic};
 
 /// A resource below `/v2/stats`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Resource {
+pub enum StatsResource {
     /// `/v2/stats/self`
     Own,
     /// `/v2/stats/leader`
@@ -24,38 +25,38 @@ pub enum Resource {
 
 /// The sources of the numbers.
 #[derive(Clone, Copy, Debug)]
-pub struct Sources<'a> {
+pub struct StatsSources<'a> {
     /// The leader, and what the store has counted.
     pub view: &'a View,
     /// What the member has counted.
-    pub stats: &'a Stats,
+    pub stats: &'a MemberStats,
     /// Watches that are open.
     pub watchers: u64,
     /// The current time.
     pub now: Now,
 }
 
-impl Resource {
+impl StatsResource {
     /// The answer.
-    pub fn reply(self, sources: Sources<'_>) -> Reply {
+    pub fn reply(self, sources: StatsSources<'_>) -> Reply {
         match self {
-            Self::Own => own(sources),
+            Self::Own => self_stats(sources),
             Self::Leader => leader(sources),
             Self::Store => store(sources),
         }
     }
 }
 
-fn own(Sources { view, stats, now, .. }: Sources<'_>) -> Reply {
-    let leads = view.leader.is_some() && view.leader == view.member;
+fn self_stats(StatsSources { view, stats, now, .. }: StatsSources<'_>) -> Reply {
+    let is_leader = view.leader.is_some() && view.leader == view.member;
     let member = view.member.map(|id| id.to_string()).unwrap_or_default();
     let record = view.member.and_then(|id| view.cluster.members.get(&id));
     let name = record.map_or("", |member| member.name.as_str());
-    let mut body = Writer::default();
+    let mut body = JsonWriter::default();
     body.object(|fields| {
         fields.string("name", name.as_bytes());
         fields.plain_string("id", member);
-        fields.plain_string("state", if leads { "StateLeader" } else { "StateFollower" });
+        fields.plain_string("state", if is_leader { "StateLeader" } else { "StateFollower" });
         fields.plain_string("startTime", Rfc3339(stats.started.unix_nanos()));
         fields.value("leaderInfo", |w| w.object(|fields| leader_info(fields, stats, now)));
         fields.uint("recvAppendRequestCnt", stats.received.count);
@@ -66,7 +67,7 @@ fn own(Sources { view, stats, now, .. }: Sources<'_>) -> Reply {
     reply::json(200, body.finish())
 }
 
-fn leader_info(fields: &mut Fields<'_>, stats: &Stats, now: Now) {
+fn leader_info(fields: &mut ObjectWriter<'_>, stats: &MemberStats, now: Now) {
     let leader = stats.leader.map(|(leader, _)| leader.to_string()).unwrap_or_default();
     let since = stats.leader.map_or(now, |(_, since)| since);
     fields.plain_string("leader", leader);
@@ -75,7 +76,7 @@ fn leader_info(fields: &mut Fields<'_>, stats: &Stats, now: Now) {
 }
 
 /// Rates that are 0 are left out.
-fn rates(fields: &mut Fields<'_>, names: [&'static str; 2], traffic: &Traffic, now: Now) {
+fn rates(fields: &mut ObjectWriter<'_>, names: [&'static str; 2], traffic: &Traffic, now: Now) {
     let (messages, bytes) = traffic.rates(now.mono);
     for (name, rate) in names.into_iter().zip([messages, bytes]) {
         if rate > 0.0 {
@@ -84,11 +85,11 @@ fn rates(fields: &mut Fields<'_>, names: [&'static str; 2], traffic: &Traffic, n
     }
 }
 
-fn leader(Sources { view, stats, .. }: Sources<'_>) -> Reply {
+fn leader(StatsSources { view, stats, .. }: StatsSources<'_>) -> Reply {
     let Some(member) = view.member.filter(|_| view.leader == view.member) else {
         return reply::message(403, "not current leader");
     };
-    let mut body = Writer::default();
+    let mut body = JsonWriter::default();
     body.object(|fields| {
         fields.plain_string("leader", member);
         fields.value("followers", |w| {
@@ -114,21 +115,21 @@ fn leader(Sources { view, stats, .. }: Sources<'_>) -> Reply {
 }
 
 /// Writes a latency in milliseconds. While there is no minimum, etcd gives 2^63.
-fn latency(fields: &mut Fields<'_>, latency: &Latency) {
-    const NONE: u64 = 1 << 63;
+fn latency(fields: &mut ObjectWriter<'_>, latency: &Latency) {
+    const NO_MINIMUM: u64 = 1 << 63;
     let ms = |nanos: u64| nanos as f64 / 1e6;
     fields.float("current", ms(latency.current));
     fields.float("average", ms(latency.average()));
     fields.float("standardDeviation", ms(latency.deviation()));
     match latency.minimum {
         Some(minimum) => fields.float("minimum", ms(minimum)),
-        None => fields.uint("minimum", NONE),
+        None => fields.uint("minimum", NO_MINIMUM),
     }
     fields.float("maximum", ms(latency.maximum));
 }
 
-fn store(Sources { view, watchers, .. }: Sources<'_>) -> Reply {
-    let mut body = Writer::default();
+fn store(StatsSources { view, watchers, .. }: StatsSources<'_>) -> Reply {
+    let mut body = JsonWriter::default();
     body.object(|fields| {
         for (name, count) in view.store.stats().named() {
             fields.uint(name, count);
@@ -177,7 +178,7 @@ mod tests {
     use crate::base::id::MemberId;
 
     #[test]
-    fn durations_are_go_s() {
+    fn durations_are_formatted_as_in_go() {
         for (nanos, printed) in [
             (0, "0s"),
             (999, "999ns"),
@@ -194,22 +195,22 @@ mod tests {
     }
 
     #[test]
-    fn only_the_leader_has_followers() {
-        let (mut view, stats, now) = (view(), Stats::new(Now::default()), Now::default());
-        let leading = leader(Sources { view: &view, stats: &stats, watchers: 0, now });
-        let wanted = r#"{"leader":"8211f1d0f64f3269","followers":{}}"#;
-        assert_eq!((leading.status, text(&leading)), (200, wanted));
+    fn leader_stats_are_served_only_by_the_leader() {
+        let (mut view, stats, now) = (view(), MemberStats::new(Now::default()), Now::default());
+        let leading = leader(StatsSources { view: &view, stats: &stats, watchers: 0, now });
+        let expected = r#"{"leader":"8211f1d0f64f3269","followers":{}}"#;
+        assert_eq!((leading.status, text(&leading)), (200, expected));
         view.leader = Some(MemberId(1));
-        let following = leader(Sources { view: &view, stats: &stats, watchers: 0, now });
-        let wanted = r#"{"message":"not current leader"}"#;
-        assert_eq!((following.status, text(&following)), (403, wanted));
+        let following = leader(StatsSources { view: &view, stats: &stats, watchers: 0, now });
+        let expected = r#"{"message":"not current leader"}"#;
+        assert_eq!((following.status, text(&following)), (403, expected));
     }
 
     #[test]
-    fn a_follower_that_never_answered_has_etcd_s_minimum() {
-        let mut writer = Writer::default();
+    fn latency_without_samples_has_etcd_minimum() {
+        let mut writer = JsonWriter::default();
         writer.object(|fields| latency(fields, &Latency::default()));
-        let wanted = r#"{"current":0,"average":0,"standardDeviation":0,"minimum":9223372036854775808,"maximum":0}"#;
-        assert_eq!(writer.finish(), wanted);
+        let expected = r#"{"current":0,"average":0,"standardDeviation":0,"minimum":9223372036854775808,"maximum":0}"#;
+        assert_eq!(writer.finish(), expected);
     }
 }

@@ -14,15 +14,15 @@ use bytes::Bytes;
 use serde::Deserialize;
 
 use super::{fixture, keys};
-use crate::api::{Context, Parsed, Rendered, Route, Target, render, route};
-use crate::base::http::{Head, Method, Reply};
-use crate::base::time::Wall;
-use crate::interface::{Response, Stamp, View};
-use crate::store::{self, Begun, Command, Event, Store, Watch, WatchHub};
+use crate::api::{KeyAction, KeyTarget, RenderContext, Rendered, Route, render, route};
+use crate::base::http::{Method, Reply, RequestHead};
+use crate::base::time::WallTime;
+use crate::interface::{IndexStamp, Response, View};
+use crate::state::v2::store::{self, Command, Store, StoreEvent, Watch, WatchHub, WatchStart};
 
 const TRANSCRIPTS: &str = include_str!("../../../../tests/data/v2-transcripts.jsonl");
 /// The scenarios that need more than the store.
-const OF_PROCESSES: [&str; 6] = [
+const PROCESS_SCENARIOS: [&str; 6] = [
     "auth-enforcement",
     "auth-management",
     "member-add-no-quorum",
@@ -31,12 +31,12 @@ const OF_PROCESSES: [&str; 6] = [
     "stats-and-misc",
 ];
 /// How many characters `{long}` stands for.
-const LONG: usize = 3000;
-const START: i64 = 1_700_000_000_250_000_000;
+const LONG_LEN: usize = 3000;
+const START_NANOS: i64 = 1_700_000_000_250_000_000;
 const NANOS_PER_MS: i64 = 1_000_000;
 
 #[derive(Deserialize)]
-struct Step {
+struct TranscriptStep {
     scenario: String,
     step: u32,
     #[serde(default)]
@@ -76,7 +76,7 @@ struct Step {
 
 /// A server without a log.
 #[derive(Default)]
-struct Server {
+struct TestServer {
     store: Store,
     hub: WatchHub<usize>,
     /// The events of each watch that were not compared yet. Watches are numbered as they come.
@@ -86,18 +86,18 @@ struct Server {
     now: i64,
 }
 
-impl Server {
+impl TestServer {
     /// The state after the three writes by which a new member makes itself known.
     fn new() -> Self {
-        let mut server = Self { now: START, ..Self::default() };
+        let mut server = Self { now: START_NANOS, ..Self::default() };
         for path in ["/0/members/1/raftAttributes", "/0/members/1/attributes", "/0/version"] {
-            let result = server.apply(&Command::new(store::Method::Put, path));
+            let result = server.apply(&Command::new(store::Verb::Put, path));
             assert!(matches!(result, Some(Ok(_))));
         }
         server
     }
 
-    fn apply(&mut self, command: &Command) -> Option<Result<Event, store::Error>> {
+    fn apply(&mut self, command: &Command) -> Option<Result<StoreEvent, store::StoreError>> {
         let applied = self.store.apply(command);
         let context = self.context(false);
         for change in &applied.changes {
@@ -110,9 +110,9 @@ impl Server {
         applied.result
     }
 
-    const fn context(&self, no_value_on_success: bool) -> Context {
-        let now = Wall::from_unix_nanos(self.now);
-        Context { cluster: Some(fixture::CLUSTER), now, no_value_on_success }
+    const fn context(&self, no_value_on_success: bool) -> RenderContext {
+        let now = WallTime::from_unix_nanos(self.now);
+        RenderContext { cluster: Some(fixture::CLUSTER), now, no_value_on_success }
     }
 
     fn view(&self) -> View {
@@ -121,14 +121,14 @@ impl Server {
 
     fn sleep(&mut self, ms: i64) {
         self.now += ms * NANOS_PER_MS;
-        let mut sync = Command::new(store::Method::Sync, "");
+        let mut sync = Command::new(store::Verb::Sync, "");
         sync.time = self.now;
         self.apply(&sync);
     }
 
-    fn answer(&mut self, step: &Step, round: u32) -> Reply {
-        let counted = |text: &str| text.replace("{i}", &round.to_string());
-        let (path, body) = (counted(&step.path), counted(&step.body));
+    fn handle(&mut self, step: &TranscriptStep, round: u32) -> Reply {
+        let expand = |text: &str| text.replace("{i}", &round.to_string());
+        let (path, body) = (expand(&step.path), expand(&step.body));
         let mut head = fixture::head(method(&step.method), &path);
         let sent = step.sent.iter();
         head.headers.extend(sent.map(|(name, value)| (name.to_lowercase(), value.clone())));
@@ -140,36 +140,37 @@ impl Server {
         }
     }
 
-    fn keys(&mut self, head: &Head, target: &Target, body: &str) -> Reply {
+    fn keys(&mut self, head: &RequestHead, target: &KeyTarget, body: &str) -> Reply {
         let body = if target.reads_body { body } else { "" };
         let parsed = keys::parse(head, target, body.as_bytes(), Some(fixture::CLUSTER));
-        let stamp = Stamp { store_index: self.store.as_image().index(), ..Stamp::default() };
+        let stamp =
+            IndexStamp { store_index: self.store.as_image().index(), ..IndexStamp::default() };
         let mut no_value_on_success = false;
         let response = match parsed {
             Err(reply) => return reply,
-            Ok(Parsed::Read(read)) => read.answer(&self.view()),
-            Ok(Parsed::Watch(watch)) => return self.watch(&watch, stamp),
-            Ok(Parsed::Command { command, no_value_on_success: shown }) => {
-                no_value_on_success = shown;
+            Ok(KeyAction::Read(read)) => read.answer(&self.view()),
+            Ok(KeyAction::Watch(watch)) => return self.watch(&watch, stamp),
+            Ok(KeyAction::Command { command, no_value_on_success: no_value }) => {
+                no_value_on_success = no_value;
                 let result = self.apply(&Command { time: self.now, ..command }).unwrap();
                 Response::Keys { result, stamp }
             }
         };
-        whole(render(&response, self.context(no_value_on_success)))
+        into_reply(render(&response, self.context(no_value_on_success)))
     }
 
     /// The head of the reply. If the event has happened already, it is the body.
-    fn watch(&mut self, watch: &Watch, stamp: Stamp) -> Reply {
+    fn watch(&mut self, watch: &Watch, stamp: IndexStamp) -> Reply {
         let context = self.context(false);
         let history = self.store.as_image().history();
         let begun = match self.hub.register(self.events.len(), watch, history) {
             Ok(begun) => begun,
-            Err(error) => return whole(render(&Response::WatchRefused(error), context)),
+            Err(error) => return into_reply(render(&Response::WatchRefused(error), context)),
         };
         self.events.push(VecDeque::new());
-        let mut reply = whole(render(&Response::Watching { stamp }, context));
-        if let Begun::Found(event) = begun {
-            let event = Response::Event(Event::clone(&event));
+        let mut reply = into_reply(render(&Response::Watching { stamp }, context));
+        if let WatchStart::Found(event) = begun {
+            let event = Response::Event(StoreEvent::clone(&event));
             let Rendered::Part(line) = render(&event, context) else {
                 unreachable!("an event is a part")
             };
@@ -191,7 +192,7 @@ impl Server {
     }
 }
 
-fn whole(rendered: Rendered) -> Reply {
+fn into_reply(rendered: Rendered) -> Reply {
     match rendered {
         Rendered::Whole(reply) | Rendered::Head(reply) => reply,
         other => panic!("no head: {other:?}"),
@@ -222,47 +223,47 @@ fn masked(text: &str) -> String {
     masked
 }
 
-fn differences(step: &Step, reply: &Reply) -> Vec<String> {
+fn differences(step: &TranscriptStep, reply: &Reply) -> Vec<String> {
     let mut found = Vec::new();
     if reply.status != step.status {
         found.push(format!("status: want {}, got {}", step.status, reply.status));
     }
-    for (name, wanted) in &step.headers {
-        let given = fixture::header(reply, name);
-        let fits = match (wanted.as_deref(), given) {
-            (Some("<uint>"), Some(given)) => given.parse::<u64>().is_ok(),
-            (Some("<hex>"), Some(given)) => u64::from_str_radix(given, 16).is_ok(),
-            (wanted, given) => wanted == given,
+    for (name, expected) in &step.headers {
+        let actual = fixture::header(reply, name);
+        let is_match = match (expected.as_deref(), actual) {
+            (Some("<uint>"), Some(actual)) => actual.parse::<u64>().is_ok(),
+            (Some("<hex>"), Some(actual)) => u64::from_str_radix(actual, 16).is_ok(),
+            (expected, actual) => expected == actual,
         };
-        if !fits {
-            found.push(format!("{name}: want {wanted:?}, got {given:?}"));
+        if !is_match {
+            found.push(format!("{name}: want {expected:?}, got {actual:?}"));
         }
     }
     let body = if step.method == "HEAD" { "" } else { fixture::text(reply) };
-    if let Some(wanted) = step.text.as_ref().filter(|wanted| **wanted != masked(body)) {
-        found.push(format!("body: want {wanted}      got  {body}"));
+    if let Some(expected) = step.text.as_ref().filter(|expected| **expected != masked(body)) {
+        found.push(format!("body: want {expected}      got  {body}"));
     }
     found
 }
 
 /// The differences between the reply to a step and the recorded one.
-fn replay(server: &mut Server, step: &Step) -> Vec<String> {
+fn replay(server: &mut TestServer, step: &TranscriptStep) -> Vec<String> {
     let reply = match step.op.as_str() {
-        "" => server.answer(step, 0),
+        "" => server.handle(step, 0),
         "start" => {
-            let reply = server.answer(step, 0);
+            let reply = server.handle(step, 0);
             server.open.insert(step.id.clone(), server.events.len() - 1);
             reply
         }
-        "repeat" => (1..=step.count).map(|i| server.answer(step, i)).last().unwrap(),
+        "repeat" => (1..=step.count).map(|i| server.handle(step, i)).last().unwrap(),
         "poll" => {
-            let mut reply = server.answer(step, 0);
+            let mut reply = server.handle(step, 0);
             for _ in 0..100 {
                 if reply.status == step.until {
                     break;
                 }
                 server.sleep(100);
-                reply = server.answer(step, 0);
+                reply = server.handle(step, 0);
             }
             reply
         }
@@ -292,24 +293,24 @@ fn replay(server: &mut Server, step: &Step) -> Vec<String> {
 }
 
 #[test]
-fn answers_are_those_of_etcd() {
-    let mut server = Server::new();
+fn responses_match_etcd_transcripts() {
+    let mut server = TestServer::new();
     let mut scenario = String::new();
     let (mut steps, mut failures) = (0, Vec::new());
     for line in TRANSCRIPTS.lines() {
-        let line = line.replace("{long}", &"x".repeat(LONG));
-        let step: Step = serde_json::from_str(&line).unwrap();
-        if OF_PROCESSES.contains(&&*step.scenario) {
+        let line = line.replace("{long}", &"x".repeat(LONG_LEN));
+        let step: TranscriptStep = serde_json::from_str(&line).unwrap();
+        if PROCESS_SCENARIOS.contains(&&*step.scenario) {
             continue;
         }
         if step.scenario != scenario {
-            (server, scenario) = (Server::new(), step.scenario.clone());
+            (server, scenario) = (TestServer::new(), step.scenario.clone());
         }
         steps += 1;
         let found = replay(&mut server, &step);
         if !found.is_empty() {
-            let place = format!("{} #{} {} {}", scenario, step.step, step.method, step.path);
-            failures.push(format!("{place}\n    {}", found.join("\n    ")));
+            let location = format!("{} #{} {} {}", scenario, step.step, step.method, step.path);
+            failures.push(format!("{location}\n    {}", found.join("\n    ")));
         }
     }
     assert!(steps > 450, "only {steps} steps were replayed");

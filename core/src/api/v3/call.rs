@@ -1,13 +1,13 @@
 //! Requests with one answer.
 //!
-//! [`begin`] returns the first [`Step`] of a call. The driver carries a step out, and passes the
-//! result to the [`Next`] that came with it, until the call is [done](Step::Done), or its answer is a
-//! [listing](Step::List).
+//! [`begin`] returns the first [`CallStep`] of a call. The driver carries a step out, and passes the
+//! result to the [`Continuation`] that came with it, until the call is [done](CallStep::Done), or its answer is a
+//! [listing](CallStep::List).
 
 mod access;
 mod auth;
 mod cluster;
-mod contest;
+mod concurrency;
 mod lease;
 mod maintenance;
 mod range_stream;
@@ -22,38 +22,39 @@ use alloc::string::String;
 use bytes::Bytes;
 
 use super::admission::admit;
-use super::answer::Answer;
 use super::caller::Caller;
-use super::listing::Listing;
-use super::request::Request;
-use super::settings::Settings;
-use super::status::{Code, Status};
-use super::{Error, check};
-pub use crate::auth::Claim;
+use super::large_range::LargeRange;
+use super::request::RpcRequest;
+use super::response::RpcResponse;
+use super::settings::V3Settings;
+use super::status::{GrpcCode, Status};
+use super::{RpcError, check};
 use crate::base::id::MemberId;
-use crate::interface::response::failure_text;
-use crate::interface::v3::{Ask, Outcome, Refused, Remaining, Told};
-use crate::interface::{Computed, Failure, MembersRequest, Response, Task, View};
-use crate::messages::ResponseHeader;
-use crate::messages::auth::{AuthenticateRequest, AuthenticateResponse};
-use crate::messages::lease::LeaseTimeToLiveRequest;
-use crate::messages::log::Proposal;
-use crate::messages::maintenance::{HeaderResponse, SnapshotResponse};
-use crate::users;
-use cluster::Changed;
-use contest::{Contest, Prize, Stage};
-pub(super) use contest::{all_of, elected};
+pub use crate::compat::api::v3::call::*;
+use crate::interface::response::failure_message;
+use crate::interface::v3::{LeaseTtl, NodeError, NodeRequest, NodeResponse, WriteOutcome};
+use crate::interface::{MembersRequest, RequestFailure, Response, Task, TaskResult, View};
+use crate::proto::ResponseHeader;
+use crate::proto::auth::{AuthenticateRequest, AuthenticateResponse};
+use crate::proto::lease::LeaseTimeToLiveRequest;
+use crate::proto::log::Proposal;
+use crate::proto::maintenance::{HeaderResponse, SnapshotResponse};
+pub use crate::state::v2::auth::PasswordClaim;
+use crate::state::v3::auth::AuthError;
+use cluster::MemberChange;
+use concurrency::{Contender, ContenderKind, ContenderStage};
+pub(super) use concurrency::{contenders, leader_range};
 pub use range_stream::RangeStream;
-use read::Read;
-use write::{Written, write, write_by_latest};
+use read::ViewRead;
+use write::{WriteKind, retry_write, write};
 
 /// What decides about a call besides its request.
 #[derive(Clone, Copy, Debug)]
-pub struct Scene<'a> {
+pub struct CallContext<'a> {
     /// The last published view.
     pub view: &'a View,
     /// The settings.
-    pub settings: &'a Settings,
+    pub settings: &'a V3Settings,
     /// Whether the client wants an error if there is no leader.
     pub needs_leader: bool,
     /// A random number.
@@ -64,39 +65,39 @@ pub struct Scene<'a> {
 
 /// What the driver does next.
 #[derive(Debug)]
-pub enum Step {
+pub enum CallStep {
     /// Send this to the client.
-    Done(Result<Answer, Status>),
+    Done(Result<RpcResponse, Status>),
     /// Send this to the client as it takes it.
-    List(Box<Listing>),
-    /// Ask the node, then call [`Next::answered`].
-    Ask(Box<Ask>, Next),
-    /// Have the node change the membership, then call [`Next::answered`].
-    Change(MembersRequest, Next),
-    /// Compute this, then call [`Next::computed`].
-    Compute(Task, Next),
-    /// Compare a password with its hash, then call [`Next::verified`]. Clients take turns with that.
-    Verify(Claim, Next),
-    /// Sign this text, then call [`Next::signed`]. It is the beginning of a token.
-    Sign(String, Next),
-    /// Hash this password, then call [`Next::hashed`]. Clients take turns with that, too.
-    Hash(String, Next),
-    /// Call [`Next::changed`], and again after each change of this key. If the client gives up, ask
-    /// the node for [`Next::abandoned`].
-    Wait(Bytes, Next),
+    List(Box<LargeRange>),
+    /// Ask the node, then call [`Continuation::answered`].
+    Ask(Box<NodeRequest>, Continuation),
+    /// Have the node change the membership, then call [`Continuation::answered`].
+    Change(MembersRequest, Continuation),
+    /// Compute this, then call [`Continuation::computed`].
+    Compute(Task, Continuation),
+    /// Compare a password with its hash, then call [`Continuation::verified`]. Clients take turns with that.
+    Verify(PasswordClaim, Continuation),
+    /// Sign this text, then call [`Continuation::signed`]. It is the beginning of a token.
+    Sign(String, Continuation),
+    /// Hash this password, then call [`Continuation::hash_response`]. Clients take turns with that, too.
+    Hash(String, Continuation),
+    /// Call [`Continuation::changed`], and again after each change of this key. If the client gives up, ask
+    /// the node for [`Continuation::abandoned`].
+    Wait(Bytes, Continuation),
 }
 
 /// How a call goes on.
 #[derive(Debug)]
-pub struct Next(After);
+pub struct Continuation(Awaiting);
 
 /// What the call has asked for.
 #[derive(Debug)]
-enum After {
+enum Awaiting {
     /// A view that can answer this.
-    Latest(Read),
+    Latest(ViewRead),
     /// A view that knows all permissions: an older one has refused this call.
-    Call(Box<Request>),
+    Call(Box<RpcRequest>),
     /// The same for a write.
     Write(Box<(Proposal, Self)>),
     /// A view that knows the password of the user.
@@ -110,136 +111,145 @@ enum After {
     /// The hash of the password in this.
     Hashed(Box<Proposal>),
     /// A write.
-    Written(Written),
+    Written(WriteKind),
     /// That a lease begins again. The revision is that of the answer.
     KeepAlive { id: i64, revision: i64 },
     /// How long a lease still lives.
     TimeToLive(LeaseTimeToLiveRequest),
     /// A view with all acknowledged keys of a lease, of which so much is left.
-    LeaseKeys(LeaseTimeToLiveRequest, Remaining),
+    LeaseKeys(LeaseTimeToLiveRequest, LeaseTtl),
     /// Another leader.
     MoveLeader,
     /// A view that knows whether this member is a learner.
     Promotion(MemberId),
     /// A change of the membership.
-    Members(Changed),
+    Members(MemberChange),
     /// A checksum, for `Hash` or for `HashKV`.
-    Hash { of_all: bool, revision: i64 },
+    Hash { whole_db: bool, revision: i64 },
     /// A stage in the contest for a lock or for leadership.
-    Contest(Stage, Contest),
+    Contest(ContenderStage, Contender),
 }
 
 /// Begins a call.
-pub fn begin(request: Request, scene: Scene<'_>) -> Step {
-    let reads_here = matches!(&request, Request::Range(range) if range.serializable);
+pub fn begin(request: RpcRequest, context: CallContext<'_>) -> CallStep {
+    let is_local_read = matches!(&request, RpcRequest::Range(range) if range.serializable);
     // A renewal waits for the next leader. Its stream was admitted, and ends if none is elected.
-    let needs_leader = scene.needs_leader && !matches!(request, Request::LeaseKeepAlive(_));
-    let admitted = admit(request.method(), reads_here, scene.view, needs_leader);
+    let needs_leader = context.needs_leader && !matches!(request, RpcRequest::LeaseKeepAlive(_));
+    let admitted = admit(request.method(), is_local_read, context.view, needs_leader);
     admitted
         .map_err(Status::from)
-        .and_then(|()| check::fields(&request, &scene.settings.limits))
-        .and_then(|()| match access::check(&request, scene) {
+        .and_then(|()| check::fields(&request, &context.settings.limits))
+        .and_then(|()| match access::check(&request, context) {
             // This member may not know yet that the permission was given.
-            Err(error) if error.is_denial() => Ok(ask(Ask::Latest, After::Call(Box::new(request)))),
-            checked => checked.map_err(Status::from).and_then(|()| first(request, scene)),
+            Err(error) if error.is_denial() => {
+                Ok(ask_node(NodeRequest::Latest, Awaiting::Call(Box::new(request))))
+            }
+            checked => checked.map_err(Status::from).and_then(|()| dispatch(request, context)),
         })
         .unwrap_or_else(refuse)
 }
 
 /// The first step, by the request.
-fn first(request: Request, scene: Scene<'_>) -> Result<Step, Status> {
+fn dispatch(request: RpcRequest, context: CallContext<'_>) -> Result<CallStep, Status> {
     match request {
-        Request::Range(request) => {
-            let from_here = request.serializable;
-            read(Read::Range(request), from_here, scene)
+        RpcRequest::Range(request) => {
+            let serializable = request.serializable;
+            read(ViewRead::Range(request), serializable, context)
         }
         // The driver reads the parts by itself.
-        Request::RangeStream(request) => {
-            let from_here = request.serializable;
-            read(Read::Parts(request), from_here, scene)
+        RpcRequest::RangeStream(request) => {
+            let serializable = request.serializable;
+            read(ViewRead::RangeStream(request), serializable, context)
         }
-        Request::Txn(request) => match read::only_reads(&request) {
-            Some(from_here) => read(Read::Txn(request), from_here, scene),
-            None => write(Proposal::Txn(request), After::Written(Written::Outcome), scene),
+        RpcRequest::Txn(request) => match read::serializable_if_read_only(&request) {
+            Some(serializable) => read(ViewRead::Txn(request), serializable, context),
+            None => write(Proposal::Txn(request), Awaiting::Written(WriteKind::Outcome), context),
         },
-        Request::Put(request) => {
-            write(Proposal::Put(request), After::Written(Written::Outcome), scene)
+        RpcRequest::Put(request) => {
+            write(Proposal::Put(request), Awaiting::Written(WriteKind::Outcome), context)
         }
-        Request::DeleteRange(request) => {
-            write(Proposal::DeleteRange(request), After::Written(Written::Outcome), scene)
+        RpcRequest::DeleteRange(request) => {
+            write(Proposal::DeleteRange(request), Awaiting::Written(WriteKind::Outcome), context)
         }
-        Request::Compact(request) => {
-            write(Proposal::Compaction(request), After::Written(Written::Compaction), scene)
+        RpcRequest::Compact(request) => {
+            write(Proposal::Compaction(request), Awaiting::Written(WriteKind::Compaction), context)
         }
-        Request::LeaseGrant(request) => {
-            lease::grant(request, After::Written(Written::Outcome), scene)
+        RpcRequest::LeaseGrant(request) => {
+            lease::grant(request, Awaiting::Written(WriteKind::Outcome), context)
         }
-        Request::LeaseRevoke(request) => {
-            write(Proposal::LeaseRevoke(request), After::Written(Written::Revocation), scene)
+        RpcRequest::LeaseRevoke(request) => {
+            write(Proposal::LeaseRevoke(request), Awaiting::Written(WriteKind::Revocation), context)
         }
-        Request::LeaseKeepAlive(request) => {
-            let after = After::KeepAlive { id: request.id, revision: scene.view.keys.revision() };
-            Ok(ask(Ask::KeepAlive(request.id), after))
+        RpcRequest::LeaseKeepAlive(request) => {
+            let awaiting =
+                Awaiting::KeepAlive { id: request.id, revision: context.view.keys.revision() };
+            Ok(ask_node(NodeRequest::KeepAlive(request.id), awaiting))
         }
-        Request::LeaseTimeToLive(request) => {
-            Ok(ask(Ask::TimeToLive(request.id), After::TimeToLive(request)))
+        RpcRequest::LeaseTimeToLive(request) => {
+            Ok(ask_node(NodeRequest::TimeToLive(request.id), Awaiting::TimeToLive(request)))
         }
-        Request::LeaseLeases(_) => read(Read::Leases, false, scene),
-        Request::MemberAdd(request) => cluster::add(&request, scene.view),
-        Request::MemberUpdate(request) => cluster::update(&request),
-        Request::MemberRemove(request) => Ok(cluster::remove(request)),
-        Request::MemberList(request) => read(Read::Members, !request.linearizable, scene),
-        Request::MemberPromote(request) => {
-            Ok(ask(Ask::Latest, After::Promotion(MemberId(request.id))))
+        RpcRequest::LeaseLeases(_) => read(ViewRead::Leases, false, context),
+        RpcRequest::MemberAdd(request) => cluster::add(&request, context.view),
+        RpcRequest::MemberUpdate(request) => cluster::update(&request),
+        RpcRequest::MemberRemove(request) => Ok(cluster::remove(request)),
+        RpcRequest::MemberList(request) => read(ViewRead::Members, !request.linearizable, context),
+        RpcRequest::MemberPromote(request) => {
+            Ok(ask_node(NodeRequest::Latest, Awaiting::Promotion(MemberId(request.id))))
         }
-        Request::Alarm(request) => {
-            write(Proposal::Alarm(request), After::Written(Written::Outcome), scene)
+        RpcRequest::Alarm(request) => {
+            write(Proposal::Alarm(request), Awaiting::Written(WriteKind::Outcome), context)
         }
-        Request::Status(_) => Ok(done(maintenance::status(scene.view, scene.settings.quota))),
+        RpcRequest::Status(_) => {
+            Ok(done(maintenance::status(context.view, context.settings.quota)))
+        }
         // There is nothing to do: unused memory is freed all the time.
-        Request::Defragment(_) => Ok(done(HeaderResponse::default())),
-        Request::Hash(_) => Ok(maintenance::hash(0, true, scene.view)),
-        Request::HashKv(request) => Ok(maintenance::hash(request.revision, false, scene.view)),
+        RpcRequest::Defragment(_) => Ok(done(HeaderResponse::default())),
+        RpcRequest::Hash(_) => Ok(maintenance::hash(0, true, context.view)),
+        RpcRequest::HashKv(request) => Ok(maintenance::hash(request.revision, false, context.view)),
         // The caller may have a snapshot. The driver sends it by itself.
-        Request::Snapshot(_) => Ok(done(SnapshotResponse::default())),
-        Request::Downgrade(request) => Err(maintenance::downgrade(&request).into()),
-        Request::MoveLeader(request) => {
-            Ok(ask(Ask::MoveLeader(MemberId(request.target_id)), After::MoveLeader))
+        RpcRequest::Snapshot(_) => Ok(done(SnapshotResponse::default())),
+        RpcRequest::Downgrade(request) => Err(maintenance::downgrade_error(&request).into()),
+        RpcRequest::MoveLeader(request) => {
+            Ok(ask_node(NodeRequest::MoveLeader(MemberId(request.target_id)), Awaiting::MoveLeader))
         }
-        Request::HealthCheck(request) => maintenance::health(&request).map(done),
-        Request::Lock(request) => {
-            Contest::begin(Prize::Lock, request.name, request.lease, Bytes::new(), scene)
-        }
-        Request::Campaign(request) => {
+        RpcRequest::HealthCheck(request) => maintenance::health(&request).map(done),
+        RpcRequest::Lock(request) => Contender::begin(
+            ContenderKind::Lock,
+            request.name,
+            request.lease,
+            Bytes::new(),
+            context,
+        ),
+        RpcRequest::Campaign(request) => {
             let (name, lease) = (request.name, request.lease);
-            Contest::begin(Prize::Leadership, name, lease, request.value, scene)
+            Contender::begin(ContenderKind::Leadership, name, lease, request.value, context)
         }
-        Request::Unlock(request) => contest::unlock(request, scene),
-        Request::Proclaim(request) => contest::proclaim(request, scene),
-        Request::Resign(request) => contest::resign(request, scene),
-        Request::Leader(request) => read(Read::Leader(request.name), false, scene),
-        other => auth::begin(other, scene),
+        RpcRequest::Unlock(request) => concurrency::unlock(request, context),
+        RpcRequest::Proclaim(request) => concurrency::proclaim(request, context),
+        RpcRequest::Resign(request) => concurrency::resign(request, context),
+        RpcRequest::Leader(request) => read(ViewRead::Leader(request.name), false, context),
+        other => auth::begin(other, context),
     }
 }
 
 /// Reads the view, at once if it may be old.
-fn read(read: Read, may_be_old: bool, scene: Scene<'_>) -> Result<Step, Status> {
-    if may_be_old {
-        return read.step(scene);
+fn read(read: ViewRead, serializable: bool, context: CallContext<'_>) -> Result<CallStep, Status> {
+    if serializable {
+        return read.step(context);
     }
-    Ok(ask(Ask::Latest, After::Latest(read)))
+    Ok(ask_node(NodeRequest::Latest, Awaiting::Latest(read)))
 }
 
-fn ask(ask: Ask, after: After) -> Step {
-    Step::Ask(Box::new(ask), Next(after))
+fn ask_node(ask: NodeRequest, awaiting: Awaiting) -> CallStep {
+    CallStep::Ask(Box::new(ask), Continuation(awaiting))
 }
 
-fn done(answer: impl Into<Answer>) -> Step {
-    Step::Done(Ok(answer.into()))
+fn done(response: impl Into<RpcResponse>) -> CallStep {
+    CallStep::Done(Ok(response.into()))
 }
 
-const fn refuse(status: Status) -> Step {
-    Step::Done(Err(status))
+const fn refuse(status: Status) -> CallStep {
+    CallStep::Done(Err(status))
 }
 
 /// The head of an answer with this revision.
@@ -252,110 +262,119 @@ pub fn header(view: &View, revision: i64) -> ResponseHeader {
     }
 }
 
-impl Next {
+impl Continuation {
     /// Goes on after the answer of the node.
-    pub fn answered(self, response: Response, scene: Scene<'_>) -> Step {
-        self.take(response, scene).unwrap_or_else(refuse)
+    pub fn answered(self, response: Response, context: CallContext<'_>) -> CallStep {
+        self.handle_response(response, context).unwrap_or_else(refuse)
     }
 
-    fn take(self, response: Response, scene: Scene<'_>) -> Result<Step, Status> {
-        let view = scene.view;
-        let told = match response {
-            Response::V3(Told::Refused(refused)) => return self.refused(refused),
-            Response::V3(told) => told,
+    fn handle_response(
+        self,
+        response: Response,
+        context: CallContext<'_>,
+    ) -> Result<CallStep, Status> {
+        let view = context.view;
+        let reply = match response {
+            Response::V3(NodeResponse::Refused(refused)) => return self.handle_refusal(refused),
+            Response::V3(reply) => reply,
             // The leader has room, and etcd's clients try another member only after this code.
-            Response::Failed(failure @ (Failure::NoSpace | Failure::NoFiles))
+            Response::Failed(failure @ (RequestFailure::NoSpace | RequestFailure::NoFiles))
                 if view.leader.is_some() && view.leader != view.member =>
             {
-                return Err(Status::new(Code::Unavailable, failure_text(&failure)));
+                return Err(Status::new(GrpcCode::Unavailable, failure_message(&failure)));
             }
             Response::Failed(failure) => return Err(failure.into()),
             Response::Members(changed) => {
-                let After::Members(kind) = self.0 else { return Err(unexpected()) };
-                return cluster::changed(changed, kind, view);
+                let Awaiting::Members(kind) = self.0 else { return Err(unexpected()) };
+                return cluster::respond(changed, kind, view);
             }
             _ => return Err(unexpected()),
         };
-        match (self.0, told) {
-            (After::Latest(read), Told::Latest) => read.step(scene),
-            (After::Call(request), Told::Latest) => {
-                access::check(&request, scene)?;
-                first(*request, scene)
+        match (self.0, reply) {
+            (Awaiting::Latest(read), NodeResponse::Latest) => read.step(context),
+            (Awaiting::Call(request), NodeResponse::Latest) => {
+                access::check(&request, context)?;
+                dispatch(*request, context)
             }
-            (After::Write(refused), Told::Latest) => {
-                let (proposal, after) = *refused;
-                write_by_latest(proposal, after, scene)
+            (Awaiting::Write(refused), NodeResponse::Latest) => {
+                let (proposal, awaiting) = *refused;
+                retry_write(proposal, awaiting, context)
             }
-            (After::Promotion(id), Told::Latest) => cluster::promote(id, view),
-            (After::Login(request), Told::Latest) => auth::check(request, scene),
+            (Awaiting::Promotion(id), NodeResponse::Latest) => cluster::promote(id, view),
+            (Awaiting::Login(request), NodeResponse::Latest) => auth::check_login(request, context),
             (
-                After::LoggedIn(_),
-                Told::Written { outcome: Outcome::Authenticate(response), revision },
+                Awaiting::LoggedIn(_),
+                NodeResponse::Written { outcome: WriteOutcome::Authenticate(response), revision },
             ) => {
                 let header = Some(header(view, revision));
                 Ok(done(AuthenticateResponse { header, ..response }))
             }
-            (After::Written(written), Told::Written { outcome, revision }) => {
-                written.answer(outcome, header(view, revision)).map(done)
+            (Awaiting::Written(written), NodeResponse::Written { outcome, revision }) => {
+                written.response(outcome, header(view, revision)).map(done)
             }
-            (After::Contest(stage, contest), Told::Written { outcome, revision }) => {
-                contest.answered(stage, outcome, revision, scene)
-            }
-            (After::KeepAlive { id, revision }, Told::Lease(lease)) => {
-                Ok(done(lease::kept_alive(id, lease, header(view, revision))))
+            (
+                Awaiting::Contest(stage, concurrency),
+                NodeResponse::Written { outcome, revision },
+            ) => concurrency.handle_outcome(stage, outcome, revision, context),
+            (Awaiting::KeepAlive { id, revision }, NodeResponse::Lease(lease)) => {
+                Ok(done(lease::keep_alive_response(id, lease, header(view, revision))))
             }
             // The leader has told the TTL, but the keys come from this member.
-            (After::TimeToLive(request), Told::Lease(Some(lease)))
+            (Awaiting::TimeToLive(request), NodeResponse::Lease(Some(lease)))
                 if request.keys && !planted!(StaleLeaseKeys) =>
             {
-                Ok(ask(Ask::Latest, After::LeaseKeys(request, lease)))
+                Ok(ask_node(NodeRequest::Latest, Awaiting::LeaseKeys(request, lease)))
             }
-            (After::TimeToLive(request), Told::Lease(lease)) => {
-                lease::time_to_live(request, lease, scene)
+            (Awaiting::TimeToLive(request), NodeResponse::Lease(lease)) => {
+                lease::time_to_live(request, lease, context)
             }
-            (After::LeaseKeys(request, lease), Told::Latest) => {
+            (Awaiting::LeaseKeys(request, lease), NodeResponse::Latest) => {
                 // The lease may have expired meanwhile.
-                lease::time_to_live(request, view.keys.lease(request.id).and(Some(lease)), scene)
+                lease::time_to_live(request, view.keys.lease(request.id).and(Some(lease)), context)
             }
-            (After::MoveLeader, Told::Moved) => Ok(done(HeaderResponse::default())),
+            (Awaiting::MoveLeader, NodeResponse::Moved) => Ok(done(HeaderResponse::default())),
             _ => Err(unexpected()),
         }
     }
 
-    fn refused(self, refused: Refused) -> Result<Step, Status> {
+    fn handle_refusal(self, refused: NodeError) -> Result<CallStep, Status> {
         match (self.0, refused) {
             // The user has got another password since the last one was checked.
-            (After::LoggedIn(request), Refused::Users(users::Error::OldAuthRevision)) => {
-                Ok(ask(Ask::Latest, After::Login(request)))
+            (Awaiting::LoggedIn(request), NodeError::Users(AuthError::OldAuthRevision)) => {
+                Ok(ask_node(NodeRequest::Latest, Awaiting::Login(request)))
             }
             (_, refused) => Err(refused.into()),
         }
     }
 
     /// Goes on after a computation.
-    pub fn computed(self, computed: Computed, scene: Scene<'_>) -> Step {
+    pub fn computed(self, computed: TaskResult, context: CallContext<'_>) -> CallStep {
         match (self.0, computed) {
-            (After::Hash { of_all, revision }, Computed::HashedKeys(Ok(hash))) => {
-                done(maintenance::hashed(hash, of_all, header(scene.view, revision)))
+            (Awaiting::Hash { whole_db, revision }, TaskResult::HashedKeys(Ok(hash))) => {
+                done(maintenance::hash_response(hash, whole_db, header(context.view, revision)))
             }
-            (After::Hash { .. }, Computed::HashedKeys(Err(error))) => refuse(error.into()),
+            (Awaiting::Hash { .. }, TaskResult::HashedKeys(Err(error))) => refuse(error.into()),
             _ => refuse(unexpected()),
         }
     }
 
     /// Looks whether the change has ended the wait.
-    pub fn changed(self, scene: Scene<'_>) -> Step {
-        let looked = match self.0 {
-            After::Contest(Stage::Waiting, contest) => contest.look(scene.view),
+    pub fn changed(self, context: CallContext<'_>) -> CallStep {
+        let step = match self.0 {
+            Awaiting::Contest(ContenderStage::Waiting, concurrency) => {
+                concurrency.poll(context.view)
+            }
             _ => Err(unexpected()),
         };
-        looked.unwrap_or_else(refuse)
+        step.unwrap_or_else(refuse)
     }
 
     /// What the node must do if the client gives up while it waits.
-    pub fn abandoned(&self) -> Option<Box<Ask>> {
+    pub fn abandoned(&self) -> Option<Box<NodeRequest>> {
         match &self.0 {
-            After::Contest(Stage::Waiting, contest) => Some(Box::new(contest.give_up())),
+            Awaiting::Contest(ContenderStage::Waiting, concurrency) => {
+                Some(Box::new(concurrency.abandon()))
+            }
             _ => None,
         }
     }
@@ -363,10 +382,10 @@ impl Next {
 
 /// The node or the driver has made a mistake.
 fn unexpected() -> Status {
-    Status::new(Code::Internal, "the server has answered another question")
+    Status::new(GrpcCode::Internal, "the server has answered another question")
 }
 
 /// The error for a key that is missing in a request.
 fn check_key(key: &[u8]) -> Result<(), Status> {
-    if key.is_empty() { Err(Error::EmptyKey.into()) } else { Ok(()) }
+    if key.is_empty() { Err(RpcError::EmptyKey.into()) } else { Ok(()) }
 }

@@ -8,22 +8,23 @@ use alloc::borrow::ToOwned as _;
 use alloc::string::String;
 use alloc::sync::Arc;
 
-use super::method::Method;
-use super::observe::Observer;
+use super::method::RpcMethod;
+use super::observe::ElectionObserver;
 use super::status::Status;
-use crate::api::budget::{Account, Exhausted, Reservation};
-use crate::auth::{Auth, Claim, Shown, Visitor};
+use crate::api::budget::{Account, BudgetExhausted, Reservation};
 use crate::base::secret::Secret;
 use crate::base::time::{Duration, Now};
+pub use crate::compat::api::v3::caller::*;
 use crate::interface::View;
-use crate::keyspace::watch::Stream;
-use crate::messages::log::RequestHeader;
-use crate::messages::watch::WatchCreateRequest;
-use crate::users::signed::Claims;
-use crate::users::{self, Error, Rights, login_index};
+use crate::proto::log::RequestHeader;
+use crate::proto::watch::WatchCreateRequest;
+use crate::state::v2::auth::{Auth, PasswordClaim, V2Credentials, V2Identity};
+use crate::state::v3::auth::jwt::Claims;
+use crate::state::v3::auth::{self, AuthError, UserPermissions, login_index};
+use crate::state::v3::keyspace::watch::WatchStream;
 
 /// Any client while authentication is off.
-static NOBODY: RequestHeader = RequestHeader::NOBODY;
+static ANONYMOUS: RequestHeader = RequestHeader::ANONYMOUS;
 
 /// What a client shows with its request.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
@@ -35,31 +36,31 @@ pub struct Credentials<'a> {
     /// The common name of its certificate, if one was demanded. It counts only without a token.
     pub common_name: Option<&'a str>,
     /// What it shows to be a user of the v2 API.
-    pub v2: Shown<'a>,
+    pub v2: V2Credentials<'a>,
 }
 
 /// The client of a request. What a stream has begun continues even if the token expires. Only a change of
 /// the password makes it void.
 #[derive(Clone, Debug)]
 pub struct Caller {
-    user: Result<RequestHeader, Error>,
+    user: Result<RequestHeader, AuthError>,
     /// Who it is in the v2 API.
-    visitor: Visitor,
-    token: Option<Token>,
+    visitor: V2Identity,
+    token: Option<CallerToken>,
     /// Where its responses are reserved. `None` if the driver keeps no budget.
     account: Option<Account>,
 }
 
 /// The token that a client has shown.
 #[derive(Clone, Debug)]
-enum Token {
+enum CallerToken {
     Session(Secret),
     Signed(Claims),
 }
 
 /// What a view knows of a client.
 #[derive(Clone, Debug)]
-pub struct Identified {
+pub struct Identification {
     /// The client. If it shows a [password](Credentials::claim), that is not verified yet.
     pub caller: Caller,
     /// Whether the login may be too new for this view. Have the node show the latest one, and look
@@ -70,7 +71,7 @@ pub struct Identified {
 }
 
 /// The token in a header. Many programs write `Bearer` before it.
-pub fn bare(header: &str) -> &str {
+pub fn strip_bearer(header: &str) -> &str {
     match header.split_at_checked(7) {
         Some((scheme, token)) if scheme.eq_ignore_ascii_case("Bearer ") => token.trim_start(),
         _ => header,
@@ -84,24 +85,24 @@ impl Credentials<'_> {
     }
 
     /// The password of a user of the v2 API that must be [verified](Caller::verified).
-    pub fn claim(self, view: &View) -> Option<Claim> {
+    pub fn claim(self, view: &View) -> Option<PasswordClaim> {
         self.v2.claim(&view.auth)
     }
 
     /// Identifies the client. `ttl` is how long a session lives after its last use.
-    pub fn identify(self, view: &View, now: Now, ttl: Duration) -> Identified {
-        let known = |user| {
+    pub fn identify(self, view: &View, now: Now, ttl: Duration) -> Identification {
+        let identified = |user| {
             let token = match self.signed {
-                Some(claims) => Some(Token::Signed(claims.clone())),
-                None => self.token.map(|token| Token::Session(Secret::new(token.into()))),
+                Some(claims) => Some(CallerToken::Signed(claims.clone())),
+                None => self.token.map(|token| CallerToken::Session(Secret::new(token.into()))),
             };
-            let caller = Caller { user, visitor: self.v2.visitor(), token, account: None };
-            Identified { caller, is_early: false, renews: None }
+            let caller = Caller { user, visitor: self.v2.identity(), token, account: None };
+            Identification { caller, is_early: false, renews: None }
         };
         let Some(token) = self.token else {
             // No change of a password makes a certificate void.
             let username = self.common_name.unwrap_or_default().to_owned();
-            return known(Ok(RequestHeader { id: 0, username, auth_revision: u64::MAX }));
+            return identified(Ok(RequestHeader { id: 0, username, auth_revision: u64::MAX }));
         };
         // A client with a token has seen that authentication is on.
         let is_early = match self.signed {
@@ -109,24 +110,27 @@ impl Credentials<'_> {
             None => login_index(token) > Some(view.applied),
         };
         if !view.users.enabled() {
-            return Identified { is_early, ..known(Ok(RequestHeader::NOBODY)) };
+            return Identification { is_early, ..identified(Ok(RequestHeader::ANONYMOUS)) };
         }
         let now = view.clock.read(now);
         if let Some(claims) = self.signed {
-            return Identified { is_early, ..known(view.users.identify_signed(claims, now)) };
+            return Identification {
+                is_early,
+                ..identified(view.users.identify_signed(claims, now))
+            };
         }
         let found = view.users.identify(Some(token), None, now, ttl);
         let renews = view.users.renewal(token, now, ttl);
-        Identified { is_early, renews, ..known(found) }
+        Identification { is_early, renews, ..identified(found) }
     }
 }
 
 impl Caller {
     /// The same client, after its password for the v2 API was verified.
     #[must_use]
-    pub fn verified(self, claim: Claim) -> Self {
-        let claim = Claim { password: String::new(), ..claim };
-        Self { visitor: Visitor::Verified(claim), ..self }
+    pub fn verified(self, claim: PasswordClaim) -> Self {
+        let claim = PasswordClaim { password: String::new(), ..claim };
+        Self { visitor: V2Identity::Verified(claim), ..self }
     }
 
     /// The same client, whose responses must fit `account`.
@@ -139,12 +143,12 @@ impl Caller {
     pub fn is_anonymous(&self, view: &View) -> bool {
         let is_named = self.user.as_ref().is_ok_and(|user| !user.username.is_empty());
         let is_v3_user = view.users.enabled() && is_named;
-        let is_v2_user = matches!(self.visitor, Visitor::Certified(_) | Visitor::Verified(_));
+        let is_v2_user = matches!(self.visitor, V2Identity::Certified(_) | V2Identity::Verified(_));
         (view.users.enabled() || view.auth.enabled) && !is_v3_user && !is_v2_user
     }
 
     /// Whether a response of `bytes` fits now.
-    pub(super) fn has_room_for(&self, bytes: usize) -> bool {
+    pub(super) fn can_reserve(&self, bytes: usize) -> bool {
         self.account.as_ref().is_none_or(|account| account.fits(bytes))
     }
 
@@ -155,7 +159,7 @@ impl Caller {
     pub(super) fn reserve(
         &self,
         cost: impl FnOnce(usize) -> usize,
-    ) -> Result<Option<Reservation>, Exhausted> {
+    ) -> Result<Option<Reservation>, BudgetExhausted> {
         self.account.as_ref().map(|account| account.reserve(cost(account.share()))).transpose()
     }
 
@@ -163,11 +167,11 @@ impl Caller {
     ///
     /// # Errors
     /// Authentication is on, and the client has shown no valid credentials.
-    pub(super) fn header(&self, users: &users::Image) -> Result<&RequestHeader, Error> {
+    pub(super) fn header(&self, users: &auth::UsersImage) -> Result<&RequestHeader, AuthError> {
         match &self.user {
             // A user is named even while authentication is off: it may be on when the entry is applied.
             Ok(header) => Ok(header),
-            Err(_) if !users.enabled() => Ok(&NOBODY),
+            Err(_) if !users.enabled() => Ok(&ANONYMOUS),
             Err(error) => Err(*error),
         }
     }
@@ -176,7 +180,10 @@ impl Caller {
     ///
     /// # Errors
     /// Its credentials are not valid, or not any more.
-    pub(super) fn rights<'a>(&'a self, view: &'a View) -> Result<Rights<'a>, Error> {
+    pub(super) fn permissions<'a>(
+        &'a self,
+        view: &'a View,
+    ) -> Result<UserPermissions<'a>, AuthError> {
         if view.auth.enabled && !view.users.enabled() {
             return self.visitor.rights(&view.auth);
         }
@@ -189,8 +196,11 @@ impl Caller {
     ///
     /// # Errors
     /// Its credentials are not valid, or not any more.
-    pub(super) fn rights_to_cluster<'a>(&'a self, view: &'a View) -> Result<Rights<'a>, Error> {
-        if view.auth.enabled { self.visitor.rights(&view.auth) } else { self.rights(view) }
+    pub(super) fn cluster_permissions<'a>(
+        &'a self,
+        view: &'a View,
+    ) -> Result<UserPermissions<'a>, AuthError> {
+        if view.auth.enabled { self.visitor.rights(&view.auth) } else { self.permissions(view) }
     }
 }
 
@@ -198,8 +208,8 @@ impl Default for Caller {
     /// A client without credentials.
     fn default() -> Self {
         Self {
-            user: Ok(RequestHeader::NOBODY),
-            visitor: Visitor::Guest,
+            user: Ok(RequestHeader::ANONYMOUS),
+            visitor: V2Identity::Guest,
             token: None,
             account: None,
         }
@@ -208,19 +218,19 @@ impl Default for Caller {
 
 /// The users and roles of both APIs. As long as they stay the same, so do the rights of all clients.
 #[derive(Clone, Debug)]
-pub struct Rules {
+pub struct AuthVersion {
     v2: Arc<Auth>,
     v3: (bool, u64),
 }
 
-impl Rules {
+impl AuthVersion {
     /// The rules in a view.
     pub fn of(view: &View) -> Self {
         Self { v2: Arc::clone(&view.auth), v3: view.users.version() }
     }
 
     /// Whether a view has the same rules.
-    pub fn hold_in(&self, view: &View) -> bool {
+    pub fn is_current(&self, view: &View) -> bool {
         self.v3 == view.users.version() && self.v2 == view.auth
     }
 }
@@ -228,20 +238,20 @@ impl Rules {
 /// The rights of a client with a stream. They are checked again after each change of users, roles or
 /// permissions.
 #[derive(Clone, Debug)]
-pub struct Guard {
+pub struct StreamGuard {
     caller: Caller,
     /// The rules of the last check.
-    checked: Option<Rules>,
+    checked: Option<AuthVersion>,
 }
 
-impl Guard {
+impl StreamGuard {
     /// Nothing is checked yet.
     pub const fn new(caller: Caller) -> Self {
         Self { caller, checked: None }
     }
 
     /// Checks that the token of the stream is still valid, as each new watch must. Returns the session to
-    /// renew, as [`Identified::renews`]. `ttl` is how long a session lives after its last use.
+    /// renew, as [`Identification::renews`]. `ttl` is how long a session lives after its last use.
     ///
     /// # Errors
     /// The token has expired.
@@ -249,8 +259,10 @@ impl Guard {
         let (users, now) = (&view.users, view.clock.read(now));
         match &self.caller.token {
             None => Ok(None),
-            Some(Token::Signed(claims)) => Ok(users.identify_signed(claims, now).map(|_| None)?),
-            Some(Token::Session(token)) => {
+            Some(CallerToken::Signed(claims)) => {
+                Ok(users.identify_signed(claims, now).map(|_| None)?)
+            }
+            Some(CallerToken::Session(token)) => {
                 users.identify(Some(token.expose()), None, now, ttl)?;
                 Ok(users.renewal(token.expose(), now, ttl))
             }
@@ -262,15 +274,20 @@ impl Guard {
     /// # Errors
     /// It may not.
     pub fn admit(&self, request: &WatchCreateRequest, view: &View) -> Result<(), Status> {
-        Ok(self.caller.rights(view)?.may_watch(request)?)
+        Ok(self.caller.permissions(view)?.may_watch(request)?)
     }
 
     /// Ends the watches of a stream that the client may not have any more.
-    pub fn review(&mut self, stream: &mut Stream, view: &View) {
-        let Some(rights) = self.news(view) else { return };
+    pub fn review(&mut self, stream: &mut WatchStream, view: &View) {
+        let Some(permissions) = self.changed_permissions(view) else { return };
         let refused = |key: &[u8], range_end: &[u8]| -> Option<Status> {
-            let rights = rights.as_ref().map_err(|error| *error);
-            Some(rights.and_then(|rights| rights.may_read(key, range_end)).err()?.into())
+            let permissions = permissions.as_ref().map_err(|error| *error);
+            Some(
+                permissions
+                    .and_then(|permissions| permissions.may_read(key, range_end))
+                    .err()?
+                    .into(),
+            )
         };
         stream.end_refused(&view.keys, |key, range_end| Some(refused(key, range_end)?.in_go()));
     }
@@ -279,18 +296,26 @@ impl Guard {
     ///
     /// # Errors
     /// It may not, or not any more.
-    pub fn review_observer(&mut self, observer: &Observer, view: &View) -> Result<(), Status> {
-        let Some(rights) = self.news(view) else { return Ok(()) };
-        let allowed = rights.and_then(|rights| rights.may_watch(&observer.watched()));
-        allowed.map_err(|error| Status::from(error).sent_by(Method::Observe))
+    pub fn review_observer(
+        &mut self,
+        observer: &ElectionObserver,
+        view: &View,
+    ) -> Result<(), Status> {
+        let Some(permissions) = self.changed_permissions(view) else { return Ok(()) };
+        let allowed =
+            permissions.and_then(|permissions| permissions.may_watch(&observer.watched()));
+        allowed.map_err(|error| Status::from(error).sent_by(RpcMethod::Observe))
     }
 
     /// The rights, unless they are the same as before.
-    fn news<'a>(&'a mut self, view: &'a View) -> Option<Result<Rights<'a>, Error>> {
-        if self.checked.as_ref().is_some_and(|rules| rules.hold_in(view)) {
+    fn changed_permissions<'a>(
+        &'a mut self,
+        view: &'a View,
+    ) -> Option<Result<UserPermissions<'a>, AuthError>> {
+        if self.checked.as_ref().is_some_and(|version| version.is_current(view)) {
             return None;
         }
-        self.checked = Some(Rules::of(view));
-        Some(self.caller.rights(view))
+        self.checked = Some(AuthVersion::of(view));
+        Some(self.caller.permissions(view))
     }
 }

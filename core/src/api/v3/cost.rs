@@ -2,12 +2,12 @@
 
 use prost::encoding::{WireType, decode_key, decode_varint};
 
-use super::{Answer, Code, Method, Status};
-use crate::api::budget::Exhausted;
+use super::{GrpcCode, RpcMethod, RpcResponse, Status};
+use crate::api::budget::BudgetExhausted;
 use crate::interface::View;
-use crate::interface::v3::Ask;
-use crate::keyspace::{Image, KEY_OVERHEAD};
-use crate::messages::watch::WatchCreateRequest;
+use crate::interface::v3::NodeRequest;
+use crate::proto::watch::WatchCreateRequest;
+use crate::state::v3::keyspace::{KEY_OVERHEAD, KeyspaceImage};
 
 /// Bytes for an element of a list, which may take two bytes on the wire. An operation of a transaction
 /// is the largest: it is decoded into a growing vector, checked, and gets a response.
@@ -17,7 +17,7 @@ const ELEMENT_BYTES: usize = 640;
 const WATCH_BYTES: usize = 600;
 
 /// The decoder refuses messages that are nested deeper.
-const DEPTH_MAX: u32 = 100;
+const MAX_DEPTH: u32 = 100;
 
 /// Bytes for a message of `len` bytes while it is received and proposed. The log entry is a copy.
 pub const fn message(len: usize) -> usize {
@@ -25,13 +25,13 @@ pub const fn message(len: usize) -> usize {
 }
 
 /// Bytes that decoding a protobuf message takes in addition.
-pub fn decoding(method: Method, message: &[u8]) -> usize {
+pub fn decoding(method: RpcMethod, message: &[u8]) -> usize {
     match method {
-        Method::Txn => txn_elements(message, DEPTH_MAX) * ELEMENT_BYTES,
+        RpcMethod::Txn => txn_elements(message, MAX_DEPTH) * ELEMENT_BYTES,
         // An empty URL has 2 bytes, and 24 in a vector that doubles.
-        Method::MemberAdd | Method::MemberUpdate => message.len() * 24,
+        RpcMethod::MemberAdd | RpcMethod::MemberUpdate => message.len() * 24,
         // A filter has 1 byte, and 4 in a vector that doubles.
-        Method::Watch => message.len() * 8,
+        RpcMethod::Watch => message.len() * 8,
         _ => 0,
     }
 }
@@ -48,23 +48,25 @@ pub fn watch(request: &WatchCreateRequest) -> usize {
 }
 
 /// Bytes for the response to a request to the node. Counting stops above `limit`.
-pub fn response(ask: &Ask, view: &View, limit: usize) -> usize {
-    match ask {
-        Ask::Write(write) => view.keys.write_cost(&write.proposal, limit),
+pub fn response(request: &NodeRequest, view: &View, limit: usize) -> usize {
+    match request {
+        NodeRequest::Write(write) => view.keys.write_cost(&write.proposal, limit),
         _ => 0,
     }
 }
 
 /// Bytes for encoding a message. JSON is longer than protobuf, and buffers grow in steps.
-pub fn encoding(answer: &Answer) -> usize {
-    answer.encoded_len().saturating_mul(2)
+pub fn encoding(response: &RpcResponse) -> usize {
+    response.encoded_len().saturating_mul(2)
 }
 
 /// Bytes for a message that waits to be encoded. Long values are shared with the store.
-pub fn unencoded(answer: &Answer) -> usize {
-    let keys = match answer {
-        Answer::Watch(watch) => 2 * watch.events.len(),
-        Answer::RangeStream(part) => part.range_response.as_ref().map_or(0, |part| part.kvs.len()),
+pub fn unencoded(response: &RpcResponse) -> usize {
+    let keys = match response {
+        RpcResponse::Watch(watch) => 2 * watch.events.len(),
+        RpcResponse::RangeStream(batch) => {
+            batch.range_response.as_ref().map_or(0, |batch| batch.kvs.len())
+        }
         _ => 1,
     };
     keys * KEY_OVERHEAD
@@ -113,22 +115,22 @@ pub struct PinnedHistory {
 
 impl PinnedHistory {
     /// For a reader of `keys`.
-    pub fn of(keys: &Image) -> Self {
+    pub fn of(keys: &KeyspaceImage) -> Self {
         Self { freed_before: keys.freed_bytes(), size: keys.bytes() }
     }
 
     /// The pinned bytes, at most, now that the keyspace is `current`.
-    pub fn bytes(&self, current: &Image) -> usize {
+    pub fn bytes(&self, current: &KeyspaceImage) -> usize {
         // The count starts over when a snapshot replaces the keyspace.
         let freed = current.freed_bytes().checked_sub(self.freed_before).unwrap_or(self.size);
         usize::try_from(freed.min(self.size)).unwrap_or(usize::MAX)
     }
 }
 
-impl From<Exhausted> for Status {
-    fn from(exhausted: Exhausted) -> Self {
+impl From<BudgetExhausted> for Status {
+    fn from(exhausted: BudgetExhausted) -> Self {
         let text = alloc::format!("etcdserver: too many requests: {exhausted}");
-        Self::new(Code::ResourceExhausted, text)
+        Self::new(GrpcCode::ResourceExhausted, text)
     }
 }
 
@@ -140,10 +142,10 @@ mod tests {
     use prost::Message as _;
 
     use super::*;
-    use crate::keyspace::Keyspace;
-    use crate::messages::kv::{
+    use crate::proto::kv::{
         CompactionRequest, Compare, Operation, PutRequest, RequestOp, ResponseOp, TxnRequest,
     };
+    use crate::state::v3::keyspace::Keyspace;
 
     #[test]
     fn nested_operations_are_counted_without_decoding() {
@@ -154,17 +156,17 @@ mod tests {
         };
         let success = vec![RequestOp { request: Some(Operation::Txn(inner)) }; 4];
         let txn = TxnRequest { success, ..TxnRequest::default() }.encode_to_vec();
-        assert_eq!(decoding(Method::Txn, &txn), 24 * ELEMENT_BYTES);
+        assert_eq!(decoding(RpcMethod::Txn, &txn), 24 * ELEMENT_BYTES);
         // Unknown fields of any kind hide nothing that follows.
         let unknown = [0x28, 1, 0x2b, 0x2c, 0x2d, 0, 0, 0, 0, 0x29, 0, 0, 0, 0, 0, 0, 0, 0];
-        assert_eq!(decoding(Method::Txn, &[&unknown[..], &txn].concat()), 24 * ELEMENT_BYTES);
+        assert_eq!(decoding(RpcMethod::Txn, &[&unknown[..], &txn].concat()), 24 * ELEMENT_BYTES);
         assert!(ELEMENT_BYTES >= 2 * size_of::<RequestOp>() + size_of::<ResponseOp>());
     }
 
     #[test]
     fn deep_nesting_does_not_overflow_the_stack() {
         let message: Vec<u8> = [0x12, 0xff, 0xff, 0x7f, 0x22, 0xff, 0xff, 0x7f].repeat(200_000);
-        assert_eq!(decoding(Method::Txn, &message), DEPTH_MAX as usize * ELEMENT_BYTES);
+        assert_eq!(decoding(RpcMethod::Txn, &message), MAX_DEPTH as usize * ELEMENT_BYTES);
     }
 
     #[test]

@@ -1,22 +1,23 @@
 //! The errors of etcd's v3 API. Clients recognize them by their texts.
 
-use super::status::Code;
+use super::status::GrpcCode;
+pub use crate::compat::api::v3::error::*;
 
 macro_rules! errors {
     ($($code:ident { $($name:ident $text:literal,)* })*) => {
         /// An error with a text that clients know.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-        pub enum Error {
+        pub enum RpcError {
             $($(#[doc = $text] $name,)*)*
         }
 
-        impl Error {
+        impl RpcError {
             /// All errors.
             pub const ALL: &[Self] = &[$($(Self::$name),*),*];
 
             /// The code.
-            pub const fn code(self) -> Code {
-                match self { $($(Self::$name)|* => Code::$code),* }
+            pub const fn code(self) -> GrpcCode {
+                match self { $($(Self::$name)|* => GrpcCode::$code),* }
             }
 
             /// The text, as clients get it.

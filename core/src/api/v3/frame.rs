@@ -6,32 +6,33 @@ use alloc::vec::Vec;
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use prost::Message;
 
-use super::status::{Code, Status};
+use super::status::{GrpcCode, Status};
+pub use crate::compat::api::v3::frame::*;
 
 /// The media type of requests and answers.
 pub const CONTENT_TYPE: &str = "application/grpc";
 
 /// Bytes before each message.
-const HEAD: usize = 5;
+const PREFIX_LEN: usize = 5;
 /// The longest answer that clients of etcd accept, in bytes.
-const ANSWER_MAX: usize = i32::MAX as usize;
+const MAX_RESPONSE_BYTES: usize = i32::MAX as usize;
 
 /// Cuts the body of a request into messages.
 #[derive(Debug)]
-pub struct Reader {
+pub struct FrameReader {
     /// Bytes that a message may have.
     limit: usize,
-    head: [u8; HEAD],
+    head: [u8; PREFIX_LEN],
     /// How much of the head has arrived.
     filled: usize,
     /// What has arrived of a message that is not complete.
     message: Vec<u8>,
 }
 
-impl Reader {
+impl FrameReader {
     /// A reader of messages with up to `limit` bytes.
     pub fn new(limit: usize) -> Self {
-        Self { limit, head: [0; HEAD], filled: 0, message: Vec::new() }
+        Self { limit, head: [0; PREFIX_LEN], filled: 0, message: Vec::new() }
     }
 
     /// Takes the next message from `data`, the newest piece of the body. `None` means that `data`
@@ -40,13 +41,13 @@ impl Reader {
     /// # Errors
     /// The message is too long or compressed. All later calls return the same error.
     pub fn read(&mut self, data: &mut Bytes) -> Result<Option<Bytes>, Status> {
-        let taken = data.len().min(HEAD - self.filled);
+        let taken = data.len().min(PREFIX_LEN - self.filled);
         data.copy_to_slice(&mut self.head[self.filled..self.filled + taken]);
         self.filled += taken;
-        if self.filled < HEAD {
+        if self.filled < PREFIX_LEN {
             return Ok(None);
         }
-        let missing = self.length_in(self.head)? - self.message.len();
+        let missing = self.parse_length(self.head)? - self.message.len();
         let message = if data.len() < missing {
             self.append(data, missing);
             data.clear();
@@ -73,8 +74,8 @@ impl Reader {
     /// before it calls [`read`](Self::read). `None` too if `read` will refuse the message.
     pub fn announced(&self, data: &[u8]) -> Option<usize> {
         let mut head = self.head;
-        head[self.filled..].copy_from_slice(data.get(..HEAD - self.filled)?);
-        self.length_in(head).ok()
+        head[self.filled..].copy_from_slice(data.get(..PREFIX_LEN - self.filled)?);
+        self.parse_length(head).ok()
     }
 
     /// Checks that the body does not end within a message.
@@ -82,20 +83,24 @@ impl Reader {
     /// # Errors
     /// It does.
     pub fn finish(&self) -> Result<(), Status> {
-        if self.filled == 0 { Ok(()) } else { Err(Status::new(Code::Internal, "unexpected EOF")) }
+        if self.filled == 0 {
+            Ok(())
+        } else {
+            Err(Status::new(GrpcCode::Internal, "unexpected EOF"))
+        }
     }
 
     /// The length of the message that a head announces.
-    fn length_in(&self, head: [u8; HEAD]) -> Result<usize, Status> {
+    fn parse_length(&self, head: [u8; PREFIX_LEN]) -> Result<usize, Status> {
         let [compression, length @ ..] = head;
         let length = usize::try_from(u32::from_be_bytes(length)).unwrap_or(usize::MAX);
         match compression {
             0 if length <= self.limit => Ok(length),
             0 => Err(Status::message_too_large(length, self.limit)),
-            1 => Err(Status::new(Code::Unimplemented, "compressed messages are not supported")),
+            1 => Err(Status::new(GrpcCode::Unimplemented, "compressed messages are not supported")),
             other => {
                 let text = format!("grpc: received unexpected payload format {other}");
-                Err(Status::new(Code::Internal, text))
+                Err(Status::new(GrpcCode::Internal, text))
             }
         }
     }
@@ -105,11 +110,13 @@ impl Reader {
 ///
 /// # Errors
 /// It is larger than any client accepts.
-pub(super) fn head(len: usize) -> Result<[u8; HEAD], Status> {
-    let length = u32::try_from(len).ok().filter(|_| len <= ANSWER_MAX).ok_or_else(|| {
-        let text = format!("trying to send message larger than max ({len} vs. {ANSWER_MAX})");
-        Status::new(Code::ResourceExhausted, text)
-    })?;
+pub(super) fn head(len: usize) -> Result<[u8; PREFIX_LEN], Status> {
+    let length =
+        u32::try_from(len).ok().filter(|_| len <= MAX_RESPONSE_BYTES).ok_or_else(|| {
+            let text =
+                format!("trying to send message larger than max ({len} vs. {MAX_RESPONSE_BYTES})");
+            Status::new(GrpcCode::ResourceExhausted, text)
+        })?;
     let [a, b, c, d] = length.to_be_bytes();
     Ok([0, a, b, c, d])
 }
@@ -121,9 +128,9 @@ pub(super) fn head(len: usize) -> Result<[u8; HEAD], Status> {
 pub(super) fn write(message: &impl Message, out: &mut BytesMut) -> Result<(), Status> {
     let len = message.encoded_len();
     let head = head(len)?;
-    out.reserve(HEAD + len);
+    out.reserve(PREFIX_LEN + len);
     out.put_slice(&head);
-    message.encode(out).map_err(|error| Status::new(Code::Internal, format!("{error}")))
+    message.encode(out).map_err(|error| Status::new(GrpcCode::Internal, format!("{error}")))
 }
 
 #[cfg(test)]
@@ -131,7 +138,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::messages::kv::PutRequest;
+    use crate::proto::kv::PutRequest;
 
     fn framed(message: &[u8]) -> Vec<u8> {
         let length = u32::try_from(message.len()).unwrap();
@@ -139,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn a_frame_is_written() {
+    fn frame_has_a_length_prefix() {
         let put = PutRequest { key: "foo".into(), value: "bar".into(), ..PutRequest::default() };
         let mut out = BytesMut::new();
         write(&put, &mut out).unwrap();
@@ -147,14 +154,14 @@ mod tests {
     }
 
     #[test]
-    fn a_refused_message_ends_the_stream() {
+    fn refused_message_fails_all_later_reads() {
         let long = "grpc: received message larger than max (2097153 vs. 2097152)";
         for (head, code, text) in [
-            (b"\0\0\x20\0\x01", Code::ResourceExhausted, long),
-            (b"\x01\0\0\0\x01", Code::Unimplemented, "compressed messages are not supported"),
-            (b"\x02\0\0\0\x01", Code::Internal, "grpc: received unexpected payload format 2"),
+            (b"\0\0\x20\0\x01", GrpcCode::ResourceExhausted, long),
+            (b"\x01\0\0\0\x01", GrpcCode::Unimplemented, "compressed messages are not supported"),
+            (b"\x02\0\0\0\x01", GrpcCode::Internal, "grpc: received unexpected payload format 2"),
         ] {
-            let mut reader = Reader::new(2 << 20);
+            let mut reader = FrameReader::new(2 << 20);
             for data in [&head[..], b"x", b"", &framed(b"x")] {
                 let read = reader.read(&mut Bytes::copy_from_slice(data));
                 assert_eq!(read, Err(Status::new(code, text)));
@@ -164,7 +171,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn messages_come_out_whole(
+        fn messages_are_reassembled_from_any_chunks(
             messages in prop::collection::vec(prop::collection::vec(any::<u8>(), 0..9), 0..6),
             size in 1..12_usize,
             cut in 0..6_usize,
@@ -172,26 +179,26 @@ mod tests {
             let mut body: Vec<u8> = messages.iter().flat_map(|message| framed(message)).collect();
             let whole = body.len();
             body.truncate(whole.saturating_sub(cut));
-            let mut reader = Reader::new(8);
+            let mut reader = FrameReader::new(8);
             let mut read = Vec::new();
-            for piece in body.chunks(size) {
-                let mut data = Bytes::copy_from_slice(piece);
+            for chunk in body.chunks(size) {
+                let mut data = Bytes::copy_from_slice(chunk);
                 while let Some(message) = reader.read(&mut data).unwrap() {
                     read.push(message);
                 }
                 prop_assert!(data.is_empty());
             }
             prop_assert_eq!(&read[..], &messages[..read.len()]);
-            let seen: usize = read.iter().map(|message| HEAD + message.len()).sum();
+            let seen: usize = read.iter().map(|message| PREFIX_LEN + message.len()).sum();
             prop_assert_eq!(reader.finish().is_ok(), seen == body.len());
             prop_assert!(cut > 0 || read.len() == messages.len());
         }
 
         #[test]
-        fn any_bytes_are_read(body in prop::collection::vec(0..4_u8, 0..60), size in 1..9_usize) {
-            let mut reader = Reader::new(20);
-            for piece in body.chunks(size) {
-                let mut data = Bytes::copy_from_slice(piece);
+        fn reader_never_panics(body in prop::collection::vec(0..4_u8, 0..60), size in 1..9_usize) {
+            let mut reader = FrameReader::new(20);
+            for chunk in body.chunks(size) {
+                let mut data = Bytes::copy_from_slice(chunk);
                 while let Ok(Some(_)) = reader.read(&mut data) {}
             }
         }

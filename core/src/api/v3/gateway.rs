@@ -10,29 +10,30 @@ use alloc::vec::Vec;
 
 use bytes::{BufMut as _, Bytes, BytesMut};
 
-use super::answer::Answer;
 use super::json::Splitter;
-use super::method::{Method, Streams};
-use super::request::Request;
+use super::method::{RpcMethod, Streaming};
+use super::request::RpcRequest;
+use super::response::RpcResponse;
 use super::status::Status;
-use crate::base::http::{self, Head, Reply, websocket};
-use crate::base::json::Writer;
-use crate::base::reply;
+use crate::base::http::reply;
+use crate::base::http::{self, Reply, RequestHead, websocket};
+use crate::base::json::JsonWriter;
+pub use crate::compat::api::v3::gateway::*;
 
 /// The prefixes of all paths; the second is that of etcd 3.3.
-const ROOTS: [&[u8]; 2] = [b"/v3/", b"/v3beta/"];
+const PATH_PREFIXES: [&[u8]; 2] = [b"/v3/", b"/v3beta/"];
 
 /// Finds the method of a request. The path must be decoded. `None` if it is not the gateway's.
 ///
 /// # Errors
 /// The reply to a request that calls no method.
-pub fn route(method: http::Method, path: &[u8]) -> Option<Result<Method, Reply>> {
-    let path = ROOTS.iter().find_map(|root| path.strip_prefix(*root))?;
-    Some(match (method, Method::of_gateway(path)) {
+pub fn route(method: http::Method, path: &[u8]) -> Option<Result<RpcMethod, Reply>> {
+    let path = PATH_PREFIXES.iter().find_map(|root| path.strip_prefix(*root))?;
+    Some(match (method, RpcMethod::of_gateway(path)) {
         (http::Method::Options, _) => {
             Err(Reply { status: 200, headers: Vec::new(), body: Bytes::new() })
         }
-        (_, None) => Err(reply::failure(404, "Not Found\n")),
+        (_, None) => Err(reply::text_error(404, "Not Found\n")),
         (http::Method::Post, Some(method)) => Ok(method),
         _ => Err(reply::method_not_allowed(&[http::Method::Post])),
     })
@@ -40,9 +41,9 @@ pub fn route(method: http::Method, path: &[u8]) -> Option<Result<Method, Reply>>
 
 /// The streaming method for which a request opens a WebSocket, if it does. Each message is then one request or
 /// one [`line()`].
-pub(crate) fn route_websocket(head: &Head, path: &[u8]) -> Option<Method> {
+pub(crate) fn route_websocket(head: &RequestHead, path: &[u8]) -> Option<RpcMethod> {
     let method = websocket::is_upgrade(head).then(|| route(http::Method::Post, path))??.ok()?;
-    Some(method).filter(|method| method.streams() != Streams::None)
+    Some(method).filter(|method| method.streams() != Streaming::None)
 }
 
 /// The bytes that the body of a request may have. A message of `limit` bytes fits, because base64
@@ -56,14 +57,18 @@ pub const fn body_limit(limit: usize) -> usize {
 ///
 /// # Errors
 /// The first request is malformed or too long. A later one only ends the list.
-pub fn requests(method: Method, mut body: Bytes, limit: usize) -> Result<Vec<Request>, Status> {
-    if method.streams() != Streams::Both {
-        return Request::from_json(method, &body).map(|request| Vec::from([request]));
+pub fn requests(
+    method: RpcMethod,
+    mut body: Bytes,
+    limit: usize,
+) -> Result<Vec<RpcRequest>, Status> {
+    if method.streams() != Streaming::Both {
+        return RpcRequest::from_json(method, &body).map(|request| Vec::from([request]));
     }
     let (mut splitter, mut requests) = (Splitter::new(body_limit(limit)), Vec::new());
     loop {
         let next = splitter.read(&mut body).and_then(|text| match text {
-            Some(text) => Request::from_json(method, &text).map(Some),
+            Some(text) => RpcRequest::from_json(method, &text).map(Some),
             None => splitter.finish().map(|()| None),
         });
         match next {
@@ -75,13 +80,13 @@ pub fn requests(method: Method, mut body: Bytes, limit: usize) -> Result<Vec<Req
 }
 
 /// The reply with the only answer to a request.
-pub fn reply(answer: &Answer) -> Reply {
-    reply::json(200, answer.to_json())
+pub fn reply(response: &RpcResponse) -> Reply {
+    reply::json(200, response.to_json())
 }
 
 /// The reply to a request that has failed.
 pub fn refusal(status: &Status) -> Reply {
-    let mut body = Writer::default();
+    let mut body = JsonWriter::default();
     body.object(|fields| {
         // Earlier gateways have the first, later ones the second.
         fields.string("error", status.message.as_bytes());
@@ -97,22 +102,22 @@ pub fn stream() -> Reply {
 }
 
 /// An answer in a stream.
-pub fn line(answer: &Answer) -> Bytes {
-    const BEFORE: &[u8] = b"{\"result\":";
-    const AFTER: &[u8] = b"}\n";
-    let json = answer.to_json();
-    let mut line = BytesMut::with_capacity(BEFORE.len() + json.len() + AFTER.len());
-    line.put(BEFORE);
+pub fn line(response: &RpcResponse) -> Bytes {
+    const PREFIX: &[u8] = b"{\"result\":";
+    const SUFFIX: &[u8] = b"}\n";
+    let json = response.to_json();
+    let mut line = BytesMut::with_capacity(PREFIX.len() + json.len() + SUFFIX.len());
+    line.put(PREFIX);
     line.put(json);
-    line.put(AFTER);
+    line.put(SUFFIX);
     line.freeze()
 }
 
 /// The last line of a stream that has failed. Before any other line, the reply can also have the
-/// [HTTP status](super::Code::http).
-pub fn last_line(status: &Status) -> Bytes {
+/// [HTTP status](super::GrpcCode::http).
+pub fn error_line(status: &Status) -> Bytes {
     let http = status.code.http();
-    let mut line = Writer::default();
+    let mut line = JsonWriter::default();
     line.object(|fields| {
         fields.value("error", |writer| {
             writer.object(|fields| {
@@ -126,7 +131,7 @@ pub fn last_line(status: &Status) -> Bytes {
     line.finish_line()
 }
 
-/// The name of an HTTP status that a [`Code`](super::Code) has.
+/// The name of an HTTP status that a [`GrpcCode`](super::GrpcCode) has.
 const fn status_name(status: u16) -> &'static str {
     match status {
         400 => "Bad Request",
@@ -146,38 +151,44 @@ const fn status_name(status: u16) -> &'static str {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::api::v3::{Code, Error};
-    use crate::messages::lease::LeaseKeepAliveResponse;
+    use crate::api::v3::{GrpcCode, RpcError};
+    use crate::proto::lease::LeaseKeepAliveResponse;
 
     #[test]
-    fn a_stream_is_lines() {
-        let answer = Answer::from(LeaseKeepAliveResponse { ttl: 5, ..Default::default() });
-        assert_eq!(line(&answer), "{\"result\":{\"TTL\":\"5\"}}\n");
+    fn stream_messages_are_json_lines() {
+        let response = RpcResponse::from(LeaseKeepAliveResponse { ttl: 5, ..Default::default() });
+        assert_eq!(line(&response), "{\"result\":{\"TTL\":\"5\"}}\n");
         let expected = "{\"error\":{\"grpc_code\":7,\"http_code\":403,\"message\":\"etcdserver: \
                         permission denied\",\"http_status\":\"Forbidden\"}}\n";
-        assert_eq!(last_line(&Error::PermissionDenied.into()), expected);
+        assert_eq!(error_line(&RpcError::PermissionDenied.into()), expected);
     }
 
     #[test]
-    fn a_malformed_request_is_refused_only_if_it_is_the_first() {
+    fn malformed_request_is_refused_only_if_it_is_the_first() {
         let read = |method, body: &'static str| requests(method, body.into(), 100);
         let count = |method, body| read(method, body).map(|requests| requests.len());
-        assert_eq!(count(Method::Watch, "{} {\"cancel_request\":{}}\n{}"), Ok(3));
-        assert_eq!(count(Method::Watch, "{} {\"cancel_request\":5} {}"), Ok(1));
-        assert_eq!(count(Method::Watch, "{} {"), Ok(1));
-        assert_eq!(count(Method::Watch, ""), Ok(0));
-        assert_eq!(count(Method::Observe, ""), Ok(1));
-        assert_eq!(read(Method::Watch, "{").map_err(|status| status.code), Err(Code::Unknown));
-        assert_eq!(read(Method::Watch, "5").map_err(|status| status.code), Err(Code::Unknown));
-        let wrong = read(Method::Observe, "[]").map_err(|status| status.code);
-        assert_eq!(wrong, Err(Code::InvalidArgument));
+        assert_eq!(count(RpcMethod::Watch, "{} {\"cancel_request\":{}}\n{}"), Ok(3));
+        assert_eq!(count(RpcMethod::Watch, "{} {\"cancel_request\":5} {}"), Ok(1));
+        assert_eq!(count(RpcMethod::Watch, "{} {"), Ok(1));
+        assert_eq!(count(RpcMethod::Watch, ""), Ok(0));
+        assert_eq!(count(RpcMethod::Observe, ""), Ok(1));
+        assert_eq!(
+            read(RpcMethod::Watch, "{").map_err(|status| status.code),
+            Err(GrpcCode::Unknown)
+        );
+        assert_eq!(
+            read(RpcMethod::Watch, "5").map_err(|status| status.code),
+            Err(GrpcCode::Unknown)
+        );
+        let wrong = read(RpcMethod::Observe, "[]").map_err(|status| status.code);
+        assert_eq!(wrong, Err(GrpcCode::InvalidArgument));
     }
 
     #[test]
-    fn only_the_paths_of_the_gateway_are_routed() {
+    fn only_gateway_paths_are_routed() {
         let route = |path: &str| route(http::Method::Post, path.as_bytes());
-        assert_eq!(route("/v3/watch"), Some(Ok(Method::Watch)));
-        assert_eq!(route("/v3beta/watch"), Some(Ok(Method::Watch)));
+        assert_eq!(route("/v3/watch"), Some(Ok(RpcMethod::Watch)));
+        assert_eq!(route("/v3beta/watch"), Some(Ok(RpcMethod::Watch)));
         assert_eq!(route("/v3alpha/watch"), None);
         assert_eq!(route("/v3"), None);
         assert!(matches!(route("/v3/"), Some(Err(Reply { status: 404, .. }))));

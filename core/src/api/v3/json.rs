@@ -16,7 +16,7 @@ mod value;
 
 use bytes::Bytes;
 
-use crate::base::json::{Fields, Writer};
+use crate::base::json::{JsonWriter, ObjectWriter};
 use read::Slot;
 pub use split::Splitter;
 
@@ -27,7 +27,7 @@ pub(super) trait Object {
     fn field(&mut self, name: &str) -> Option<Slot<'_>>;
 
     /// Writes the fields that are not zero.
-    fn write_fields(&self, fields: &mut Fields<'_>);
+    fn write_fields(&self, fields: &mut ObjectWriter<'_>);
 }
 
 /// Fields of a message of which only one can be set.
@@ -36,7 +36,7 @@ trait OneOf: Sized {
     fn field<'a>(chosen: &'a mut Option<Self>, name: &str) -> Option<Slot<'a>>;
 
     /// Writes the field that is set, even if it is zero.
-    fn write_field(&self, fields: &mut Fields<'_>);
+    fn write_field(&self, fields: &mut ObjectWriter<'_>);
 }
 
 /// Reads the message at the beginning of a text, and ignores what follows. An empty text is an
@@ -44,27 +44,27 @@ trait OneOf: Sized {
 pub(super) fn read<T: Object + Default>(text: &[u8]) -> serde_json::Result<T> {
     let mut message = T::default();
     if !text.trim_ascii().is_empty() {
-        read::whole(text, Slot::Object(&mut message))?;
+        read::read_into(text, Slot::Object(&mut message))?;
     }
     Ok(message)
 }
 
 /// Writes a message.
 pub(super) fn write(message: &impl Object) -> Bytes {
-    let mut writer = Writer::default();
+    let mut writer = JsonWriter::default();
     writer.object(|fields| message.write_fields(fields));
     writer.finish()
 }
 
 /// Whether `given` is the name of a field, as in protobuf or in camel case.
-fn is_named(name: &str, given: &str) -> bool {
+fn matches_field(name: &str, given: &str) -> bool {
     let mut rest = given.bytes();
     let mut capital = false;
     given == name
         || name.bytes().all(|byte| {
-            let wanted = if capital { byte.to_ascii_uppercase() } else { byte };
+            let expected = if capital { byte.to_ascii_uppercase() } else { byte };
             capital = byte == b'_';
-            capital || rest.next() == Some(wanted)
+            capital || rest.next() == Some(expected)
         }) && rest.next().is_none()
 }
 

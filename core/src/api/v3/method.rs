@@ -2,7 +2,8 @@
 
 use alloc::format;
 
-use super::status::{Code, Status};
+use super::status::{GrpcCode, Status};
+pub use crate::compat::api::v3::method::*;
 
 /// Passes the table of all methods to another macro.
 ///
@@ -169,7 +170,7 @@ pub(super) use for_each_method;
 
 /// Which messages of a method are streamed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Streams {
+pub enum Streaming {
     /// One request, one answer.
     None,
     /// One request, any number of answers.
@@ -186,11 +187,11 @@ macro_rules! methods {
     )*) => {
         /// A method of the API.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-        pub enum Method {
+        pub enum RpcMethod {
             $($(#[$doc])* $name,)*
         }
 
-        impl Method {
+        impl RpcMethod {
             /// All methods.
             pub const ALL: &[Self] = &[$(Self::$name),*];
 
@@ -200,19 +201,19 @@ macro_rules! methods {
             }
 
             /// Which of its messages are streamed.
-            pub const fn streams(self) -> Streams {
-                match self { $(Self::$name => Streams::$streams),* }
+            pub const fn streams(self) -> Streaming {
+                match self { $(Self::$name => Streaming::$streams),* }
             }
 
             /// The method with this path in gRPC.
             ///
             /// # Errors
             /// There is none. Clients probe for new methods, and expect
-            /// [`Code::Unimplemented`].
+            /// [`GrpcCode::Unimplemented`].
             pub fn of_grpc(path: &str) -> Result<Self, Status> {
                 Ok(match path {
                     $($grpc => Self::$name,)*
-                    _ => return Err(unknown(path)),
+                    _ => return Err(unknown_method(path)),
                 })
             }
 
@@ -228,10 +229,10 @@ macro_rules! methods {
 }
 for_each_method!(methods);
 
-impl Method {
+impl RpcMethod {
     /// The error for a method that this server does not have, as for an unknown one.
     pub fn unimplemented(self) -> Status {
-        unknown(self.path())
+        unknown_method(self.path())
     }
 
     /// Whether the answer waits for other clients, maybe for ever.
@@ -241,20 +242,20 @@ impl Method {
 }
 
 /// gRPC's words for a path without a method.
-fn unknown(path: &str) -> Status {
+fn unknown_method(path: &str) -> Status {
     let full = path.strip_prefix('/').unwrap_or(path);
     let text = match full.rsplit_once('/') {
         None => format!("malformed method name: {path:?}"),
         Some((service, method)) => {
             let known = |path: &str| path[1..].split('/').next() == Some(service);
-            if Method::ALL.iter().any(|method| known(method.path())) {
+            if RpcMethod::ALL.iter().any(|method| known(method.path())) {
                 format!("unknown method {method} for service {service}")
             } else {
                 format!("unknown service {service}")
             }
         }
     };
-    Status::new(Code::Unimplemented, text)
+    Status::new(GrpcCode::Unimplemented, text)
 }
 
 #[cfg(test)]
@@ -263,26 +264,26 @@ mod tests {
 
     #[test]
     fn methods_are_found_by_their_paths() {
-        for &method in Method::ALL {
-            assert_eq!(Method::of_grpc(method.path()), Ok(method));
+        for &method in RpcMethod::ALL {
+            assert_eq!(RpcMethod::of_grpc(method.path()), Ok(method));
         }
-        assert_eq!(Method::of_gateway(b"kv/range"), Some(Method::Range));
-        assert_eq!(Method::of_gateway(b"kv/lease/revoke"), Some(Method::LeaseRevoke));
+        assert_eq!(RpcMethod::of_gateway(b"kv/range"), Some(RpcMethod::Range));
+        assert_eq!(RpcMethod::of_gateway(b"kv/lease/revoke"), Some(RpcMethod::LeaseRevoke));
         for path in [&b""[..], b"kv", b"kv/range/", b"KV/range", b"kv/lease/grant"] {
-            assert_eq!(Method::of_gateway(path), None);
+            assert_eq!(RpcMethod::of_gateway(path), None);
         }
     }
 
     #[test]
-    fn an_unknown_method_is_unimplemented() {
+    fn unknown_method_is_unimplemented() {
         for (path, text) in [
             ("/etcdserverpb.KV/Merge", "unknown method Merge for service etcdserverpb.KV"),
             ("/etcdserverpb.K/Range", "unknown service etcdserverpb.K"),
             ("/", "malformed method name: \"/\""),
             ("", "malformed method name: \"\""),
         ] {
-            let status = Status::new(Code::Unimplemented, text);
-            assert_eq!(Method::of_grpc(path), Err(status));
+            let status = Status::new(GrpcCode::Unimplemented, text);
+            assert_eq!(RpcMethod::of_grpc(path), Err(status));
         }
     }
 }

@@ -1,75 +1,75 @@
 //! How clients learn why the node has refused or failed to do something.
 
-use super::error::Error;
-use super::status::{Code, Status};
-use crate::interface::response::failure_text;
-use crate::interface::v3::Refused;
-use crate::interface::{Failure, MembersFailure};
-use crate::keyspace;
-use crate::users;
+use super::error::RpcError;
+use super::status::{GrpcCode, Status};
+use crate::interface::response::failure_message;
+use crate::interface::v3::NodeError;
+use crate::interface::{MembersFailure, RequestFailure};
+use crate::state::v3::auth;
+use crate::state::v3::keyspace;
 
-impl From<keyspace::Error> for Error {
-    fn from(error: keyspace::Error) -> Self {
+impl From<keyspace::KeyspaceError> for RpcError {
+    fn from(error: keyspace::KeyspaceError) -> Self {
         match error {
-            keyspace::Error::Compacted => Self::Compacted,
-            keyspace::Error::FutureRevision => Self::FutureRevision,
-            keyspace::Error::KeyNotFound => Self::KeyNotFound,
-            keyspace::Error::LeaseNotFound => Self::LeaseNotFound,
-            keyspace::Error::LeaseExists => Self::LeaseExists,
-            keyspace::Error::LeaseTtlTooLarge => Self::LeaseTtlTooLarge,
+            keyspace::KeyspaceError::Compacted => Self::Compacted,
+            keyspace::KeyspaceError::FutureRevision => Self::FutureRevision,
+            keyspace::KeyspaceError::KeyNotFound => Self::KeyNotFound,
+            keyspace::KeyspaceError::LeaseNotFound => Self::LeaseNotFound,
+            keyspace::KeyspaceError::LeaseExists => Self::LeaseExists,
+            keyspace::KeyspaceError::LeaseTtlTooLarge => Self::LeaseTtlTooLarge,
         }
     }
 }
 
-impl From<users::Error> for Error {
-    fn from(error: users::Error) -> Self {
+impl From<auth::AuthError> for RpcError {
+    fn from(error: auth::AuthError) -> Self {
         match error {
-            users::Error::EmptyUserName => Self::EmptyUserName,
-            users::Error::EmptyRoleName => Self::EmptyRoleName,
-            users::Error::AuthenticationFailed => Self::AuthenticationFailed,
-            users::Error::InvalidAuthManagement => Self::InvalidAuthManagement,
-            users::Error::OldAuthRevision => Self::OldAuthRevision,
-            users::Error::PermissionNotGiven => Self::PermissionNotGiven,
-            users::Error::PermissionDenied => Self::PermissionDenied,
-            users::Error::DeniedByV2 => Self::DeniedByV2,
-            users::Error::NeedsV2Root => Self::NeedsV2Root,
-            users::Error::NoRootUser => Self::NoRootUser,
-            users::Error::RootWithoutRole => Self::RootWithoutRole,
-            users::Error::UserExists => Self::UserExists,
-            users::Error::UserNotFound => Self::UserNotFound,
-            users::Error::RoleExists => Self::RoleExists,
-            users::Error::RoleNotFound => Self::RoleNotFound,
-            users::Error::RoleNotGranted => Self::RoleNotGranted,
-            users::Error::PermissionNotGranted => Self::PermissionNotGranted,
-            users::Error::AuthNotEnabled => Self::AuthNotEnabled,
-            users::Error::InvalidAuthToken => Self::InvalidAuthToken,
+            auth::AuthError::EmptyUserName => Self::EmptyUserName,
+            auth::AuthError::EmptyRoleName => Self::EmptyRoleName,
+            auth::AuthError::AuthenticationFailed => Self::AuthenticationFailed,
+            auth::AuthError::InvalidAuthManagement => Self::InvalidAuthManagement,
+            auth::AuthError::OldAuthRevision => Self::OldAuthRevision,
+            auth::AuthError::PermissionNotGiven => Self::PermissionNotGiven,
+            auth::AuthError::PermissionDenied => Self::PermissionDenied,
+            auth::AuthError::DeniedByV2 => Self::DeniedByV2,
+            auth::AuthError::NeedsV2Root => Self::NeedsV2Root,
+            auth::AuthError::NoRootUser => Self::NoRootUser,
+            auth::AuthError::RootWithoutRole => Self::RootWithoutRole,
+            auth::AuthError::UserExists => Self::UserExists,
+            auth::AuthError::UserNotFound => Self::UserNotFound,
+            auth::AuthError::RoleExists => Self::RoleExists,
+            auth::AuthError::RoleNotFound => Self::RoleNotFound,
+            auth::AuthError::RoleNotGranted => Self::RoleNotGranted,
+            auth::AuthError::PermissionNotGranted => Self::PermissionNotGranted,
+            auth::AuthError::AuthNotEnabled => Self::AuthNotEnabled,
+            auth::AuthError::InvalidAuthToken => Self::InvalidAuthToken,
         }
     }
 }
 
-impl From<users::Error> for Status {
-    fn from(error: users::Error) -> Self {
-        Error::from(error).into()
+impl From<auth::AuthError> for Status {
+    fn from(error: auth::AuthError) -> Self {
+        RpcError::from(error).into()
     }
 }
 
-impl From<keyspace::Error> for Status {
-    fn from(error: keyspace::Error) -> Self {
-        Error::from(error).into()
+impl From<keyspace::KeyspaceError> for Status {
+    fn from(error: keyspace::KeyspaceError) -> Self {
+        RpcError::from(error).into()
     }
 }
 
-impl From<Refused> for Status {
-    fn from(refused: Refused) -> Self {
+impl From<NodeError> for Status {
+    fn from(refused: NodeError) -> Self {
         match refused {
-            Refused::Keys(error) => error.into(),
-            Refused::Users(error) => error.into(),
-            Refused::NoSpace => Error::NoSpace.into(),
-            Refused::Corrupt => Error::Corrupt.into(),
-            Refused::NoLeader => Error::NoLeader.into(),
-            Refused::NotLeader => Error::NotLeader.into(),
-            Refused::BadTransferee => Error::BadTransferee.into(),
-            Refused::NotCapable => Error::NotCapable.into(),
+            NodeError::Keys(error) => error.into(),
+            NodeError::Users(error) => error.into(),
+            NodeError::NoSpace => RpcError::NoSpace.into(),
+            NodeError::Corrupt => RpcError::Corrupt.into(),
+            NodeError::NoLeader => RpcError::NoLeader.into(),
+            NodeError::NotLeader => RpcError::NotLeader.into(),
+            NodeError::BadTransferee => RpcError::BadTransferee.into(),
+            NodeError::NotCapable => RpcError::NotCapable.into(),
         }
     }
 }
@@ -77,31 +77,31 @@ impl From<Refused> for Status {
 impl From<MembersFailure> for Status {
     fn from(failure: MembersFailure) -> Self {
         let error = match failure {
-            MembersFailure::IdExists => Error::MemberExists,
-            MembersFailure::UrlExists => Error::PeerUrlsExist,
-            MembersFailure::NotFound | MembersFailure::Removed => Error::MemberNotFound,
-            MembersFailure::NotEnoughStarted => Error::NotEnoughStarted,
-            MembersFailure::TooManyLearners => Error::TooManyLearners,
+            MembersFailure::IdExists => RpcError::MemberExists,
+            MembersFailure::UrlExists => RpcError::PeerUrlsExist,
+            MembersFailure::NotFound | MembersFailure::Removed => RpcError::MemberNotFound,
+            MembersFailure::NotEnoughStarted => RpcError::NotEnoughStarted,
+            MembersFailure::TooManyLearners => RpcError::TooManyLearners,
         };
         error.into()
     }
 }
 
-impl From<Failure> for Status {
-    /// Clients send a request again if the code is [`Code::Unavailable`], except writes.
-    fn from(failure: Failure) -> Self {
+impl From<RequestFailure> for Status {
+    /// Clients send a request again if the code is [`GrpcCode::Unavailable`], except writes.
+    fn from(failure: RequestFailure) -> Self {
         let error = match failure {
-            Failure::TimedOut => Error::TimedOut,
-            Failure::TimedOutLeaderFailure => Error::TimedOutLeaderFailed,
-            Failure::TimedOutConnectionLost => Error::TimedOutConnectionLost,
-            Failure::TooManyRequests => Error::TooManyRequests,
-            Failure::StoreFull => Error::NoSpace,
-            Failure::Stopping => Error::Stopped,
-            Failure::NoSpace | Failure::NoFiles => {
-                return Self::new(Code::ResourceExhausted, failure_text(&failure));
+            RequestFailure::TimedOut => RpcError::TimedOut,
+            RequestFailure::TimedOutLeaderFailure => RpcError::TimedOutLeaderFailed,
+            RequestFailure::TimedOutConnectionLost => RpcError::TimedOutConnectionLost,
+            RequestFailure::TooManyRequests => RpcError::TooManyRequests,
+            RequestFailure::StoreFull => RpcError::NoSpace,
+            RequestFailure::Stopping => RpcError::Stopped,
+            RequestFailure::NoSpace | RequestFailure::NoFiles => {
+                return Self::new(GrpcCode::ResourceExhausted, failure_message(&failure));
             }
-            Failure::UnknownMethod => {
-                return Self::new(Code::Unimplemented, failure_text(&failure));
+            RequestFailure::UnknownMethod => {
+                return Self::new(GrpcCode::Unimplemented, failure_message(&failure));
             }
         };
         error.into()
@@ -115,54 +115,58 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_keyspace_has_the_same_words() {
+    fn keyspace_errors_have_matching_messages() {
         for error in [
-            keyspace::Error::Compacted,
-            keyspace::Error::FutureRevision,
-            keyspace::Error::KeyNotFound,
-            keyspace::Error::LeaseNotFound,
-            keyspace::Error::LeaseExists,
-            keyspace::Error::LeaseTtlTooLarge,
+            keyspace::KeyspaceError::Compacted,
+            keyspace::KeyspaceError::FutureRevision,
+            keyspace::KeyspaceError::KeyNotFound,
+            keyspace::KeyspaceError::LeaseNotFound,
+            keyspace::KeyspaceError::LeaseExists,
+            keyspace::KeyspaceError::LeaseTtlTooLarge,
         ] {
-            let words = Status::from(error).message;
-            assert_eq!(words.strip_prefix("etcdserver: "), Some(&*error.to_string()));
+            let message = Status::from(error).message;
+            assert_eq!(message.strip_prefix("etcdserver: "), Some(&*error.to_string()));
         }
     }
 
     #[test]
-    fn the_rules_for_users_have_the_same_words() {
+    fn auth_errors_have_matching_messages() {
         for error in [
-            users::Error::EmptyUserName,
-            users::Error::EmptyRoleName,
-            users::Error::AuthenticationFailed,
-            users::Error::InvalidAuthManagement,
-            users::Error::OldAuthRevision,
-            users::Error::PermissionNotGiven,
-            users::Error::PermissionDenied,
-            users::Error::DeniedByV2,
-            users::Error::NeedsV2Root,
-            users::Error::NoRootUser,
-            users::Error::RootWithoutRole,
-            users::Error::UserExists,
-            users::Error::UserNotFound,
-            users::Error::RoleExists,
-            users::Error::RoleNotFound,
-            users::Error::RoleNotGranted,
-            users::Error::PermissionNotGranted,
-            users::Error::AuthNotEnabled,
-            users::Error::InvalidAuthToken,
+            auth::AuthError::EmptyUserName,
+            auth::AuthError::EmptyRoleName,
+            auth::AuthError::AuthenticationFailed,
+            auth::AuthError::InvalidAuthManagement,
+            auth::AuthError::OldAuthRevision,
+            auth::AuthError::PermissionNotGiven,
+            auth::AuthError::PermissionDenied,
+            auth::AuthError::DeniedByV2,
+            auth::AuthError::NeedsV2Root,
+            auth::AuthError::NoRootUser,
+            auth::AuthError::RootWithoutRole,
+            auth::AuthError::UserExists,
+            auth::AuthError::UserNotFound,
+            auth::AuthError::RoleExists,
+            auth::AuthError::RoleNotFound,
+            auth::AuthError::RoleNotGranted,
+            auth::AuthError::PermissionNotGranted,
+            auth::AuthError::AuthNotEnabled,
+            auth::AuthError::InvalidAuthToken,
         ] {
-            let words = Status::from(error).message;
-            assert_eq!(words.strip_prefix("etcdserver: "), Some(&*error.to_string()));
+            let message = Status::from(error).message;
+            assert_eq!(message.strip_prefix("etcdserver: "), Some(&*error.to_string()));
         }
     }
 
     /// Clients send it again, to another member.
     #[test]
-    fn failures_that_may_pass_are_unavailable() {
-        for failure in [Failure::TimedOut, Failure::TimedOutLeaderFailure, Failure::Stopping] {
-            let words = failure_text(&failure);
-            assert_eq!(Status::from(failure), Status::new(Code::Unavailable, words));
+    fn transient_failures_map_to_unavailable() {
+        for failure in [
+            RequestFailure::TimedOut,
+            RequestFailure::TimedOutLeaderFailure,
+            RequestFailure::Stopping,
+        ] {
+            let message = failure_message(&failure);
+            assert_eq!(Status::from(failure), Status::new(GrpcCode::Unavailable, message));
         }
     }
 }

@@ -7,33 +7,34 @@ use bytes::Bytes;
 use prost::Message as _;
 
 use super::json;
-use super::method::{Method, Streams, for_each_method};
-use super::status::{Code, Status};
-use crate::messages::auth::{
+use super::method::{RpcMethod, Streaming, for_each_method};
+use super::status::{GrpcCode, Status};
+pub use crate::compat::api::v3::request::*;
+use crate::proto::auth::{
     AuthenticateRequest, EmptyRequest, RoleAddRequest, RoleGrantPermissionRequest, RoleRequest,
     RoleRevokePermissionRequest, UserAddRequest, UserChangePasswordRequest, UserGrantRoleRequest,
     UserRequest, UserRevokeRoleRequest,
 };
-use crate::messages::cluster::{
+use crate::proto::cluster::{
     MemberAddRequest, MemberListRequest, MemberPromoteRequest, MemberRemoveRequest,
     MemberUpdateRequest,
 };
-use crate::messages::health::HealthCheckRequest;
-use crate::messages::kv::{
+use crate::proto::health::HealthCheckRequest;
+use crate::proto::kv::{
     CompactionRequest, DeleteRangeRequest, PutRequest, RangeRequest, TxnRequest,
 };
-use crate::messages::lease::{
+use crate::proto::lease::{
     LeaseGrantRequest, LeaseKeepAliveRequest, LeaseLeasesRequest, LeaseRevokeRequest,
     LeaseTimeToLiveRequest,
 };
-use crate::messages::lock::{
+use crate::proto::lock::{
     CampaignRequest, LeaderRequest, LockRequest, ProclaimRequest, ResignRequest, UnlockRequest,
 };
-use crate::messages::maintenance::{
+use crate::proto::maintenance::{
     AlarmRequest, DefragmentRequest, DowngradeRequest, HashKvRequest, HashRequest,
     MoveLeaderRequest, SnapshotRequest, StatusRequest,
 };
-use crate::messages::watch::WatchRequest;
+use crate::proto::watch::WatchRequest;
 
 macro_rules! requests {
     ($(
@@ -43,24 +44,24 @@ macro_rules! requests {
     )*) => {
         /// A message from a client, by the method that it is for.
         #[derive(Clone, Debug, PartialEq, Eq)]
-        pub enum Request {
+        pub enum RpcRequest {
             $($(#[$doc])* $name($request),)*
         }
 
-        impl Request {
+        impl RpcRequest {
             /// The method.
-            pub const fn method(&self) -> Method {
-                match self { $(Self::$name(_) => Method::$name),* }
+            pub const fn method(&self) -> RpcMethod {
+                match self { $(Self::$name(_) => RpcMethod::$name),* }
             }
 
             /// Reads a message in protobuf. Keys and values share its memory.
             ///
             /// # Errors
             /// It is malformed.
-            pub fn decode(method: Method, message: Bytes) -> Result<Self, Status> {
-                let message = super::binary_password::as_text(method, message);
+            pub fn decode(method: RpcMethod, message: Bytes) -> Result<Self, Status> {
+                let message = super::binary_password::password_to_text(method, message);
                 match method {
-                    $(Method::$name => $request::decode(message).map(Self::$name)),*
+                    $(RpcMethod::$name => $request::decode(message).map(Self::$name)),*
                 }
                 .map_err(|error| malformed(&error))
             }
@@ -79,15 +80,15 @@ macro_rules! requests {
             ///
             /// # Errors
             /// It is malformed.
-            pub fn from_json(method: Method, text: &[u8]) -> Result<Self, Status> {
+            pub fn from_json(method: RpcMethod, text: &[u8]) -> Result<Self, Status> {
                 match method {
-                    $(Method::$name => json::read(text).map(Self::$name)),*
+                    $(RpcMethod::$name => json::read(text).map(Self::$name)),*
                 }
                 .map_err(|error| {
                     // The codes are etcd's.
                     let code = match method.streams() {
-                        Streams::Both => Code::Unknown,
-                        Streams::None | Streams::Answers => Code::InvalidArgument,
+                        Streaming::Both => GrpcCode::Unknown,
+                        Streaming::None | Streaming::Answers => GrpcCode::InvalidArgument,
                     };
                     Status::new(code, format!("{error}"))
                 })
@@ -104,5 +105,5 @@ for_each_method!(requests);
 
 /// gRPC's words for a message that is not protobuf.
 pub(super) fn malformed(error: &prost::DecodeError) -> Status {
-    Status::new(Code::Internal, format!("grpc: error unmarshalling request: {error}"))
+    Status::new(GrpcCode::Internal, format!("grpc: error unmarshalling request: {error}"))
 }

@@ -1,18 +1,19 @@
 //! What flags say about the v3 API.
 
-use super::check::Limits;
+use super::check::RequestLimits;
 use crate::base::time::Duration;
-use crate::config::{Config, V3};
-use crate::users::signed::Terms;
+pub use crate::compat::api::v3::settings::*;
+use crate::config::{Config, V3Config};
+use crate::state::v3::auth::jwt::JwtOptions;
 
 /// How long an election takes at least if no flag says so.
-const ELECTION: Duration = Duration::from_secs(1);
+const DEFAULT_ELECTION_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The settings of the v3 API.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Settings {
+pub struct V3Settings {
     /// What requests may contain.
-    pub limits: Limits,
+    pub limits: RequestLimits,
     /// The shortest time to live of a lease, in seconds. It must outlast an election.
     pub least_ttl: i64,
     /// How long a stream goes on without a leader, if its client wants one.
@@ -24,23 +25,23 @@ pub struct Settings {
     /// The cost of the hashes of new passwords.
     pub password_cost: u32,
     /// How this member makes signed tokens, if the driver has keys for them.
-    pub signed_tokens: Option<Terms>,
+    pub signed_tokens: Option<JwtOptions>,
     /// `-quota-backend-bytes`: how many bytes the store may take; `None` for no limit.
     pub quota: Option<u64>,
 }
 
-impl Settings {
+impl V3Settings {
     /// The settings that go with a configuration.
     pub fn of(config: &Config) -> Self {
         let quota = config.storage.quota;
         Self { quota, ..Self::new(config.election_timeout, &config.v3) }
     }
 
-    fn new(timeout: Duration, flags: &V3) -> Self {
-        let least = timeout.saturating_mul(3) / 2;
-        let rounded = least.as_secs() + u64::from(least.subsec_nanos() > 0);
+    fn new(timeout: Duration, flags: &V3Config) -> Self {
+        let min_ttl = timeout.saturating_mul(3) / 2;
+        let rounded = min_ttl.as_secs() + u64::from(min_ttl.subsec_nanos() > 0);
         Self {
-            limits: Limits {
+            limits: RequestLimits {
                 request_bytes: flags.request_bytes,
                 txn_operations: flags.txn_operations,
             },
@@ -55,16 +56,16 @@ impl Settings {
     }
 
     /// When progress is due next. The times are spread, so that not all streams are due at once.
-    pub fn next_progress(&self, chance: u64) -> Duration {
+    pub fn next_progress(&self, random: u64) -> Duration {
         let tenth = self.progress_interval / 10;
-        let share = u32::try_from(chance % 1024).unwrap_or(0);
-        self.progress_interval.saturating_add(tenth.saturating_mul(share) / 1024)
+        let jitter = u32::try_from(random % 1024).unwrap_or(0);
+        self.progress_interval.saturating_add(tenth.saturating_mul(jitter) / 1024)
     }
 }
 
-impl Default for Settings {
+impl Default for V3Settings {
     fn default() -> Self {
-        Self::new(ELECTION, &V3::default())
+        Self::new(DEFAULT_ELECTION_TIMEOUT, &V3Config::default())
     }
 }
 
@@ -73,18 +74,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_shortest_lease_outlasts_an_election() {
-        for (election, least) in [(1000, 2), (100, 1), (2000, 3), (2001, 4)] {
-            let settings = Settings::new(Duration::from_millis(election), &V3::default());
-            assert_eq!(settings.least_ttl, least, "{election} ms");
+    fn minimum_lease_ttl_outlasts_an_election() {
+        for (election, min_ttl) in [(1000, 2), (100, 1), (2000, 3), (2001, 4)] {
+            let settings = V3Settings::new(Duration::from_millis(election), &V3Config::default());
+            assert_eq!(settings.least_ttl, min_ttl, "{election} ms");
         }
     }
 
     #[test]
     fn progress_is_due_within_a_tenth_of_the_interval() {
-        let settings = Settings::default();
-        for chance in [0, 1, 1023, 1024, u64::MAX] {
-            let due = settings.next_progress(chance).as_secs();
+        let settings = V3Settings::default();
+        for random in [0, 1, 1023, 1024, u64::MAX] {
+            let due = settings.next_progress(random).as_secs();
             assert!((600..660).contains(&due), "{due}");
         }
     }

@@ -3,49 +3,50 @@
 use bytes::BytesMut;
 use sha2::{Digest as _, Sha256};
 
-use super::answer::Answer;
-use crate::database::{File, Pieces};
-use crate::messages::maintenance::SnapshotResponse;
+use super::response::RpcResponse;
+pub use crate::compat::api::v3::snapshot::*;
+use crate::proto::maintenance::SnapshotResponse;
+use crate::storage::etcd_db::{DatabaseChunks, DatabaseFile};
 
 /// Bytes of the database in each answer.
-const BLOB: usize = 32 * 1024;
+const BLOB_BYTES: usize = 32 * 1024;
 
 /// The database in blobs, and then its SHA-256, which `etcdctl` appends to the file.
-pub struct Snapshot {
-    pieces: Pieces,
+pub struct SnapshotStream {
+    chunks: DatabaseChunks,
     /// Pieces that were not sent yet.
-    waiting: BytesMut,
+    buffer: BytesMut,
     /// Bytes that were not sent yet.
-    left: u64,
+    remaining: u64,
     digest: Option<Sha256>,
 }
 
-impl Snapshot {
+impl SnapshotStream {
     /// The answers that send this database.
-    pub fn new(file: File) -> Self {
-        let (left, digest) = (file.size(), Some(Sha256::new()));
-        Self { pieces: file.write(), waiting: BytesMut::new(), left, digest }
+    pub fn new(file: DatabaseFile) -> Self {
+        let (remaining, digest) = (file.size(), Some(Sha256::new()));
+        Self { chunks: file.write(), buffer: BytesMut::new(), remaining, digest }
     }
 }
 
-impl Iterator for Snapshot {
-    type Item = Answer;
+impl Iterator for SnapshotStream {
+    type Item = RpcResponse;
 
-    fn next(&mut self) -> Option<Answer> {
-        while self.waiting.len() < BLOB
-            && let Some(piece) = self.pieces.next()
+    fn next(&mut self) -> Option<RpcResponse> {
+        while self.buffer.len() < BLOB_BYTES
+            && let Some(chunk) = self.chunks.next()
         {
-            self.waiting.extend_from_slice(&piece);
+            self.buffer.extend_from_slice(&chunk);
         }
-        let blob = self.waiting.split_to(BLOB.min(self.waiting.len())).freeze();
+        let blob = self.buffer.split_to(BLOB_BYTES.min(self.buffer.len())).freeze();
         let blob = if blob.is_empty() {
             self.digest.take()?.finalize().to_vec().into()
         } else {
-            self.left = self.left.saturating_sub(blob.len() as u64);
+            self.remaining = self.remaining.saturating_sub(blob.len() as u64);
             self.digest.as_mut()?.update(&blob);
             blob
         };
-        let remaining_bytes = self.left;
+        let remaining_bytes = self.remaining;
         Some(SnapshotResponse { remaining_bytes, blob, ..SnapshotResponse::default() }.into())
     }
 }
@@ -58,15 +59,15 @@ mod tests {
     use crate::api::v2::fixture;
 
     #[test]
-    fn the_checksum_follows_the_database() {
+    fn checksum_follows_the_database() {
         let file = fixture::view().database().lay_out();
         let size = file.size();
         let database = file.clone().write().collect::<Vec<_>>().concat();
         let mut sent = Vec::new();
-        for answer in Snapshot::new(file) {
-            let Answer::Snapshot(part) = answer else { panic!("{answer:?}") };
-            sent.extend_from_slice(&part.blob);
-            assert_eq!(part.remaining_bytes, size.saturating_sub(sent.len() as u64));
+        for response in SnapshotStream::new(file) {
+            let RpcResponse::Snapshot(message) = response else { panic!("{response:?}") };
+            sent.extend_from_slice(&message.blob);
+            assert_eq!(message.remaining_bytes, size.saturating_sub(sent.len() as u64));
         }
         assert_eq!(sent, [&database[..], &Sha256::digest(&database)].concat());
     }

@@ -8,8 +8,9 @@ use alloc::vec::Vec;
 
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 
-use super::error::Error;
-use super::method::Method;
+use super::error::RpcError;
+use super::method::RpcMethod;
+pub use crate::compat::api::v3::status::*;
 
 /// What gRPC escapes in a message, besides all that is not ASCII.
 const ESCAPED: &AsciiSet = &CONTROLS.add(b'%');
@@ -17,7 +18,7 @@ const ESCAPED: &AsciiSet = &CONTROLS.add(b'%');
 /// The codes of gRPC that this API uses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 #[repr(u8)]
-pub enum Code {
+pub enum GrpcCode {
     /// The client has given up, or a watch was ended.
     Canceled = 1,
     /// Any other error.
@@ -48,9 +49,9 @@ pub enum Code {
     Unauthenticated = 16,
 }
 
-impl Code {
+impl GrpcCode {
     /// Its name in Go, and the status that the gateway sends for it.
-    const fn row(self) -> (&'static str, u16) {
+    const fn info(self) -> (&'static str, u16) {
         match self {
             Self::Canceled => ("Canceled", 408),
             Self::Unknown => ("Unknown", 500),
@@ -71,12 +72,12 @@ impl Code {
 
     /// Its name in Go.
     pub const fn name(self) -> &'static str {
-        self.row().0
+        self.info().0
     }
 
     /// The status that the gateway sends.
     pub const fn http(self) -> u16 {
-        self.row().1
+        self.info().1
     }
 }
 
@@ -85,34 +86,34 @@ impl Code {
 #[error("{message}")]
 pub struct Status {
     /// The code.
-    pub code: Code,
+    pub code: GrpcCode,
     /// The text.
     pub message: Cow<'static, str>,
 }
 
 impl Status {
     /// The election has no leader.
-    pub const NO_ELECTED_LEADER: Self = Self::fixed("election: no leader");
+    pub const NO_ELECTED_LEADER: Self = Self::from_static("election: no leader");
     /// The client does not lead the election any more.
-    pub const NOT_ELECTED: Self = Self::fixed("election: not leader");
+    pub const NOT_ELECTED: Self = Self::from_static("election: not leader");
     /// The key of a lock is gone.
-    pub const LOST_LOCK: Self = Self::fixed("mutex: session is expired");
+    pub const LOST_LOCK: Self = Self::from_static("mutex: session is expired");
     /// The request lacks the key that proves leadership.
-    pub const NO_LEADER_KEY: Self = Self::fixed("\"leader\" field must be provided");
+    pub const NO_LEADER_KEY: Self = Self::from_static("\"leader\" field must be provided");
 
-    const fn fixed(message: &'static str) -> Self {
-        Self { code: Code::Unknown, message: Cow::Borrowed(message) }
+    const fn from_static(message: &'static str) -> Self {
+        Self { code: GrpcCode::Unknown, message: Cow::Borrowed(message) }
     }
 
     /// A failure with a text of its own.
-    pub fn new(code: Code, message: impl Into<Cow<'static, str>>) -> Self {
+    pub fn new(code: GrpcCode, message: impl Into<Cow<'static, str>>) -> Self {
         Self { code, message: message.into() }
     }
 
     /// A message has `len` bytes, of which `limit` are allowed.
     pub fn message_too_large(len: usize, limit: usize) -> Self {
         let text = format!("grpc: received message larger than max ({len} vs. {limit})");
-        Self::new(Code::ResourceExhausted, text)
+        Self::new(GrpcCode::ResourceExhausted, text)
     }
 
     /// The failure as etcd 3.4 sends it once it has tried to serve this method.
@@ -121,30 +122,30 @@ impl Status {
     /// prefix. Only in maintenance is an invalid token translated nevertheless, because clients
     /// then log in again.
     #[must_use]
-    pub fn sent_by(self, method: Method) -> Self {
+    pub fn sent_by(self, method: RpcMethod) -> Self {
         const UNTRANSLATED: [&str; 2] =
-            [Error::NotEnoughStarted.text(), Error::TooManyRequests.text()];
-        const OWN: [&str; 2] = [Error::DeniedByV2.text(), Error::NeedsV2Root.text()];
+            [RpcError::NotEnoughStarted.text(), RpcError::TooManyRequests.text()];
+        const QUORATE_ONLY: [&str; 2] = [RpcError::DeniedByV2.text(), RpcError::NeedsV2Root.text()];
         match method {
             // etcd has no such errors, so no client relies on another code.
-            _ if OWN.contains(&&*self.message) => self,
-            Method::Lock
-            | Method::Unlock
-            | Method::Campaign
-            | Method::Proclaim
-            | Method::Leader
-            | Method::Observe
-            | Method::Resign => Self { code: Code::Unknown, ..self },
-            Method::Defragment | Method::Hash | Method::HashKv | Method::Snapshot => {
-                if self.message == Error::EmptyUserName.text() {
-                    Self::fixed("auth: user name is empty")
-                } else if self.message == Error::PermissionDenied.text() {
-                    Self::fixed("auth: permission denied")
+            _ if QUORATE_ONLY.contains(&&*self.message) => self,
+            RpcMethod::Lock
+            | RpcMethod::Unlock
+            | RpcMethod::Campaign
+            | RpcMethod::Proclaim
+            | RpcMethod::Leader
+            | RpcMethod::Observe
+            | RpcMethod::Resign => Self { code: GrpcCode::Unknown, ..self },
+            RpcMethod::Defragment | RpcMethod::Hash | RpcMethod::HashKv | RpcMethod::Snapshot => {
+                if self.message == RpcError::EmptyUserName.text() {
+                    Self::from_static("auth: user name is empty")
+                } else if self.message == RpcError::PermissionDenied.text() {
+                    Self::from_static("auth: permission denied")
                 } else {
                     self
                 }
             }
-            _ if UNTRANSLATED.contains(&&*self.message) => Self { code: Code::Unknown, ..self },
+            _ if UNTRANSLATED.contains(&&*self.message) => Self { code: GrpcCode::Unknown, ..self },
             _ => self,
         }
     }
@@ -155,8 +156,8 @@ impl Status {
     }
 }
 
-impl From<Error> for Status {
-    fn from(error: Error) -> Self {
+impl From<RpcError> for Status {
+    fn from(error: RpcError) -> Self {
         Self::new(error.code(), error.text())
     }
 }
@@ -177,34 +178,40 @@ mod tests {
     use super::*;
 
     #[test]
-    fn trailers_are_those_of_grpc() {
+    fn trailers_follow_the_grpc_format() {
         assert_eq!(trailers(&Ok(())), [("grpc-status", "0".to_string())]);
-        let status = Status::new(Code::Unauthenticated, "100 %: naïve\n~");
+        let status = Status::new(GrpcCode::Unauthenticated, "100 %: naïve\n~");
         let message = "100 %25: na%C3%AFve%0A~".to_string();
         let expected = [("grpc-status", "16".to_string()), ("grpc-message", message)];
         assert_eq!(trailers(&Err(status)), expected);
     }
 
     #[test]
-    fn errors_that_etcd_does_not_translate() {
-        let sent = |error: Error, method| {
+    fn untranslated_errors_get_code_unknown_as_in_etcd() {
+        let sent = |error: RpcError, method| {
             let status = Status::from(error).sent_by(method);
             (status.code, status.message)
         };
-        let denied = Error::PermissionDenied;
-        let as_it_is = (Code::PermissionDenied, denied.text().into());
-        assert_eq!(sent(denied, Method::Put), as_it_is);
-        assert_eq!(sent(denied, Method::Lock), (Code::Unknown, denied.text().into()));
-        assert_eq!(sent(denied, Method::Hash), (Code::Unknown, "auth: permission denied".into()));
-        let own = Error::DeniedByV2;
-        assert_eq!(sent(own, Method::Lock), (Code::PermissionDenied, own.text().into()));
-        assert_eq!(sent(Error::TooManyRequests, Method::Put).0, Code::Unknown);
-        assert_eq!(sent(Error::InvalidAuthToken, Method::Hash).0, Code::Unauthenticated);
+        let denied = RpcError::PermissionDenied;
+        let unchanged = (GrpcCode::PermissionDenied, denied.text().into());
+        assert_eq!(sent(denied, RpcMethod::Put), unchanged);
+        assert_eq!(sent(denied, RpcMethod::Lock), (GrpcCode::Unknown, denied.text().into()));
+        assert_eq!(
+            sent(denied, RpcMethod::Hash),
+            (GrpcCode::Unknown, "auth: permission denied".into())
+        );
+        let quorate_only = RpcError::DeniedByV2;
+        assert_eq!(
+            sent(quorate_only, RpcMethod::Lock),
+            (GrpcCode::PermissionDenied, quorate_only.text().into())
+        );
+        assert_eq!(sent(RpcError::TooManyRequests, RpcMethod::Put).0, GrpcCode::Unknown);
+        assert_eq!(sent(RpcError::InvalidAuthToken, RpcMethod::Hash).0, GrpcCode::Unauthenticated);
     }
 
     #[test]
-    fn the_reason_of_a_refused_watch() {
+    fn watch_cancel_reason_has_go_format() {
         let text = "rpc error: code = PermissionDenied desc = etcdserver: permission denied";
-        assert_eq!(Status::from(Error::PermissionDenied).in_go(), text);
+        assert_eq!(Status::from(RpcError::PermissionDenied).in_go(), text);
     }
 }

@@ -17,12 +17,12 @@ use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
 use super::json::Splitter;
-use super::method::Streams;
-use super::{Answer, Error, Method, Request, Status, check, frame, gateway};
+use super::method::Streaming;
+use super::{RpcError, RpcMethod, RpcRequest, RpcResponse, Status, check, frame, gateway};
 use crate::base::http::{self, Reply};
 
 const TRANSCRIPTS: &str = include_str!("../../../../tests/data/v3-transcripts.jsonl");
-const NAMES: [(&str, &str); 8] = [
+const PLACEHOLDERS: [(&str, &str); 8] = [
     ("cluster_id", "14841639068965178418"),
     ("member_id", "10276657743932975437"),
     ("lease", "7587848390000000001"),
@@ -34,7 +34,7 @@ const NAMES: [(&str, &str); 8] = [
 ];
 
 #[derive(Deserialize)]
-struct Step {
+struct TranscriptStep {
     scenario: String,
     step: u32,
     /// Which stream the step is about.
@@ -66,7 +66,7 @@ struct Expected {
 
 /// The text that an abbreviation stands for.
 fn text(short: &str) -> String {
-    let filled = NAMES
+    let filled = PLACEHOLDERS
         .iter()
         .fold(short.to_owned(), |text, (name, value)| text.replace(&format!("{{{name}}}"), value));
     if let Some(plain) = filled.strip_prefix("text:") {
@@ -84,7 +84,7 @@ fn text(short: &str) -> String {
 }
 
 /// The value without abbreviations.
-fn full(value: &Value) -> Value {
+fn expand(value: &Value) -> Value {
     match value {
         Value::String(short) if short == "<number>" => json!(7),
         Value::String(short) => text(short).into(),
@@ -92,7 +92,7 @@ fn full(value: &Value) -> Value {
         Value::Object(fields) => {
             let optional = |value: &Value| *value == "<maybe>" || *value == "<any>";
             let fields = fields.iter().filter(|(_, value)| !optional(value));
-            Value::Object(fields.map(|(name, value)| (name.clone(), full(value))).collect())
+            Value::Object(fields.map(|(name, value)| (name.clone(), expand(value))).collect())
         }
         other => other.clone(),
     }
@@ -101,11 +101,11 @@ fn full(value: &Value) -> Value {
 /// `{"repeat": N, "item": X}` stands for `N` items, in which `{i}` counts from 1.
 fn repeated(item: &Value) -> Vec<Value> {
     let Some(count) = item.get("repeat").and_then(Value::as_u64) else {
-        return [full(item)].into();
+        return [expand(item)].into();
     };
     let template = item["item"].to_string();
     let numbered = |i: u64| serde_json::from_str(&template.replace("{i}", &i.to_string())).unwrap();
-    (1..=count).map(|i| full(&numbered(i))).collect()
+    (1..=count).map(|i| expand(&numbered(i))).collect()
 }
 
 fn parsed(text: &[u8]) -> Value {
@@ -113,50 +113,50 @@ fn parsed(text: &[u8]) -> Value {
 }
 
 /// The message comes back through protobuf and through JSON.
-fn comes_back(request: &Request) {
+fn assert_round_trip(request: &RpcRequest) {
     let method = request.method();
-    let binary = Request::decode(method, request.encode().into());
+    let binary = RpcRequest::decode(method, request.encode().into());
     assert_eq!(binary.as_ref(), Ok(request));
-    assert_eq!(Request::from_json(method, &request.to_json()).as_ref(), Ok(request));
+    assert_eq!(RpcRequest::from_json(method, &request.to_json()).as_ref(), Ok(request));
 }
 
 /// The answer is read, comes back through protobuf, and is written as it was.
-fn answer(method: Method, text: &Value) -> Answer {
-    let answer = Answer::from_json(method, text.to_string().as_bytes()).unwrap();
-    assert_eq!(parsed(&answer.to_json()), *text);
+fn check_response(method: RpcMethod, text: &Value) -> RpcResponse {
+    let response = RpcResponse::from_json(method, text.to_string().as_bytes()).unwrap();
+    assert_eq!(parsed(&response.to_json()), *text);
     let mut framed = BytesMut::new();
-    answer.write_frame(&mut framed).unwrap();
-    let message = frame::Reader::new(usize::MAX).read(&mut framed.freeze()).unwrap().unwrap();
-    assert_eq!(Answer::decode(method, message).as_ref(), Ok(&answer));
-    answer
+    response.write_frame(&mut framed).unwrap();
+    let message = frame::FrameReader::new(usize::MAX).read(&mut framed.freeze()).unwrap().unwrap();
+    assert_eq!(RpcResponse::decode(method, message).as_ref(), Ok(&response));
+    response
 }
 
 /// The requests in a body.
-fn requests(method: Method, body: String) -> Result<Vec<Request>, Status> {
+fn requests(method: RpcMethod, body: String) -> Result<Vec<RpcRequest>, Status> {
     let mut body = Bytes::from(body);
     let mut splitter = Splitter::new(body.len());
     let texts = core::iter::from_fn(|| splitter.read(&mut body).transpose());
-    texts.map(|text| Request::from_json(method, &text?)).collect()
+    texts.map(|text| RpcRequest::from_json(method, &text?)).collect()
 }
 
 /// The failure of a request with this message, as far as this part of the server knows it.
-fn failure(method: Method, request: &Result<Request, Status>, message: &str) -> Status {
-    let limits = check::Limits::default();
+fn failure(method: RpcMethod, request: &Result<RpcRequest, Status>, message: &str) -> Status {
+    let limits = check::RequestLimits::default();
     let checked = request.clone().and_then(|request| {
         check::size(&request, &limits)?;
         check::fields(&request, &limits)
     });
-    let known = |error: &&Error| error.text() == message;
+    let known = |error: &&RpcError| error.text() == message;
     match checked {
         Err(status) => status.sent_by(method),
         Ok(()) => {
-            let error = Error::ALL.iter().find(known).unwrap_or_else(|| panic!("{message}"));
+            let error = RpcError::ALL.iter().find(known).unwrap_or_else(|| panic!("{message}"));
             Status::from(*error).sent_by(method)
         }
     }
 }
 
-fn same_reply(expected: &Expected, mut reply: Reply) {
+fn assert_reply(expected: &Expected, mut reply: Reply) {
     assert_eq!(reply.status, expected.status);
     if let Some(text) = &expected.text {
         assert_eq!(reply.body, text);
@@ -171,26 +171,26 @@ fn same_reply(expected: &Expected, mut reply: Reply) {
                 .collect();
             body.as_object_mut().unwrap().extend(any);
         }
-        assert_eq!(body, full(json));
+        assert_eq!(body, expand(json));
     }
     reply.headers.retain(|(name, _)| *name == "Content-Type");
     assert_eq!(reply.headers.len(), 1);
 }
 
 /// Returns whether the step has a part in this test.
-fn replay(step: &Step, streams: &mut BTreeMap<String, Method>) -> bool {
+fn replay(step: &TranscriptStep, streams: &mut BTreeMap<String, RpcMethod>) -> bool {
     let expected = &step.expect;
     let Some(path) = step.path.as_ref().filter(|_| !step.peer) else {
         for message in &expected.messages {
             let method = streams[&step.id];
-            let message = full(message);
-            let line = gateway::line(&answer(method, &message["result"]));
+            let message = expand(message);
+            let line = gateway::line(&check_response(method, &message["result"]));
             assert_eq!(parsed(&line), message);
         }
         for event in &expected.events {
-            let mut event = full(event);
+            let mut event = expand(event);
             event.as_object_mut().unwrap().remove("watch_id");
-            answer(streams[&step.id], &json!({ "events": [event] }));
+            check_response(streams[&step.id], &json!({ "events": [event] }));
         }
         return !expected.messages.is_empty() || !expected.events.is_empty();
     };
@@ -204,51 +204,51 @@ fn replay(step: &Step, streams: &mut BTreeMap<String, Method>) -> bool {
     let method = match gateway::route(method, path.as_bytes()) {
         None => return false,
         Some(Err(reply)) => {
-            same_reply(expected, reply);
+            assert_reply(expected, reply);
             return true;
         }
         Some(Ok(method)) => method,
     };
     if let Some(stream) = &step.stream {
-        let texts: Vec<String> = stream.iter().map(|message| full(message).to_string()).collect();
+        let texts: Vec<String> = stream.iter().map(|message| expand(message).to_string()).collect();
         let read = requests(method, texts.join("\n")).unwrap();
         assert_eq!(read.len(), texts.len());
-        read.iter().for_each(comes_back);
+        read.iter().for_each(assert_round_trip);
         streams.insert(step.id.clone(), method);
         return true;
     }
-    let body = step.json.as_ref().map(|json| full(json).to_string());
+    let body = step.json.as_ref().map(|json| expand(json).to_string());
     let body = body.or_else(|| step.body.clone()).unwrap_or_default();
-    let request = Request::from_json(method, body.as_bytes());
+    let request = RpcRequest::from_json(method, body.as_bytes());
     if let Ok(request) = &request {
-        comes_back(request);
+        assert_round_trip(request);
     }
     let Some(json) = &expected.json else { return true };
     if expected.status == 200 {
         let request = request.unwrap();
-        check::fields(&request, &check::Limits::default()).unwrap();
-        let json = full(json);
+        check::fields(&request, &check::RequestLimits::default()).unwrap();
+        let json = expand(json);
         let reply = match method.streams() {
-            Streams::None => gateway::reply(&answer(method, &json)),
-            Streams::Answers | Streams::Both => {
-                let body = gateway::line(&answer(method, &json["result"]));
+            Streaming::None => gateway::reply(&check_response(method, &json)),
+            Streaming::Answers | Streaming::Both => {
+                let body = gateway::line(&check_response(method, &json["result"]));
                 Reply { body, ..gateway::stream() }
             }
         };
-        same_reply(expected, reply);
+        assert_reply(expected, reply);
     } else {
         let message = json["message"].as_str().unwrap();
-        same_reply(expected, gateway::refusal(&failure(method, &request, message)));
+        assert_reply(expected, gateway::refusal(&failure(method, &request, message)));
     }
     true
 }
 
 #[test]
-fn messages_are_those_of_etcd() {
+fn messages_match_etcd_transcripts() {
     let mut streams = BTreeMap::new();
     let mut replayed = 0;
     for line in TRANSCRIPTS.lines() {
-        let step: Step = serde_json::from_str(line).unwrap();
+        let step: TranscriptStep = serde_json::from_str(line).unwrap();
         std::println!("{} #{}", step.scenario, step.step);
         replayed += usize::from(replay(&step, &mut streams));
     }

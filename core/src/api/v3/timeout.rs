@@ -2,7 +2,7 @@
 
 use alloc::format;
 
-use super::{Code, Status};
+use super::{GrpcCode, Status};
 use crate::base::time::Duration;
 
 /// The name of the header.
@@ -29,13 +29,13 @@ pub fn parse(value: &str) -> Result<Duration, Status> {
         });
     parsed.ok_or_else(|| {
         let text = format!("malformed grpc-timeout {value:?}: write a number and a unit, as in 5S");
-        Status::new(Code::InvalidArgument, text)
+        Status::new(GrpcCode::InvalidArgument, text)
     })
 }
 
 /// The error of a call whose timeout has passed. The words are Go's.
 pub fn exceeded() -> Status {
-    Status::new(Code::DeadlineExceeded, "context deadline exceeded")
+    Status::new(GrpcCode::DeadlineExceeded, "context deadline exceeded")
 }
 
 #[cfg(test)]
@@ -43,7 +43,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn timeouts_have_a_unit() {
+    fn timeout_needs_digits_and_a_unit() {
         for (value, millis) in [("1H", 3_600_000), ("2M", 120_000), ("1S", 1000), ("7m", 7)] {
             assert_eq!(parse(value), Ok(Duration::from_millis(millis)));
         }

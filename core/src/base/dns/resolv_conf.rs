@@ -11,20 +11,21 @@ use core::net::{IpAddr, Ipv4Addr};
 use core::str::SplitAsciiWhitespace;
 
 use crate::base::time::Duration;
+pub use crate::compat::base::dns::resolv_conf::*;
 
 /// The limits of the system's resolver. It ignores more name servers, and lowers greater values.
-const MOST_SERVERS: usize = 3;
-const MOST_DOTS: usize = 15;
-const LONGEST_TIMEOUT: u64 = 30;
-const MOST_ATTEMPTS: usize = 5;
+const MAX_SERVERS: usize = 3;
+const MAX_NDOTS: usize = 15;
+const MAX_TIMEOUT_SECS: u64 = 30;
+const MAX_ATTEMPTS: usize = 5;
 /// The longest name in DNS, in characters.
-const LONGEST_NAME: usize = 253;
+const MAX_NAME_LEN: usize = 253;
 
 /// How names are looked up on this machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ResolvConf {
     /// The name servers, in the order in which they are asked; at least one.
-    pub servers: Vec<Server>,
+    pub servers: Vec<NameServer>,
     /// The search domains for short names, without dots at their ends.
     pub search: Vec<String>,
     /// A name with at least this many dots is first tried as it is.
@@ -37,7 +38,7 @@ pub struct ResolvConf {
 
 /// A name server.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Server {
+pub struct NameServer {
     /// Its address.
     pub address: IpAddr,
     /// The interface through which a link-local address is reached: its name or number.
@@ -52,7 +53,7 @@ impl ResolvConf {
             servers: Vec::new(),
             search: host_name
                 .split_once('.')
-                .and_then(|(_, domain)| domain_of(domain))
+                .and_then(|(_, domain)| parse_domain(domain))
                 .into_iter()
                 .collect(),
             dots: 1,
@@ -65,33 +66,35 @@ impl ResolvConf {
             let Some((keyword, values)) = line.split_once([' ', '\t']) else { continue };
             let mut values = values.split_ascii_whitespace();
             match keyword {
-                "nameserver" if conf.servers.len() < MOST_SERVERS => {
+                "nameserver" if conf.servers.len() < MAX_SERVERS => {
                     conf.servers.extend(values.next().and_then(server));
                 }
                 // If there are several lines, the last one wins.
-                "domain" => conf.search = values.next().and_then(domain_of).into_iter().collect(),
-                "search" => conf.search = values.filter_map(domain_of).collect(),
-                "options" => conf.set(values),
+                "domain" => {
+                    conf.search = values.next().and_then(parse_domain).into_iter().collect()
+                }
+                "search" => conf.search = values.filter_map(parse_domain).collect(),
+                "options" => conf.apply_options(values),
                 _ => {}
             }
         }
         if conf.servers.is_empty() {
-            conf.servers.push(Server { address: Ipv4Addr::LOCALHOST.into(), zone: None });
+            conf.servers.push(NameServer { address: Ipv4Addr::LOCALHOST.into(), zone: None });
         }
         conf
     }
 
-    fn set(&mut self, options: SplitAsciiWhitespace<'_>) {
+    fn apply_options(&mut self, options: SplitAsciiWhitespace<'_>) {
         for option in options {
             let (name, value) = option.split_once(':').unwrap_or((option, ""));
             match (name, value.parse::<usize>()) {
-                ("ndots", Ok(dots)) => self.dots = dots.min(MOST_DOTS),
+                ("ndots", Ok(dots)) => self.dots = dots.min(MAX_NDOTS),
                 ("timeout", Ok(seconds)) => {
-                    let seconds = (seconds as u64).clamp(1, LONGEST_TIMEOUT);
+                    let seconds = (seconds as u64).clamp(1, MAX_TIMEOUT_SECS);
                     self.timeout = Some(Duration::from_secs(seconds));
                 }
                 ("attempts", Ok(attempts)) => {
-                    self.attempts = Some(attempts.clamp(1, MOST_ATTEMPTS));
+                    self.attempts = Some(attempts.clamp(1, MAX_ATTEMPTS));
                 }
                 _ => {}
             }
@@ -108,24 +111,24 @@ impl ResolvConf {
             self.search.iter().map(|domain| format!("{name}.{domain}.")).collect();
         let at = if name.matches('.').count() >= self.dots { 0 } else { names.len() };
         names.insert(at, format!("{name}."));
-        names.retain(|name| name.len() <= LONGEST_NAME + 1);
+        names.retain(|name| name.len() <= MAX_NAME_LEN + 1);
         names
     }
 }
 
-fn server(text: &str) -> Option<Server> {
+fn server(text: &str) -> Option<NameServer> {
     // A comment may follow without a blank.
     let text = text.split(['#', ';']).next().unwrap_or(text);
     let (address, zone) = match text.split_once('%') {
         Some((address, zone)) => (address, Some(zone.to_string())),
         None => (text, None),
     };
-    Some(Server { address: address.parse().ok()?, zone })
+    Some(NameServer { address: address.parse().ok()?, zone })
 }
 
 /// The domain without dots at its end. `None` for the root: systemd-resolved writes it, and it adds
 /// nothing to a name.
-fn domain_of(text: &str) -> Option<String> {
+fn parse_domain(text: &str) -> Option<String> {
     let text = text.trim_end_matches('.');
     (!text.is_empty()).then(|| text.to_string())
 }
@@ -135,15 +138,15 @@ mod tests {
     use super::*;
 
     fn servers(text: &str) -> Vec<String> {
-        let shown = |server: &Server| match &server.zone {
+        let to_text = |server: &NameServer| match &server.zone {
             Some(zone) => format!("{}%{zone}", server.address),
             None => server.address.to_string(),
         };
-        ResolvConf::read(text, "").servers.iter().map(shown).collect()
+        ResolvConf::read(text, "").servers.iter().map(to_text).collect()
     }
 
     #[test]
-    fn without_a_name_server_this_machine_is_asked() {
+    fn name_server_defaults_to_localhost() {
         for text in
             ["", "\n", "search corp.example\n", "nameserver\nnameserver x\n# nameserver 9.9.9.9"]
         {
@@ -152,14 +155,14 @@ mod tests {
     }
 
     #[test]
-    fn the_first_three_servers_count() {
+    fn only_first_three_name_servers_are_used() {
         let text = "; by hand\nnameserver 10.0.0.1 # old\nnameserver\tfe80::1%eth0\n nameserver \
                     10.0.0.9\nnameserver 10.0.0.2;new\nnameserver 10.0.0.3\r\n";
         assert_eq!(servers(text), ["10.0.0.1", "fe80::1%eth0", "10.0.0.2"]);
     }
 
     #[test]
-    fn the_last_search_list_counts() {
+    fn last_search_list_wins() {
         let search = |text: &str, host: &str| ResolvConf::read(text, host).search;
         assert_eq!(
             search("domain a.example\nsearch b.example. c.example\n", "n1.d"),
@@ -172,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn options_that_the_system_does_not_know_are_passed_over() {
+    fn unknown_options_are_ignored_and_values_are_clamped() {
         let text = "options edns0 trust-ad no-aaaa ndots:x timeout:100 attempts:0 rotate\n";
         let conf = ResolvConf::read(text, "");
         assert_eq!(conf.dots, 1);
@@ -181,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn short_names_are_looked_for_in_the_search_domains() {
+    fn relative_names_are_expanded_with_search_domains() {
         let names = |text: &str, name: &str| ResolvConf::read(text, "").names(name);
         let search = "search a.example b.example\n";
         let service = "_etcd-server._tcp.db";

@@ -6,7 +6,7 @@ use proptest::prelude::*;
 
 use super::*;
 
-const LIMIT: Duration = Duration::from_secs(2);
+const TIMEOUT: Duration = Duration::from_secs(2);
 
 fn at(ms: u64) -> Instant {
     Instant::from_nanos(ms * 1_000_000)
@@ -17,8 +17,8 @@ fn addresses(texts: &[&str]) -> Vec<SocketAddr> {
 }
 
 /// The order in which silent addresses are tried, with the times in milliseconds.
-fn silent(texts: &[&str], limit: Duration) -> Vec<(String, u64)> {
-    let mut race = Race::new(&addresses(texts), at(0), limit);
+fn attempt_schedule(texts: &[&str], timeout: Duration) -> Vec<(String, u64)> {
+    let mut race = ConnectRace::new(&addresses(texts), at(0), timeout);
     let (mut tried, mut now) = (Vec::new(), at(0));
     while let Some(due) = race.deadline() {
         now = now.max(due);
@@ -30,22 +30,23 @@ fn silent(texts: &[&str], limit: Duration) -> Vec<(String, u64)> {
 }
 
 #[test]
-fn families_take_turns_at_the_recommended_pace() {
-    let tried = silent(&["2001:db8::1", "2001:db8::2", "10.0.0.1", "2001:db8::1"], LIMIT);
+fn address_families_alternate_at_rfc_delay() {
+    let tried =
+        attempt_schedule(&["2001:db8::1", "2001:db8::2", "10.0.0.1", "2001:db8::1"], TIMEOUT);
     let expected = [("2001:db8::1", 0), ("10.0.0.1", 250), ("2001:db8::2", 500)];
     assert_eq!(tried, expected.map(|(text, ms)| (text.to_string(), ms)));
 }
 
 #[test]
-fn the_resolver_says_which_family_comes_first() {
-    let tried = silent(&["10.0.0.1", "10.0.0.2", "2001:db8::1"], LIMIT);
+fn first_family_follows_resolver_order() {
+    let tried = attempt_schedule(&["10.0.0.1", "10.0.0.2", "2001:db8::1"], TIMEOUT);
     let order: Vec<&str> = tried.iter().map(|(text, _)| text.as_str()).collect();
     assert_eq!(order, ["10.0.0.1", "2001:db8::1", "10.0.0.2"]);
 }
 
 #[test]
-fn after_a_failure_the_next_attempt_is_due_at_once() {
-    let mut race = Race::new(&addresses(&["10.0.0.1", "10.0.0.2"]), at(0), LIMIT);
+fn next_attempt_starts_immediately_after_failure() {
+    let mut race = ConnectRace::new(&addresses(&["10.0.0.1", "10.0.0.2"]), at(0), TIMEOUT);
     assert!(race.next(at(0)).is_some());
     assert_eq!(race.next(at(3)), None);
     race.failed(at(3));
@@ -57,53 +58,53 @@ fn after_a_failure_the_next_attempt_is_due_at_once() {
 }
 
 #[test]
-fn a_host_without_addresses_is_lost_from_the_start() {
-    let race = Race::new(&[], at(0), LIMIT);
+fn race_fails_immediately_without_addresses() {
+    let race = ConnectRace::new(&[], at(0), TIMEOUT);
     assert!(race.is_lost() && race.deadline().is_none());
 }
 
 #[test]
-fn the_winner_is_preferred_for_a_while() {
-    let mut winners = Winners::default();
+fn cached_address_is_preferred_until_it_expires() {
+    let mut cache = AddressCache::default();
     let resolved = addresses(&["2001:db8::1", "10.0.0.1", "10.0.0.2"]);
-    let first = |winners: &Winners, host: &str, now| {
+    let first = |cache: &AddressCache, host: &str, now| {
         let mut order = resolved.clone();
-        winners.prefer(host, &mut order, now);
+        cache.prefer(host, &mut order, now);
         assert_eq!(order.len(), resolved.len());
         order[0]
     };
-    winners.won("n1", resolved[1], at(0));
-    assert_eq!(first(&winners, "n1", at(1)), resolved[1]);
-    assert_eq!(first(&winners, "n2", at(1)), resolved[0]);
+    cache.won("n1", resolved[1], at(0));
+    assert_eq!(first(&cache, "n1", at(1)), resolved[1]);
+    assert_eq!(first(&cache, "n2", at(1)), resolved[0]);
     // A second win does not prolong the preference.
-    winners.won("n1", resolved[1], at(599_000));
-    assert_eq!(first(&winners, "n1", at(600_000)), resolved[0]);
-    winners.won("n1", resolved[2], at(600_000));
-    assert_eq!(first(&winners, "n1", at(600_001)), resolved[2]);
+    cache.won("n1", resolved[1], at(599_000));
+    assert_eq!(first(&cache, "n1", at(600_000)), resolved[0]);
+    cache.won("n1", resolved[2], at(600_000));
+    assert_eq!(first(&cache, "n1", at(600_001)), resolved[2]);
 }
 
 #[test]
-fn few_winners_are_remembered() {
-    let mut winners = Winners::default();
+fn address_cache_is_bounded() {
+    let mut cache = AddressCache::default();
     let address = addresses(&["10.0.0.1"])[0];
-    for host in 0..2 * REMEMBERED {
-        winners.won(&format!("n{host}"), address, at(0));
+    for host in 0..2 * MAX_HOSTS {
+        cache.won(&format!("n{host}"), address, at(0));
     }
-    assert_eq!(winners.0.len(), REMEMBERED);
-    assert_eq!(winners.0[0].host, format!("n{REMEMBERED}"));
+    assert_eq!(cache.0.len(), MAX_HOSTS);
+    assert_eq!(cache.0[0].host, format!("n{MAX_HOSTS}"));
 }
 
 proptest! {
     /// Silent addresses cannot use up the time: the last attempt begins within the first half,
     /// unless the shortest delay forbids it.
     #[test]
-    fn every_address_gets_its_attempt_in_time(count in 1_u8..40, limit_ms in 1000_u64..10_000) {
+    fn all_attempts_start_within_half_the_timeout(count in 1_u8..40, timeout_ms in 1000_u64..10_000) {
         let texts: Vec<String> = (0..count).map(|n| format!("10.0.0.{n}")).collect();
         let texts: Vec<&str> = texts.iter().map(String::as_str).collect();
-        let tried = silent(&texts, Duration::from_millis(limit_ms));
+        let tried = attempt_schedule(&texts, Duration::from_millis(timeout_ms));
         prop_assert_eq!(tried.len(), usize::from(count));
         let last = tried.last().map_or(0, |(_, ms)| *ms);
-        prop_assert!(last <= limit_ms / 2, "{last} of {limit_ms} ms");
+        prop_assert!(last <= timeout_ms / 2, "{last} of {timeout_ms} ms");
     }
 
     /// Each address is tried once, whichever attempts fail.
@@ -117,7 +118,7 @@ proptest! {
             .map(|(v4, n)| if *v4 { format!("10.0.0.{n}") } else { format!("2001:db8::{n}") })
             .map(|text| SocketAddr::new(text.parse().unwrap(), 1))
             .collect();
-        let mut race = Race::new(&given, at(0), LIMIT);
+        let mut race = ConnectRace::new(&given, at(0), TIMEOUT);
         let (mut tried, mut running) = (vec![], 0);
         for (step, fails) in failures.iter().enumerate() {
             let now = at(step as u64 * 250);

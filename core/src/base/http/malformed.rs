@@ -1,11 +1,12 @@
 //! What is wrong with the head of a request.
 
+pub use crate::compat::base::http::malformed::*;
 use alloc::string::String;
 
 /// Why a head is refused. Where Go's server has a message for it, that is used here, because people
 /// search for it.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Malformed {
+pub enum HeadError {
     /// The first line is not a request.
     #[error("malformed HTTP request {0:?}")]
     Line(String),
@@ -59,7 +60,7 @@ pub enum Malformed {
     Expectation(String),
 }
 
-impl Malformed {
+impl HeadError {
     /// The status of the answer.
     pub const fn status(&self) -> u16 {
         match self {

@@ -10,10 +10,11 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use sha1::{Digest as _, Sha1};
 
-use super::{Head, Method, Reply};
-use crate::base::reply;
+use super::{Method, Reply, RequestHead};
+use crate::base::http::reply;
+pub use crate::compat::base::http::websocket::*;
 
-const KEY: &str = "sec-websocket-key";
+const KEY_HEADER: &str = "sec-websocket-key";
 
 /// What the server appends to the client's key.
 const GUID: &[u8] = b"258EAFA5-E914-47DA-95CA-C5AB0DC85B11";
@@ -27,15 +28,15 @@ const PING: u8 = 9;
 const PONG: u8 = 10;
 
 /// The longest payload of a control frame, and the longest that the second byte of a frame can announce.
-const SHORT_MAX: u8 = 125;
+const MAX_SHORT_PAYLOAD: u8 = 125;
 
 /// Whether a request opens a WebSocket.
-pub fn is_upgrade(head: &Head) -> bool {
-    head.method == Method::Get && head.header(KEY).is_some()
+pub fn is_upgrade(head: &RequestHead) -> bool {
+    head.method == Method::Get && head.header(KEY_HEADER).is_some()
 }
 
 /// The token of a browser, which can set no header but the list of protocols: `Bearer, TOKEN`.
-pub fn bearer_token(head: &Head) -> Option<&str> {
+pub fn bearer_token(head: &RequestHead) -> Option<&str> {
     let (scheme, token) = head.header("sec-websocket-protocol")?.split_once(',')?;
     (scheme.trim() == "Bearer").then(|| token.trim())
 }
@@ -44,13 +45,13 @@ pub fn bearer_token(head: &Head) -> Option<&str> {
 ///
 /// # Errors
 /// The reply to a client that speaks another version.
-pub fn accept(head: &Head) -> Result<Reply, Reply> {
+pub fn accept(head: &RequestHead) -> Result<Reply, Reply> {
     if head.header("sec-websocket-version") != Some("13") {
         let mut refusal = reply::text(426, "only version 13 of WebSockets is supported\n");
         refusal.headers.push(("Sec-WebSocket-Version", "13".into()));
         return Err(refusal);
     }
-    let key = head.header(KEY).unwrap_or_default();
+    let key = head.header(KEY_HEADER).unwrap_or_default();
     let proof = STANDARD.encode(Sha1::new().chain_update(key).chain_update(GUID).finalize());
     let mut headers = Vec::from([
         ("Upgrade", "websocket".into()),
@@ -75,7 +76,7 @@ fn frame(opcode: u8, payload: &[u8]) -> Bytes {
     let mut frame = BytesMut::with_capacity(10 + payload.len());
     frame.put_u8(FINAL | opcode);
     match u16::try_from(payload.len()) {
-        Ok(len) if len <= SHORT_MAX.into() => frame.put_u8(len as u8),
+        Ok(len) if len <= MAX_SHORT_PAYLOAD.into() => frame.put_u8(len as u8),
         Ok(len) => {
             frame.put_u8(126);
             frame.put_u16(len);
@@ -92,7 +93,7 @@ fn frame(opcode: u8, payload: &[u8]) -> Bytes {
 /// What a client has sent.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
-pub enum Received {
+pub enum WebSocketEvent {
     /// A piece of a message.
     Data(Bytes),
     /// A ping. Send this frame.
@@ -103,39 +104,42 @@ pub enum Received {
 
 /// Reads the frames of a client.
 #[derive(Debug, Default)]
-pub struct Decoder {
+pub struct WebSocketDecoder {
     /// What has arrived of a header, with the payload if it is that of a control frame.
     partial: Vec<u8>,
     /// Bytes that are left of a data frame, and the mask for the next of them.
-    left: u64,
+    remaining: u64,
     mask: [u8; 4],
 }
 
-impl Decoder {
+impl WebSocketDecoder {
     /// Takes the next event from `input`. `None` means that `input` is used up.
-    pub fn read(&mut self, input: &mut Bytes) -> Option<Received> {
+    pub fn read(&mut self, input: &mut Bytes) -> Option<WebSocketEvent> {
         while !input.is_empty() {
-            if self.left > 0 {
-                let len = usize::try_from(self.left).unwrap_or(usize::MAX).min(input.len());
-                self.left -= len as u64;
-                return Some(Received::Data(self.unmask(&input.split_to(len)).into()));
+            if self.remaining > 0 {
+                let len = usize::try_from(self.remaining).unwrap_or(usize::MAX).min(input.len());
+                self.remaining -= len as u64;
+                return Some(WebSocketEvent::Data(self.unmask(&input.split_to(len)).into()));
             }
             self.partial.push(input.get_u8());
-            if let Some(received) = self.read_header() {
-                return Some(received);
+            if let Some(event) = self.read_header() {
+                return Some(event);
             }
         }
         None
     }
 
-    fn read_header(&mut self) -> Option<Received> {
+    fn read_header(&mut self) -> Option<WebSocketEvent> {
         let [first, second, ref rest @ ..] = self.partial[..] else { return None };
         let (opcode, short) = (first & !FINAL, second & !MASKED);
         let is_control = matches!(opcode, CLOSE | PING | PONG);
-        let is_valid =
-            if is_control { first & FINAL != 0 && short <= SHORT_MAX } else { opcode <= BINARY };
+        let is_valid = if is_control {
+            first & FINAL != 0 && short <= MAX_SHORT_PAYLOAD
+        } else {
+            opcode <= BINARY
+        };
         if !is_valid || second & MASKED == 0 {
-            return Some(Received::Close(frame(CLOSE, &1002_u16.to_be_bytes())));
+            return Some(WebSocketEvent::Close(frame(CLOSE, &1002_u16.to_be_bytes())));
         }
         let (mut long, rest) = rest.split_at_checked(match short {
             126 => 2,
@@ -145,7 +149,7 @@ impl Decoder {
         let (mask, payload) = rest.split_first_chunk()?;
         self.mask = *mask;
         if !is_control {
-            self.left = if long.is_empty() { short.into() } else { long.get_uint(long.len()) };
+            self.remaining = if long.is_empty() { short.into() } else { long.get_uint(long.len()) };
             self.partial.clear();
             return None;
         }
@@ -155,8 +159,8 @@ impl Decoder {
         let payload = payload.to_vec();
         self.partial.clear();
         match opcode {
-            PING => Some(Received::Reply(frame(PONG, &self.unmask(&payload)))),
-            CLOSE => Some(Received::Close(close())),
+            PING => Some(WebSocketEvent::Reply(frame(PONG, &self.unmask(&payload)))),
+            CLOSE => Some(WebSocketEvent::Close(close())),
             _ => None,
         }
     }
@@ -178,14 +182,15 @@ mod tests {
     use super::*;
 
     /// The data and the other events in `bytes`, which arrive in pieces of `size`.
-    fn decode(bytes: &[u8], size: usize) -> (Vec<u8>, Vec<Received>) {
-        let (mut decoder, mut data, mut events) = (Decoder::default(), Vec::new(), Vec::new());
-        for mut piece in bytes.chunks(size).map(Bytes::copy_from_slice) {
-            while let Some(received) = decoder.read(&mut piece) {
-                match received {
-                    Received::Data(piece) => data.extend(piece),
-                    Received::Reply(_) => events.push(received),
-                    Received::Close(_) => return (data, [events, vec![received]].concat()),
+    fn decode(bytes: &[u8], size: usize) -> (Vec<u8>, Vec<WebSocketEvent>) {
+        let (mut decoder, mut data, mut events) =
+            (WebSocketDecoder::default(), Vec::new(), Vec::new());
+        for mut chunk in bytes.chunks(size).map(Bytes::copy_from_slice) {
+            while let Some(event) = decoder.read(&mut chunk) {
+                match event {
+                    WebSocketEvent::Data(chunk) => data.extend(chunk),
+                    WebSocketEvent::Reply(_) => events.push(event),
+                    WebSocketEvent::Close(_) => return (data, [events, vec![event]].concat()),
                 }
             }
         }
@@ -195,9 +200,9 @@ mod tests {
     /// The examples are those of RFC 6455, 1.3 and 5.7.
     #[test]
     fn handshake_and_frames_match_the_rfc() {
-        let headers = [(KEY, "dGhlIHNhbXBsZSBub25jZQ=="), ("sec-websocket-version", "13")];
+        let headers = [(KEY_HEADER, "dGhlIHNhbXBsZSBub25jZQ=="), ("sec-websocket-version", "13")];
         let headers = headers.map(|(name, value)| (name.into(), value.into())).into();
-        let head = Head { method: Method::Get, path: "/".into(), query: "".into(), headers };
+        let head = RequestHead { method: Method::Get, path: "/".into(), query: "".into(), headers };
         assert_eq!(accept(&head).unwrap().headers[2].1, "s3pPLMBiTxaQ9kYGzzhZRbK+xOo=");
         assert_eq!(text(b"Hello"), &b"\x81\x05Hello"[..]);
         assert!(text(&[0; 256]).starts_with(b"\x81\x7e\x01\x00"));
@@ -208,9 +213,10 @@ mod tests {
         let mut bytes: Vec<u8> =
             heads.iter().flat_map(|head| [head, &hello[..]].concat()).collect();
         bytes.extend(b"\x88\x80\0\0\0\0");
-        let pong = Received::Reply(Bytes::from_static(b"\x8a\x05Hello"));
+        let pong = WebSocketEvent::Reply(Bytes::from_static(b"\x8a\x05Hello"));
         for size in 1..bytes.len() {
-            let expected = (b"HelloHello".to_vec(), vec![pong.clone(), Received::Close(close())]);
+            let expected =
+                (b"HelloHello".to_vec(), vec![pong.clone(), WebSocketEvent::Close(close())]);
             assert_eq!(decode(&bytes, size), expected);
         }
     }
@@ -218,14 +224,14 @@ mod tests {
     #[test]
     fn protocol_errors_close_the_connection() {
         for bytes in [b"\x81\x05", b"\xc1\x85", b"\x83\x85", b"\x09\x85", b"\x89\xfe"] {
-            let closed = Received::Close(Bytes::from_static(b"\x88\x02\x03\xea"));
+            let closed = WebSocketEvent::Close(Bytes::from_static(b"\x88\x02\x03\xea"));
             assert_eq!(decode(bytes, 1).1, [closed]);
         }
     }
 
     proptest! {
         #[test]
-        fn result_does_not_depend_on_the_pieces(
+        fn decoding_is_independent_of_read_boundaries(
             bytes in prop::collection::vec(prop::sample::select(&[0, 1, 3, 0x81, 0x89, 0xfe, 0xff]), 0..80),
             size in 1..9_usize,
         ) {

@@ -8,9 +8,9 @@
 //! 1. While no key has a time to live, this clock is the wall clock.
 //! 2. As soon as a key has one, this clock runs on with the monotonic clock, and a step of the wall
 //!    clock changes nothing. The leader only moves this clock towards the wall clock, by [one part
-//!    in a thousand](SLEW).
+//!    in a thousand](SLEW_DIVISOR).
 //! 3. The leader stamps every request: other members send it the time to live together with the
-//!    time on their own clock ([`Command::stamp`](crate::store::Command::stamp)). So keys live
+//!    time on their own clock ([`Command::stamp`](crate::state::v2::store::Command::stamp)). So keys live
 //!    equally long, even if the members' wall clocks differ.
 //! 4. The leader writes its time into the log before the first time to live that it stamps, and as
 //!    long as there is one. The other members set their clocks by it, so a new leader goes on where
@@ -25,57 +25,57 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Duration, Instant, Now, Wall};
+use super::{Duration, Instant, Now, WallTime};
 
 /// The clock may move towards the wall clock by one part in this many of the elapsed time. So a key
 /// with an hour to live ends at most 3.6 s early or late.
-const SLEW: u32 = 1000;
+const SLEW_DIVISOR: u32 = 1000;
 
 /// A clock that starts from the wall clock and runs with the monotonic one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ExpiryClock {
     /// Nanoseconds from the monotonic clock to this one.
-    ahead: i64,
+    offset: i64,
     /// Whether it runs with the monotonic clock, and does not follow the wall clock.
-    runs: bool,
+    monotonic: bool,
 }
 
 impl ExpiryClock {
     /// A clock that follows the wall clock.
     pub const fn new(now: Now) -> Self {
-        Self { ahead: ahead(now.mono, now.wall), runs: false }
+        Self { offset: offset(now.mono, now.wall), monotonic: false }
     }
 
     /// Updates the clock. `needed` says whether a key has a time to live.
     pub const fn tick(&mut self, now: Now, needed: bool) {
         if !needed {
-            self.ahead = ahead(now.mono, now.wall);
+            self.offset = offset(now.mono, now.wall);
         }
-        self.runs = needed;
+        self.monotonic = needed;
     }
 
     /// The time on this clock, as of the last [`tick`](Self::tick).
-    pub const fn at(&self, mono: Instant) -> Wall {
-        Wall::from_unix_nanos(self.ahead.wrapping_add(mono.as_nanos().cast_signed()))
+    pub const fn at(&self, mono: Instant) -> WallTime {
+        WallTime::from_unix_nanos(self.offset.wrapping_add(mono.as_nanos().cast_signed()))
     }
 
     /// The time on a copy of this clock, which gets no ticks.
-    pub const fn read(&self, now: Now) -> Wall {
-        if self.runs { self.at(now.mono) } else { now.wall }
+    pub const fn read(&self, now: Now) -> WallTime {
+        if self.monotonic { self.at(now.mono) } else { now.wall }
     }
 
     /// Whether it runs with the monotonic clock.
     pub const fn runs(&self) -> bool {
-        self.runs
+        self.monotonic
     }
 
     /// Sets the clock.
-    pub const fn set(&mut self, mono: Instant, time: Wall) {
-        self.ahead = ahead(mono, time);
+    pub const fn set(&mut self, mono: Instant, time: WallTime) {
+        self.offset = offset(mono, time);
     }
 
     /// Puts the clock forward if it is before `time`.
-    pub fn reach(&mut self, mono: Instant, time: Wall) {
+    pub fn reach(&mut self, mono: Instant, time: WallTime) {
         if self.at(mono) < time {
             self.set(mono, time);
         }
@@ -83,13 +83,13 @@ impl ExpiryClock {
 
     /// Moves the clock towards the wall clock, as far as `elapsed` allows.
     pub fn slew(&mut self, now: Now, elapsed: Duration) {
-        let most = i64::try_from((elapsed / SLEW).as_nanos()).unwrap_or(i64::MAX);
+        let max_step = i64::try_from((elapsed / SLEW_DIVISOR).as_nanos()).unwrap_or(i64::MAX);
         let distance = now.wall.unix_nanos().saturating_sub(self.at(now.mono).unix_nanos());
-        self.ahead = self.ahead.wrapping_add(distance.clamp(-most, most));
+        self.offset = self.offset.wrapping_add(distance.clamp(-max_step, max_step));
     }
 }
 
-const fn ahead(mono: Instant, time: Wall) -> i64 {
+const fn offset(mono: Instant, time: WallTime) -> i64 {
     time.unix_nanos().wrapping_sub(mono.as_nanos().cast_signed())
 }
 
@@ -100,16 +100,16 @@ mod tests {
     const SECOND: i64 = 1_000_000_000;
     const HOUR: i64 = 3600 * SECOND;
 
-    /// The time `seconds` after the start, with a wall clock that is wrong by `off`.
-    fn now(seconds: i64, off: i64) -> Now {
+    /// The time `seconds` after the start, with a wall clock that is wrong by `skew`.
+    fn now(seconds: i64, skew: i64) -> Now {
         Now {
             mono: Instant::from_nanos((7 + seconds).unsigned_abs() * SECOND.unsigned_abs()),
-            wall: Wall::from_unix_nanos(1_600_000_000 * SECOND + seconds * SECOND + off),
+            wall: WallTime::from_unix_nanos(1_600_000_000 * SECOND + seconds * SECOND + skew),
         }
     }
 
     #[test]
-    fn it_follows_the_wall_clock_until_it_is_needed() {
+    fn clock_follows_wall_time_until_a_ttl_exists() {
         let mut clock = ExpiryClock::new(now(0, 0));
         clock.tick(now(1, HOUR), false);
         assert_eq!(clock.at(now(1, 0).mono), now(1, HOUR).wall);
@@ -130,12 +130,12 @@ mod tests {
     }
 
     #[test]
-    fn it_moves_towards_the_wall_clock_slowly_and_not_beyond() {
-        for off in [HOUR, -HOUR] {
+    fn clock_slews_towards_wall_time_without_overshooting() {
+        for skew in [HOUR, -HOUR] {
             let mut clock = ExpiryClock::new(now(0, 0));
             clock.tick(now(0, 0), true);
-            clock.slew(now(10, off), Duration::from_secs(10));
-            let moved = now(10, off.signum() * SECOND / 100);
+            clock.slew(now(10, skew), Duration::from_secs(10));
+            let moved = now(10, skew.signum() * SECOND / 100);
             assert_eq!(clock.at(moved.mono), moved.wall);
             clock.slew(now(10, 0), Duration::from_secs(1000));
             assert_eq!(clock.at(moved.mono), now(10, 0).wall);
@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn it_is_put_forward_and_never_back_to_reach_a_time() {
+    fn reach_only_moves_the_clock_forward() {
         let mut clock = ExpiryClock::new(now(0, 0));
         clock.reach(now(0, 0).mono, now(0, -HOUR).wall);
         assert_eq!(clock.at(now(0, 0).mono), now(0, 0).wall);

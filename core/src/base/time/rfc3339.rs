@@ -6,8 +6,8 @@
 
 use core::fmt;
 
-const NANOS: i64 = 1_000_000_000;
-const DAY_S: i64 = 86_400;
+const NANOS_PER_SEC: i64 = 1_000_000_000;
+const SECS_PER_DAY: i64 = 86_400;
 
 /// A point in time, in nanoseconds since the Unix epoch, that is displayed as RFC 3339 in UTC: up
 /// to nine fraction digits, trailing zeros dropped, `Z`.
@@ -16,9 +16,9 @@ pub struct Rfc3339(pub i64);
 
 impl fmt::Display for Rfc3339 {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (seconds, nanos) = (self.0.div_euclid(NANOS), self.0.rem_euclid(NANOS));
-        let (days, second) = (seconds.div_euclid(DAY_S), seconds.rem_euclid(DAY_S));
-        let (year, month, day) = date(days);
+        let (seconds, nanos) = (self.0.div_euclid(NANOS_PER_SEC), self.0.rem_euclid(NANOS_PER_SEC));
+        let (days, second) = (seconds.div_euclid(SECS_PER_DAY), seconds.rem_euclid(SECS_PER_DAY));
+        let (year, month, day) = civil_from_days(days);
         let (hour, minute, second) = (second / 3600, second / 60 % 60, second % 60);
         write!(f, "{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}")?;
         if nanos != 0 {
@@ -43,16 +43,16 @@ pub fn parse(text: &str) -> Option<i64> {
     let hour = number(byte(&mut rest, b'T')?, 2)?;
     let minute = number(byte(&mut rest, b':')?, 2)?;
     let second = number(byte(&mut rest, b':')?, 2)?;
-    let days = day_number(year, month, day);
-    if date(days) != (year, month, day) || hour > 23 || minute > 59 || second > 59 {
+    let days = days_from_civil(year, month, day);
+    if civil_from_days(days) != (year, month, day) || hour > 23 || minute > 59 || second > 59 {
         return None;
     }
     let nanos = fraction(&mut rest)?;
     let offset_s = offset(&mut rest)?;
-    let seconds = days * DAY_S + hour * 3600 + minute * 60 + second - offset_s;
+    let seconds = days * SECS_PER_DAY + hour * 3600 + minute * 60 + second - offset_s;
     // In 128 bits, because the earliest moment, rounded down to whole seconds, does not fit into 64
     // bits of nanoseconds.
-    let total = i128::from(seconds) * i128::from(NANOS) + i128::from(nanos);
+    let total = i128::from(seconds) * i128::from(NANOS_PER_SEC) + i128::from(nanos);
     rest.is_empty().then_some(())?;
     i64::try_from(total).ok()
 }
@@ -100,15 +100,15 @@ fn byte<'a, 'b>(rest: &'a mut &'b [u8], wanted: u8) -> Option<&'a mut &'b [u8]> 
 ///
 /// Here the year begins in March, so that the leap day is its last and the lengths of the months
 /// before it follow one formula.
-fn day_number(year: i64, month: i64, day: i64) -> i64 {
+fn days_from_civil(year: i64, month: i64, day: i64) -> i64 {
     let year = if month <= 2 { year - 1 } else { year };
     let (era, year_of_era) = (year.div_euclid(400), year.rem_euclid(400));
     let day_of_year = (153 * ((month + 9) % 12) + 2) / 5 + day - 1;
     era * 146_097 + year_of_era * 365 + year_of_era / 4 - year_of_era / 100 + day_of_year - 719_468
 }
 
-/// The inverse of [`day_number`]: year, month and day.
-fn date(days: i64) -> (i64, i64, i64) {
+/// The inverse of [`days_from_civil`]: year, month and day.
+fn civil_from_days(days: i64) -> (i64, i64, i64) {
     let days = days + 719_468;
     let (era, day_of_era) = (days.div_euclid(146_097), days.rem_euclid(146_097));
     let year_of_era =
@@ -142,7 +142,7 @@ mod tests {
     ];
 
     #[test]
-    fn known_moments() {
+    fn known_timestamps_are_formatted_and_parsed() {
         for (nanos, text) in GOLDEN {
             assert_eq!(Rfc3339(nanos).to_string(), text);
             assert_eq!(parse(text), Some(nanos), "{text}");
@@ -150,13 +150,13 @@ mod tests {
     }
 
     #[test]
-    fn offsets_are_taken_off() {
+    fn utc_offsets_are_applied() {
         assert_eq!(parse("1970-01-01T01:30:00+01:30"), Some(0));
         assert_eq!(parse("1969-12-31T22:00:00.25-02:00"), Some(250_000_000));
     }
 
     #[test]
-    fn what_is_not_a_time_is_refused() {
+    fn invalid_timestamps_are_rejected() {
         for text in [
             "",
             "1970-01-01",
@@ -183,18 +183,18 @@ mod tests {
         #![proptest_config(ProptestConfig { failure_persistence: None, ..Default::default() })]
 
         #[test]
-        fn every_moment_survives(nanos in any::<i64>()) {
+        fn timestamps_round_trip(nanos in any::<i64>()) {
             prop_assert_eq!(parse(&Rfc3339(nanos).to_string()), Some(nanos));
         }
 
         #[test]
-        fn text_of_whole_seconds_sorts_as_time_does(a in any::<i64>(), b in any::<i64>()) {
-            let (a, b) = (a / NANOS * NANOS, b / NANOS * NANOS);
+        fn whole_second_timestamps_sort_chronologically(a in any::<i64>(), b in any::<i64>()) {
+            let (a, b) = (a / NANOS_PER_SEC * NANOS_PER_SEC, b / NANOS_PER_SEC * NANOS_PER_SEC);
             prop_assert_eq!(a.cmp(&b), Rfc3339(a).to_string().cmp(&Rfc3339(b).to_string()));
         }
 
         #[test]
-        fn no_text_panics(text in "[0-9TZ:.+-]{0,40}") {
+        fn parser_never_panics(text in "[0-9TZ:.+-]{0,40}") {
             let _ = parse(&text);
         }
     }

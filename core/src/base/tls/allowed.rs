@@ -7,7 +7,7 @@ use super::Certificate;
 
 /// The certificates that are accepted, among those that a trusted authority has signed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub enum Allowed {
+pub enum AllowedCerts {
     /// All.
     #[default]
     All,
@@ -19,7 +19,7 @@ pub enum Allowed {
     Host(String),
 }
 
-impl Allowed {
+impl AllowedCerts {
     /// Checks whether a certificate is accepted.
     ///
     /// # Errors
@@ -34,9 +34,9 @@ impl Allowed {
             Self::All => Ok(()),
             Self::CommonName(name) if is_listed(name) => Ok(()),
             Self::CommonName(name) => {
-                let shown =
-                    common_name.map_or_else(|| "none".to_string(), |shown| format!("{shown:?}"));
-                Err(format!("its common name is {shown}, but only {name:?} is allowed here"))
+                let presented = common_name
+                    .map_or_else(|| "none".to_string(), |presented| format!("{presented:?}"));
+                Err(format!("its common name is {presented}, but only {name:?} is allowed here"))
             }
             Self::Host(hosts) if hosts.split(',').any(|host| certificate.names_host(host)) => {
                 Ok(())
@@ -62,20 +62,20 @@ mod tests {
     }
 
     #[test]
-    fn a_common_name_is_compared_to_the_letter() {
-        let check = |name: &str| Allowed::CommonName(name.into()).check(&certificate());
+    fn common_name_must_match_exactly() {
+        let check = |name: &str| AllowedCerts::CommonName(name.into()).check(&certificate());
         assert_eq!(check("infra"), Ok(()));
         assert_eq!(
             check("Infra").unwrap_err(),
             "its common name is \"infra\", but only \"Infra\" is allowed here"
         );
         assert!(check("*.example.com").is_err());
-        assert!(Allowed::CommonName(String::new()).check(&Certificate::default()).is_err());
+        assert!(AllowedCerts::CommonName(String::new()).check(&Certificate::default()).is_err());
     }
 
     #[test]
-    fn a_host_is_a_name_or_an_address_of_the_subject() {
-        let check = |host: &str| Allowed::Host(host.into()).check(&certificate());
+    fn allowed_host_matches_dns_or_ip_san() {
+        let check = |host: &str| AllowedCerts::Host(host.into()).check(&certificate());
         for host in ["a.example.com", "A.Example.com.", "10.0.0.1", "[::ffff:10.0.0.1]"] {
             assert_eq!(check(host), Ok(()), "{host}");
         }
@@ -85,11 +85,11 @@ mod tests {
     }
 
     #[test]
-    fn one_match_in_a_list_is_enough() {
-        let accepts = |allowed: Allowed| allowed.check(&certificate()).is_ok();
-        assert!(accepts(Allowed::CommonName("other,infra".into())));
-        assert!(!accepts(Allowed::CommonName("other,infra2,".into())));
-        assert!(accepts(Allowed::Host("other.test,10.0.0.1".into())));
-        assert!(!accepts(Allowed::Host("other.test,,10.0.0.2".into())));
+    fn any_entry_of_the_allow_list_may_match() {
+        let accepts = |allowed: AllowedCerts| allowed.check(&certificate()).is_ok();
+        assert!(accepts(AllowedCerts::CommonName("other,infra".into())));
+        assert!(!accepts(AllowedCerts::CommonName("other,infra2,".into())));
+        assert!(accepts(AllowedCerts::Host("other.test,10.0.0.1".into())));
+        assert!(!accepts(AllowedCerts::Host("other.test,,10.0.0.2".into())));
     }
 }

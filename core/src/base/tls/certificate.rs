@@ -22,7 +22,7 @@ impl Certificate {
     /// listed. A name must be listed or match a wildcard, which stands for exactly one label.
     pub fn is_valid_for(&self, url: &Url) -> bool {
         match url.ip() {
-            Some(ip) => self.names_address(ip),
+            Some(ip) => self.has_ip(ip),
             None => self.names_host(&url.canonical_host()),
         }
     }
@@ -32,13 +32,13 @@ impl Certificate {
     pub fn names_host(&self, host: &str) -> bool {
         let bare = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host);
         if let Ok(ip) = bare.parse() {
-            return self.names_address(ip);
+            return self.has_ip(ip);
         }
         let host = host.strip_suffix('.').unwrap_or(host);
-        !host.is_empty() && self.dns_names.iter().any(|name| matches(name, host))
+        !host.is_empty() && self.dns_names.iter().any(|name| matches_dns_name(name, host))
     }
 
-    fn names_address(&self, ip: IpAddr) -> bool {
+    fn has_ip(&self, ip: IpAddr) -> bool {
         let ip = ip.to_canonical();
         self.addresses.iter().any(|listed| listed.to_canonical() == ip)
     }
@@ -55,7 +55,7 @@ impl Certificate {
     }
 }
 
-fn matches(name: &str, host: &str) -> bool {
+fn matches_dns_name(name: &str, host: &str) -> bool {
     let name = name.strip_suffix('.').unwrap_or(name);
     if name.eq_ignore_ascii_case(host) {
         return true;
@@ -72,7 +72,7 @@ fn matches(name: &str, host: &str) -> bool {
 mod tests {
     use super::*;
 
-    fn valid(names: &[&str], addresses: &[&str], url: &str) -> bool {
+    fn is_valid(names: &[&str], addresses: &[&str], url: &str) -> bool {
         let certificate = Certificate {
             common_name: Some("infra9.example.com".into()),
             dns_names: names.iter().map(|name| (*name).into()).collect(),
@@ -82,27 +82,27 @@ mod tests {
     }
 
     #[test]
-    fn a_name_has_to_be_listed() {
-        assert!(valid(&["a.example.com"], &[], "https://A.example.com:2380"));
-        assert!(!valid(&["a.example.com"], &[], "https://b.example.com:2380"));
-        assert!(!valid(&[], &[], "https://infra9.example.com:2380"), "a common name is none");
-        assert!(!valid(&[], &["10.0.0.1"], "https://a.example.com:2380"));
+    fn host_name_must_be_a_dns_san() {
+        assert!(is_valid(&["a.example.com"], &[], "https://A.example.com:2380"));
+        assert!(!is_valid(&["a.example.com"], &[], "https://b.example.com:2380"));
+        assert!(!is_valid(&[], &[], "https://infra9.example.com:2380"), "a common name is none");
+        assert!(!is_valid(&[], &["10.0.0.1"], "https://a.example.com:2380"));
     }
 
     #[test]
-    fn a_wildcard_stands_for_one_label() {
-        assert!(valid(&["*.example.com"], &[], "https://a.example.com:2380"));
-        assert!(!valid(&["*.example.com"], &[], "https://a.b.example.com:2380"));
-        assert!(!valid(&["*.example.com"], &[], "https://example.com:2380"));
-        assert!(!valid(&["a*.example.com"], &[], "https://ab.example.com:2380"));
+    fn wildcard_matches_exactly_one_label() {
+        assert!(is_valid(&["*.example.com"], &[], "https://a.example.com:2380"));
+        assert!(!is_valid(&["*.example.com"], &[], "https://a.b.example.com:2380"));
+        assert!(!is_valid(&["*.example.com"], &[], "https://example.com:2380"));
+        assert!(!is_valid(&["a*.example.com"], &[], "https://ab.example.com:2380"));
     }
 
     #[test]
-    fn an_address_has_to_be_listed_as_an_address() {
-        assert!(valid(&[], &["10.0.0.1"], "https://10.0.0.1:2380"));
-        assert!(!valid(&["10.0.0.1"], &[], "https://10.0.0.1:2380"));
-        assert!(valid(&[], &["::1"], "https://[0:0::1]:2380"));
-        assert!(!valid(&[], &["::1"], "https://[::2]:2380"));
-        assert!(!valid(&["*"], &["::1"], "https://:2380"), "nobody is everywhere");
+    fn ip_address_must_be_an_ip_san() {
+        assert!(is_valid(&[], &["10.0.0.1"], "https://10.0.0.1:2380"));
+        assert!(!is_valid(&["10.0.0.1"], &[], "https://10.0.0.1:2380"));
+        assert!(is_valid(&[], &["::1"], "https://[0:0::1]:2380"));
+        assert!(!is_valid(&[], &["::1"], "https://[::2]:2380"));
+        assert!(!is_valid(&["*"], &["::1"], "https://:2380"), "nobody is everywhere");
     }
 }

@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 
 /// A cipher suite that has a name in etcd.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Suite {
+pub struct CipherSuite {
     /// The name in Go. It is also IANA's name, except for two older spellings.
     pub name: &'static str,
     /// Its number in the handshake.
@@ -64,7 +64,7 @@ const SUITES: [(&str, u16, SuiteSupport); 27] = [
 /// A version of TLS.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
-pub enum Version {
+pub enum TlsVersion {
     /// TLS 1.2
     Tls12,
     /// TLS 1.3
@@ -73,14 +73,14 @@ pub enum Version {
 
 /// What a handshake may agree on: the versions of TLS, and the cipher suites.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Suites {
+pub struct CipherSuites {
     /// `-cipher-suites`, in the order of preference; empty for the defaults.
-    listed: Vec<Suite>,
+    listed: Vec<CipherSuite>,
     /// The only version that is allowed, if the flags exclude the other.
-    version: Option<Version>,
+    version: Option<TlsVersion>,
 }
 
-impl Suites {
+impl CipherSuites {
     /// Parses names.
     ///
     /// # Errors
@@ -88,7 +88,7 @@ impl Suites {
     pub(crate) fn parse<'a>(names: impl Iterator<Item = &'a str>) -> Result<Self, String> {
         let find = |name: &str| {
             let found = SUITES.iter().find(|(known, ..)| *known == name);
-            found.map(|&(name, id, standing)| Suite { name, id, standing })
+            found.map(|&(name, id, standing)| CipherSuite { name, id, standing })
         };
         names
             .map(|name| find(name).ok_or_else(|| format!("unexpected TLS cipher suite {name:?}")))
@@ -97,12 +97,12 @@ impl Suites {
     }
 
     /// The same suites, with no other version than this one.
-    pub(crate) fn only(self, version: Version) -> Self {
+    pub(crate) fn with_only_version(self, version: TlsVersion) -> Self {
         Self { version: Some(version), ..self }
     }
 
     /// Whether a version of TLS may be used.
-    pub fn allows(&self, version: Version) -> bool {
+    pub fn allows(&self, version: TlsVersion) -> bool {
         self.version.is_none_or(|only| only == version)
     }
 
@@ -123,7 +123,7 @@ impl Suites {
             return Some(0);
         }
         let on = self.listed.iter().position(|suite| suite.id == id && suite.standing == Chosen);
-        on.map(|place| place + 1)
+        on.map(|position| position + 1)
     }
 
     /// The names of the suites that `-cipher-suites` lists, but that stay off.
@@ -141,12 +141,12 @@ impl Suites {
 mod tests {
     use super::*;
 
-    fn parse(names: &str) -> Result<Suites, String> {
-        Suites::parse(names.split(','))
+    fn parse(names: &str) -> Result<CipherSuites, String> {
+        CipherSuites::parse(names.split(','))
     }
 
     #[test]
-    fn the_order_given_is_that_of_preference_and_tls_1_3_stays_on() {
+    fn suites_rank_in_listed_order_after_tls_1_3() {
         let suites = parse(
             "TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384,TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305,\
              TLS_RSA_WITH_AES_128_CBC_SHA",
@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_that_is_none_is_refused_in_etcd_s_words() {
+    fn unknown_suite_is_rejected_with_etcd_message() {
         let error = parse("ECDHE-RSA-AES128-GCM-SHA256").unwrap_err();
         assert_eq!(error, "unexpected TLS cipher suite \"ECDHE-RSA-AES128-GCM-SHA256\"");
     }

@@ -33,11 +33,11 @@ pub enum UrlError {
 
 /// What Go escapes when it prints a host. Of these, its parser accepts only characters beyond ASCII
 /// in a host.
-const HOST: &AsciiSet = &CONTROLS.add(b' ');
+const HOST_ESCAPES: &AsciiSet = &CONTROLS.add(b' ');
 
 /// Besides letters and digits, the characters of user information and fragments that Go prints
 /// unchanged.
-const PLAIN: &str = "-._~!$&'()*+,;=:@/?%";
+const UNESCAPED_CHARS: &str = "-._~!$&'()*+,;=:@/?%";
 
 pub(super) fn parse(text: &str) -> Result<Url, UrlError> {
     let text = text.trim();
@@ -73,7 +73,7 @@ pub(super) fn parse(text: &str) -> Result<Url, UrlError> {
     if !path.is_empty() {
         return Err(UrlError::Path(text.to_owned()));
     }
-    let (host, printed_host) = read_host(host, address).map_err(malformed)?;
+    let (host, printed_host) = parse_host(host, address).map_err(malformed)?;
     if port_text.is_empty() {
         return Err(UrlError::HostPort(text.to_owned()));
     }
@@ -117,7 +117,7 @@ fn split_scheme(text: &str) -> Result<(&str, &str), String> {
 /// Go encodes user information and fragments anew when it prints them, and may escape them
 /// differently. So only text that surely stays the same is accepted.
 fn require_plain(what: &str, text: &str) -> Result<(), String> {
-    let plain = |c: char| c.is_ascii_alphanumeric() || PLAIN.contains(c);
+    let plain = |c: char| c.is_ascii_alphanumeric() || UNESCAPED_CHARS.contains(c);
     if text.chars().all(plain) { Ok(()) } else { Err(format!("net/url: invalid {what}")) }
 }
 
@@ -146,10 +146,10 @@ fn split_host_port(address: &str) -> Option<(&str, &str)> {
 }
 
 /// The host itself, and its printed form.
-fn read_host(host: &str, address: &str) -> Result<(String, String), String> {
+fn parse_host(host: &str, address: &str) -> Result<(String, String), String> {
     let Some(inner) = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')) else {
         let name = unescape_host(host)?;
-        let printed = format!("{}", utf8_percent_encode(&name, HOST));
+        let printed = format!("{}", utf8_percent_encode(&name, HOST_ESCAPES));
         return Ok((name, printed));
     };
     let (ip, zone) = match inner.split_once("%25") {

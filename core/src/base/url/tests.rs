@@ -10,7 +10,7 @@ fn text_of(input: &str) -> String {
 }
 
 #[test]
-fn the_text_is_the_one_that_etcd_hashes() {
+fn url_text_matches_what_etcd_hashes() {
     let table = [
         ("http://10.0.1.10:2380", "http://10.0.1.10:2380"),
         ("  http://10.0.1.10:2380\t", "http://10.0.1.10:2380"),
@@ -33,7 +33,7 @@ fn the_text_is_the_one_that_etcd_hashes() {
 }
 
 #[test]
-fn errors_are_in_the_words_of_etcd() {
+fn parse_errors_match_etcd() {
     let scheme = "URL scheme must be http or https: ";
     let host_port = "URL address does not have the form \"host:port\": ";
     let path = "URL must not contain a path: ";
@@ -81,7 +81,7 @@ fn errors_are_in_the_words_of_etcd() {
 }
 
 #[test]
-fn lists_are_sorted_and_have_no_empty_pieces() {
+fn url_lists_are_sorted_and_reject_empty_items() {
     let list = Url::parse_list("http://h:2380, http://h:10380,http://h:380").unwrap();
     let texts: Vec<&str> = list.iter().map(Url::as_str).collect();
     assert_eq!(texts, ["http://h:10380", "http://h:2380", "http://h:380"]);
@@ -92,7 +92,7 @@ fn lists_are_sorted_and_have_no_empty_pieces() {
 }
 
 #[test]
-fn equal_places_have_one_canonical_form() {
+fn equivalent_urls_share_a_canonical_form() {
     let groups: &[&[&str]] = &[
         &["http://Infra0.Example.COM:2380", "HTTP://infra0.example.com:02380"],
         &["http://[2001:DB8:0:0::10]:2380", "http://[2001:db8::10]:2380"],
@@ -116,7 +116,7 @@ fn equal_places_have_one_canonical_form() {
 }
 
 #[test]
-fn unspecified_addresses_are_told_from_others() {
+fn unspecified_addresses_are_detected() {
     for yes in ["http://0.0.0.0:1", "http://[::]:1", "http://[0:0::0]:1", "http://:1"] {
         assert!(Url::parse(yes).unwrap().is_unspecified(), "{yes}");
     }
@@ -127,24 +127,24 @@ fn unspecified_addresses_are_told_from_others() {
 
 proptest! {
     #[test]
-    fn no_text_makes_the_parser_panic(text in "\\PC{0,40}") {
+    fn parser_never_panics(text in "\\PC{0,40}") {
         let _ = Url::parse(&text);
     }
 
     #[test]
-    fn what_was_read_reads_the_same_again(
+    fn url_round_trips_through_text(
         text in "(http|HTTPS)://([a@]{0,2})([a-c.%C3BCé\\[\\]:]{0,8}):[0-9]{0,5}[/?#a]{0,3}"
     ) {
         if let Ok(url) = Url::parse(&text) {
-            let again = Url::parse(url.as_str()).unwrap();
-            prop_assert_eq!(again.canonical(), url.canonical());
-            prop_assert_eq!(again, url);
+            let reparsed = Url::parse(url.as_str()).unwrap();
+            prop_assert_eq!(reparsed.canonical(), url.canonical());
+            prop_assert_eq!(reparsed, url);
         }
     }
 }
 
 #[test]
-fn loopback_is_this_machine_alone() {
+fn loopback_addresses_are_detected() {
     for (text, loopback) in [
         ("http://127.0.0.1:1", true),
         ("http://127.9.9.9:1", true),
@@ -161,7 +161,7 @@ fn loopback_is_this_machine_alone() {
 }
 
 #[test]
-fn hosts_with_escapes_are_found_in_any_url() {
+fn escaped_host_is_split_out_of_any_url() {
     for (url, expected) in [
         (
             "http://[fe80::1%25eth0]:2380/members",
@@ -174,8 +174,8 @@ fn hosts_with_escapes_are_found_in_any_url() {
         ("http://%ff:2380/", None),
         ("/members", None),
     ] {
-        let found = escaped_host(url);
-        let found = found.as_ref().map(|(before, host, behind)| (*before, host.as_str(), *behind));
+        let found = split_escaped_host(url);
+        let found = found.as_ref().map(|(before, host, after)| (*before, host.as_str(), *after));
         assert_eq!(found, expected, "{url}");
     }
 }

@@ -69,12 +69,15 @@ auto-compaction-retention: \"1\"
 ";
 
 #[test]
-fn the_sample_of_etcd_starts_a_member() {
+fn etcd_sample_file_is_valid() {
     let (settings, notices) = read(SAMPLE).unwrap();
     assert_eq!(notices, [""; 0]);
     assert_eq!(settings.text("data-dir"), None);
-    let source = Source::File { line: 5 };
-    assert_eq!(settings.given("snapshot-count"), Some(&Given { text: "10000".into(), source }));
+    let source = ValueSource::File { line: 5 };
+    assert_eq!(
+        settings.given("snapshot-count"),
+        Some(&GivenValue { text: "10000".into(), source })
+    );
     assert!(settings.logging().json);
     let config = crate::config::Config::validate(settings, [0; 32]).unwrap();
     assert!(!config.strict_reconfig_check);
@@ -82,7 +85,7 @@ fn the_sample_of_etcd_starts_a_member() {
 }
 
 #[test]
-fn sections_hold_the_flags_of_their_side() {
+fn tls_sections_map_to_client_and_peer_flags() {
     let text = "
 client-transport-security: {cert-file: c, client-cert-auth: true, crl-file: r}
 peer-transport-security:
@@ -106,7 +109,7 @@ peer-transport-security:
 }
 
 #[test]
-fn values_are_what_yaml_has_for_them() {
+fn values_follow_yaml_syntax() {
     for (text, flag, expected) in [
         ("name: infra0 # the first", "name", Some("infra0")),
         ("name: \"infra #0\"", "name", Some("infra #0")),
@@ -137,7 +140,7 @@ fn values_are_what_yaml_has_for_them() {
 }
 
 #[test]
-fn editors_of_windows_write_files_too() {
+fn utf16_files_are_decoded() {
     let text = "\u{feff}name: ü\r\n";
     let little: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
     let big: Vec<u8> = text.encode_utf16().flat_map(u16::to_be_bytes).collect();
@@ -150,7 +153,7 @@ fn editors_of_windows_write_files_too() {
 }
 
 #[test]
-fn unknown_keys_are_named_with_what_may_be_meant() {
+fn unknown_keys_are_reported_with_suggestions() {
     let text = "name: a\ndata_dir: /srv\nversion: 3\nclient-transport-security:\n  ca: x\n";
     let (settings, notices) = read(text).unwrap();
     assert_eq!(settings.text("name"), Some("a"));
@@ -162,12 +165,12 @@ fn unknown_keys_are_named_with_what_may_be_meant() {
 }
 
 #[test]
-fn what_stands_beside_the_file_is_ignored_and_said() {
-    let mut beside = Settings::new().flag("config-file", "f").flag("name", "x");
-    let (text, source) = ("/srv".into(), Source::Environment);
-    beside.set("data-dir", Given { text, source });
-    assert_eq!(beside.config_file(), Some("f"));
-    let (settings, notices) = beside.from_file("f", b"debug: false").unwrap();
+fn other_settings_are_ignored_with_a_notice() {
+    let mut flags = Settings::new().flag("config-file", "f").flag("name", "x");
+    let (text, source) = ("/srv".into(), ValueSource::Environment);
+    flags.set("data-dir", GivenValue { text, source });
+    assert_eq!(flags.config_file(), Some("f"));
+    let (settings, notices) = flags.from_file("f", b"debug: false").unwrap();
     assert_eq!((settings.text("name"), settings.text("data-dir")), (None, None));
     assert_eq!(notices, ["ETCD_DATA_DIR, -name ignored: only the configuration file f is used"]);
     let (_, notices) = read("# nothing\n").unwrap();
@@ -175,7 +178,7 @@ fn what_stands_beside_the_file_is_ignored_and_said() {
 }
 
 #[test]
-fn what_is_no_configuration_is_refused_with_its_line() {
+fn malformed_file_is_refused_with_its_line() {
     for (text, line, cause) in [
         ("name infra0", 1, "KEY: VALUE"),
         ("- name: a", 1, "KEY: VALUE"),
@@ -193,14 +196,14 @@ fn what_is_no_configuration_is_refused_with_its_line() {
         let refusal = read(text).unwrap_err();
         let start = "cannot read the configuration file etcd.yml: line ";
         let rest = refusal.message.strip_prefix(start).unwrap_or_else(|| panic!("{refusal:?}"));
-        let (at, why) = rest.split_once(": ").unwrap();
-        assert!(at == line.to_string() && why.contains(cause), "{text:?}: {refusal:?}");
+        let (at, reason) = rest.split_once(": ").unwrap();
+        assert!(at == line.to_string() && reason.contains(cause), "{text:?}: {refusal:?}");
         assert!(!refusal.hints.is_empty() && refusal.code() == 1);
     }
 }
 
 #[test]
-fn a_value_that_is_none_is_refused_with_its_line() {
+fn invalid_value_is_refused_with_its_line() {
     let (settings, _) = read("name: a\nelection-timeout: 1s\n").unwrap();
     let refusal = crate::config::Config::validate(settings, [0; 32]).unwrap_err();
     let expected = "invalid value \"1s\" for election-timeout in line 2 of the configuration file: parse error";

@@ -13,7 +13,7 @@ pub const CLUSTERING: &[Flag] = &[
         "http://localhost:2380",
         "List of this member's peer URLs to advertise to the other members, separated by commas.",
     )
-    .of(Scope::FirstStart),
+    .with_scope(Scope::FirstStart),
     Flag::new(
         "initial-cluster",
         "NAME=URL,...",
@@ -22,7 +22,7 @@ pub const CLUSTERING: &[Flag] = &[
         "List of the members of the cluster, including this one (default: only this one, with its \
          -initial-advertise-peer-urls).",
     )
-    .of(Scope::FirstStart),
+    .with_scope(Scope::FirstStart),
     Flag::new(
         "initial-cluster-state",
         "STATE",
@@ -31,7 +31,7 @@ pub const CLUSTERING: &[Flag] = &[
         "Initial cluster state: 'new' to form a cluster, 'existing' to join a running cluster to \
          which this member was added, 'auto' to detect which.",
     )
-    .of(Scope::FirstStart),
+    .with_scope(Scope::FirstStart),
     Flag::new(
         "initial-cluster-token",
         "TOKEN",
@@ -39,7 +39,7 @@ pub const CLUSTERING: &[Flag] = &[
         "etcd-cluster",
         "Token that distinguishes this cluster from others with the same member list.",
     )
-    .of(Scope::FirstStart),
+    .with_scope(Scope::FirstStart),
     Flag::new(
         "initial-cluster-form",
         "FORM",
@@ -48,7 +48,7 @@ pub const CLUSTERING: &[Flag] = &[
         "When to form the cluster: 'unanimous' once all listed members have answered, 'majority' \
          without waiting for them.",
     )
-    .of(Scope::FirstStart),
+    .with_scope(Scope::FirstStart),
     Flag::new(
         "advertise-client-urls",
         "URLS",
@@ -63,7 +63,7 @@ pub const CLUSTERING: &[Flag] = &[
         "",
         "Discovery URL used to form the cluster, instead of -initial-cluster.",
     )
-    .of(Scope::FirstStart),
+    .with_scope(Scope::FirstStart),
     Flag::new(
         "discovery-fallback",
         "ACTION",
@@ -71,7 +71,7 @@ pub const CLUSTERING: &[Flag] = &[
         "proxy",
         "What to do if the discovered cluster is full: 'proxy' to run as a proxy, or 'exit'.",
     )
-    .of(Scope::FirstStart),
+    .with_scope(Scope::FirstStart),
     Flag::new(
         "discovery-proxy",
         "URL",
@@ -79,7 +79,7 @@ pub const CLUSTERING: &[Flag] = &[
         "",
         "HTTP proxy to use for traffic to the discovery service: [USER:PASSWORD@]HOST:PORT.",
     )
-    .of(Scope::FirstStart),
+    .with_scope(Scope::FirstStart),
     Flag::new(
         "discovery-ca-file",
         "FILE",
@@ -88,7 +88,7 @@ pub const CLUSTERING: &[Flag] = &[
         "Path to the trusted certificate authorities for an https discovery service, in PEM \
          (default: those of the system).",
     )
-    .of(Scope::FirstStart),
+    .with_scope(Scope::FirstStart),
     Flag::new(
         "discovery-srv",
         "DOMAIN",
@@ -96,7 +96,7 @@ pub const CLUSTERING: &[Flag] = &[
         "",
         "DNS domain whose SRV records list the members, instead of -initial-cluster.",
     )
-    .of(Scope::FirstStart),
+    .with_scope(Scope::FirstStart),
     Flag::new(
         "discovery-srv-name",
         "NAME",
@@ -105,7 +105,7 @@ pub const CLUSTERING: &[Flag] = &[
         "Suffix of the SRV records, if the domain has several clusters: looks up \
          _etcd-server-ssl-NAME and _etcd-server-NAME.",
     )
-    .of(Scope::FirstStart),
+    .with_scope(Scope::FirstStart),
     Flag::new(
         "discovery-srv-resolver",
         "IP:PORT",
@@ -113,7 +113,7 @@ pub const CLUSTERING: &[Flag] = &[
         "",
         "DNS server to use for all names, instead of those of the system.",
     )
-    .of(Scope::FirstStart),
+    .with_scope(Scope::FirstStart),
     Flag::new(
         "discovery-srv-timeout",
         "MS",
@@ -122,7 +122,7 @@ pub const CLUSTERING: &[Flag] = &[
         "Time to wait for missing SRV records, and for targets that do not resolve, in \
          milliseconds.",
     )
-    .of(Scope::FirstStart),
+    .with_scope(Scope::FirstStart),
     Flag::new(
         "strict-reconfig-check",
         "",
@@ -138,7 +138,7 @@ pub const CLUSTERING: &[Flag] = &[
         "Hold a pre-vote before each election, so that a member that was cut off does not disrupt \
          the cluster.",
     )
-    .of(Scope::NoEffect { why: "pre-vote is always on, except among members of etcd 2.3" }),
+    .with_scope(Scope::NoEffect { why: "pre-vote is always on, except among members of etcd 2.3" }),
     Flag::new(
         "initial-election-tick-advance",
         "",
@@ -146,7 +146,7 @@ pub const CLUSTERING: &[Flag] = &[
         "true",
         "Shorten the first election timeout after a start.",
     )
-    .of(Scope::NoEffect {
+    .with_scope(Scope::NoEffect {
         why: "a new cluster elects a leader at once, and a restarted member first listens to the \
               others",
     }),

@@ -5,12 +5,12 @@ use crate::config::{Flag, Scope};
 
 const fn ignored(name: &'static str) -> Flag {
     Flag::new(name, "", Grammar::Text, "", "No longer supported; ignored with a warning.")
-        .of(Scope::Ignored)
+        .with_scope(Scope::Ignored)
 }
 
-const fn gone(name: &'static str, value: &'static str) -> Flag {
+const fn removed(name: &'static str, value: &'static str) -> Flag {
     Flag::new(name, value, Grammar::Text, "", "No longer supported; use -initial-cluster.")
-        .of(Scope::Gone)
+        .with_scope(Scope::Gone)
 }
 
 const fn address(name: &'static str, help: &'static str) -> Flag {
@@ -36,8 +36,8 @@ pub const DEPRECATED: &[Flag] = &[
         "bind-addr",
         "Use -listen-client-urls instead. Sets the only URL to listen on for client traffic.",
     ),
-    gone("peers", "HOST:PORT,..."),
-    gone("peers-file", "FILE"),
+    removed("peers", "HOST:PORT,..."),
+    removed("peers-file", "FILE"),
     ignored("cluster-active-size"),
     ignored("cluster-remove-delay"),
     ignored("cluster-sync-interval"),

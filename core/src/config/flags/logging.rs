@@ -37,7 +37,9 @@ pub const LOGGING: &[Flag] = &[
         "etcd's name for -log-format: 'capnslog' for text, 'zap' for JSON.",
     ),
     Flag::new("log-package-levels", "LEVELS", Grammar::Text, "", "Log levels of etcd's packages.")
-        .of(Scope::NoEffect { why: "this server does not have etcd's packages; use -log-level" }),
+        .with_scope(Scope::NoEffect {
+            why: "this server does not have etcd's packages; use -log-level",
+        }),
     Flag::new(
         "record",
         "DIR",

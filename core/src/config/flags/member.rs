@@ -51,7 +51,7 @@ pub const MEMBER: &[Flag] = &[
         "",
         "List of URLs for HTTP requests, so that -listen-client-urls serve only gRPC.",
     )
-    .of(Scope::Missing { feature: "serving HTTP and gRPC on separate URLs", inert: &[""] }),
+    .with_scope(Scope::Missing { feature: "serving HTTP and gRPC on separate URLs", inert: &[""] }),
     Flag::new(
         "listen-metrics-urls",
         "URLS",
@@ -112,7 +112,7 @@ pub const MEMBER: &[Flag] = &[
         "Any stage but 'not-yet', such as 'write-only', means -enable-v2=false. No stage deletes v2 keys.",
     ),
     Flag::switch("enable-pprof", "Serve profiles of the Go runtime.")
-        .of(Scope::NoEffect { why: "this server has no Go runtime to profile" }),
+        .with_scope(Scope::NoEffect { why: "this server has no Go runtime to profile" }),
     Flag::new(
         "metrics",
         "LEVEL",
@@ -120,5 +120,5 @@ pub const MEMBER: &[Flag] = &[
         "basic",
         "Level of detail of the metrics: 'basic', or 'extensive' with histograms of the v3 API.",
     )
-    .of(Scope::NoEffect { why: "/metrics always has all metrics" }),
+    .with_scope(Scope::NoEffect { why: "/metrics always has all metrics" }),
 ];

@@ -10,8 +10,9 @@ pub const UNSAFE: &[Flag] = &[
         "Force this member to continue as a cluster of one, with its data. Use it only if the \
          other members are lost for good.",
     ),
-    Flag::switch("unsafe-no-fsync", "Acknowledge writes before they are on disk.")
-        .of(Scope::NoEffect { why: "a write is acknowledged only once a quorum has it on disk" }),
+    Flag::switch("unsafe-no-fsync", "Acknowledge writes before they are on disk.").with_scope(
+        Scope::NoEffect { why: "a write is acknowledged only once a quorum has it on disk" },
+    ),
 ];
 
 /// The flags about the program itself.
@@ -23,7 +24,7 @@ pub const PROGRAM: &[Flag] = &[
         "",
         "Print each setting and its source, and exit. -print-config=json is for programs.",
     )
-    .of(Scope::Program),
-    Flag::switch("version", "Print the version and exit.").of(Scope::Program),
-    Flag::switch("help", "Print this help and exit; also -h.").of(Scope::Program),
+    .with_scope(Scope::Program),
+    Flag::switch("version", "Print the version and exit.").with_scope(Scope::Program),
+    Flag::switch("help", "Print this help and exit; also -h.").with_scope(Scope::Program),
 ];

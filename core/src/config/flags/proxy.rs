@@ -3,7 +3,7 @@
 use crate::config::Flag;
 use crate::config::grammar::Grammar;
 
-const fn of_proxy(name: &'static str, default: &'static str, help: &'static str) -> Flag {
+const fn millis(name: &'static str, default: &'static str, help: &'static str) -> Flag {
     Flag::new(name, "MS", Grammar::Number, default, help)
 }
 
@@ -17,23 +17,23 @@ pub const PROXY: &[Flag] = &[
         "Proxy mode: 'off', 'readonly' or 'on'. A proxy forwards requests to a cluster instead of \
          being a member.",
     ),
-    of_proxy(
+    millis(
         "proxy-failure-wait",
         "5000",
         "Time to wait before using a failed member again, in milliseconds.",
     ),
-    of_proxy(
+    millis(
         "proxy-refresh-interval",
         "30000",
         "Time between updates of the member list, in milliseconds.",
     ),
-    of_proxy("proxy-dial-timeout", "1000", "Timeout for connecting to a member, in milliseconds."),
-    of_proxy(
+    millis("proxy-dial-timeout", "1000", "Timeout for connecting to a member, in milliseconds."),
+    millis(
         "proxy-write-timeout",
         "5000",
         "Timeout for a request that makes no progress, in milliseconds; 0 for none.",
     ),
-    of_proxy(
+    millis(
         "proxy-read-timeout",
         "0",
         "Timeout for a response that makes no progress, in milliseconds; 0 for none.",

@@ -110,7 +110,7 @@ pub const SECURITY: &[Flag] = &[
         "experimental-peer-skip-client-san-verification",
         "Accept members whose certificate is for other hosts.",
     )
-    .of(Scope::NoEffect {
+    .with_scope(Scope::NoEffect {
         why: "the certificate of a member must be valid for one of its peer URLs",
     }),
 ];

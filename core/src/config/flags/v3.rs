@@ -73,7 +73,9 @@ pub const V3: &[Flag] = &[
         "",
         "Features of etcd 3.6 that are switched on or off, as NAME=true or NAME=false.",
     )
-    .of(no_effect("they are about etcd's database, and about checks that this version lacks")),
+    .with_scope(no_effect(
+        "they are about etcd's database, and about checks that this version lacks",
+    )),
     Flag::new(
         "auth-token",
         "TYPE",
@@ -98,7 +100,7 @@ pub const V3: &[Flag] = &[
         "5s",
         "Minimum time between two keepalive pings from a client.",
     )
-    .of(PINGS),
+    .with_scope(PINGS),
     time(
         "grpc-keepalive-interval",
         "2h",
@@ -111,13 +113,13 @@ pub const V3: &[Flag] = &[
         "Maximum number of simultaneous streams of an HTTP/2 connection.",
     ),
     time("backend-batch-interval", "", "Maximum time between two commits of etcd's database.")
-        .of(DATABASE),
+        .with_scope(DATABASE),
     integer(
         "backend-batch-limit",
         "0",
         "Maximum number of operations between two commits of etcd's database.",
     )
-    .of(DATABASE),
+    .with_scope(DATABASE),
     Flag::new(
         "experimental-backend-bbolt-freelist-type",
         "TYPE",
@@ -125,44 +127,44 @@ pub const V3: &[Flag] = &[
         "array",
         "How etcd's database stores the list of its free pages.",
     )
-    .of(DATABASE),
+    .with_scope(DATABASE),
     integer(
         "experimental-compaction-batch-limit",
         "1000",
         "Maximum number of revisions to delete at a time during a compaction.",
     )
-    .of(DATABASE),
+    .with_scope(DATABASE),
     switch(
         "experimental-initial-corrupt-check",
         "false",
         "Compare the v3 keys of all members at the start.",
     )
-    .of(CHECKS),
+    .with_scope(CHECKS),
     time(
         "experimental-corrupt-check-time",
         "0s",
         "Time between two comparisons of the v3 keys of all members.",
     )
-    .of(CHECKS),
+    .with_scope(CHECKS),
     switch(
         "experimental-enable-lease-checkpoint",
         "false",
         "Keep the remaining time of leases when the leader changes.",
     )
-    .of(CHECKPOINTS),
+    .with_scope(CHECKPOINTS),
     switch(
         "experimental-enable-lease-checkpoint-persist",
         "false",
         "Keep the remaining time of leases on disk too.",
     )
-    .of(CHECKPOINTS),
+    .with_scope(CHECKPOINTS),
     time(
         "experimental-warning-apply-duration",
         "100ms",
         "Duration of a request after which etcd logs a warning.",
     )
-    .of(no_effect("the log has no lines about slow requests")),
-    switch("experimental-v3demo", "false", "Serve the v3 API of etcd 2.3.").of(EXPERIMENT),
+    .with_scope(no_effect("the log has no lines about slow requests")),
+    switch("experimental-v3demo", "false", "Serve the v3 API of etcd 2.3.").with_scope(EXPERIMENT),
     Flag::new(
         "experimental-gRPC-addr",
         "HOST:PORT",
@@ -170,13 +172,13 @@ pub const V3: &[Flag] = &[
         "127.0.0.1:2378",
         "Address of the v3 API of etcd 2.3.",
     )
-    .of(EXPERIMENT),
+    .with_scope(EXPERIMENT),
     integer(
         "experimental-auto-compaction-retention",
         "0",
         "How much history of the v3 keys etcd 2.3 keeps, in hours.",
     )
-    .of(no_effect("-auto-compaction-retention replaces it")),
+    .with_scope(no_effect("-auto-compaction-retention replaces it")),
     Flag::new(
         "experimental-enable-v2v3",
         "PREFIX",
@@ -184,5 +186,5 @@ pub const V3: &[Flag] = &[
         "",
         "Store the v2 keys among the v3 keys, under this prefix.",
     )
-    .of(Scope::Missing { feature: "storing the v2 keys among the v3 keys", inert: &[""] }),
+    .with_scope(Scope::Missing { feature: "storing the v2 keys among the v3 keys", inert: &[""] }),
 ];

@@ -12,44 +12,46 @@ fn refusal(settings: Settings) -> Refusal {
     refusal
 }
 
-fn members(settings: Settings) -> Members {
+fn members(settings: Settings) -> MemberSource {
     validate(settings).unwrap().bootstrap().unwrap().members
 }
 
 #[test]
-fn the_default_list_follows_name_and_advertised_urls() {
+fn default_member_list_follows_name_and_advertised_urls() {
     let settings = flag("name", "n").flag("initial-advertise-peer-urls", "http://b:1, http://a:1");
-    assert_eq!(members(settings), Members::New("n=http://a:1,n=http://b:1".into()));
+    assert_eq!(members(settings), MemberSource::New("n=http://a:1,n=http://b:1".into()));
 }
 
 #[test]
-fn the_list_comes_from_one_place() {
+fn flags_select_the_member_source() {
     let existing = flag("initial-cluster-state", "existing").flag("initial-cluster", "a=b");
-    assert_eq!(members(existing), Members::Existing("a=b".into()));
-    assert_eq!(members(flag("initial-cluster", "%%%")), Members::New("%%%".into()));
+    assert_eq!(members(existing), MemberSource::Existing("a=b".into()));
+    assert_eq!(members(flag("initial-cluster", "%%%")), MemberSource::New("%%%".into()));
     let discovery = Discovery {
-        token: Token::parse("http://d/t").unwrap(),
+        token: DiscoveryToken::parse("http://d/t").unwrap(),
         via: None,
         fallback: Fallback::Proxy,
     };
-    assert_eq!(members(flag("discovery", "http://d/t")), Members::Discovery(discovery));
-    let srv = |state, patience| {
+    assert_eq!(members(flag("discovery", "http://d/t")), MemberSource::Discovery(discovery));
+    let srv = |state, timeout| {
         let domain = "e.com".into();
-        let patience = Duration::from_millis(patience);
-        Members::Srv(Srv { domain, service: String::new(), state, patience })
+        let timeout = Duration::from_millis(timeout);
+        MemberSource::Srv(SrvDiscovery { domain, service: String::new(), state, patience: timeout })
     };
-    let asked = flag("discovery-srv", "e.com");
-    assert_eq!(members(asked.clone()), srv(State::New, 60_000));
-    let auto = asked.clone().flag("initial-cluster-state", "auto");
-    assert_eq!(members(auto), srv(State::Auto, 60_000));
-    let asked = asked.flag("initial-cluster-state", "existing").flag("discovery-srv-timeout", "1");
-    assert_eq!(members(asked.clone()), srv(State::Existing, 1));
-    let Members::Srv(named) = members(asked.flag("discovery-srv-name", "blue")) else { panic!() };
+    let base = flag("discovery-srv", "e.com");
+    assert_eq!(members(base.clone()), srv(ClusterState::New, 60_000));
+    let auto = base.clone().flag("initial-cluster-state", "auto");
+    assert_eq!(members(auto), srv(ClusterState::Auto, 60_000));
+    let base = base.flag("initial-cluster-state", "existing").flag("discovery-srv-timeout", "1");
+    assert_eq!(members(base.clone()), srv(ClusterState::Existing, 1));
+    let MemberSource::Srv(named) = members(base.flag("discovery-srv-name", "blue")) else {
+        panic!()
+    };
     assert_eq!(named.service, "blue");
 }
 
 #[test]
-fn what_belongs_to_a_discovery_is_read_with_it() {
+fn discovery_options_are_read_only_with_discovery() {
     let given = |proxy: &str| {
         let settings = flag("discovery", "http://d/t").flag("discovery-fallback", "exit");
         settings.flag("discovery-proxy", proxy)
@@ -58,7 +60,7 @@ fn what_belongs_to_a_discovery_is_read_with_it() {
         ("10.0.0.1:3128", "10.0.0.1", 3128, None),
         ("http://u:p@proxy.example", "proxy.example", 80, Some("Basic dTpw")),
     ] {
-        let Members::Discovery(discovery) = members(given(proxy)) else { panic!("{proxy}") };
+        let MemberSource::Discovery(discovery) = members(given(proxy)) else { panic!("{proxy}") };
         let via = discovery.via.unwrap();
         assert_eq!((via.host.as_str(), via.port), (host, port));
         assert_eq!(via.credentials.as_deref(), credentials);
@@ -97,13 +99,13 @@ fn conflicting_sources_are_refused_with_both_sides() {
         assert!(given.iter().all(|(f, v)| refusal.hints[0].contains(&format!("-{f} is {v}"))));
         assert_eq!(refusal.code(), 1);
     }
-    let mut settings = variable_of("initial-cluster", "a=http://h:1");
+    let mut settings = from_env("initial-cluster", "a=http://h:1");
     settings = settings.flag("discovery", "http://d/t");
     assert!(refusal(settings).hints[0].starts_with("ETCD_INITIAL_CLUSTER is a=http://h:1"));
 }
 
 #[test]
-fn a_token_forms_new_clusters_only() {
+fn discovery_token_is_refused_for_an_existing_cluster() {
     let refusal =
         refusal(flag("discovery", "http://d/t").flag("initial-cluster-state", "existing"));
     assert_eq!(
@@ -126,19 +128,19 @@ const MALFORMED: [(&str, &str, &str); 10] = [
 ];
 
 #[test]
-fn malformed_values_are_judged_when_they_are_needed() {
+fn malformed_values_are_refused_only_at_bootstrap() {
     for (name, value, cause) in MALFORMED {
         let refused = refusal(flag(name, value));
         let expected = format!("invalid value {value:?} for flag -{name}: {cause}");
         assert_eq!((refused.message, refused.syntax), (expected, true));
-        let refused = refusal(variable_of(name, value));
-        let expected = format!("invalid value {value:?} for {}: {cause}", variable(name));
+        let refused = refusal(from_env(name, value));
+        let expected = format!("invalid value {value:?} for {}: {cause}", variable_name(name));
         assert_eq!((refused.message, refused.syntax), (expected, false));
     }
 }
 
 #[test]
-fn a_member_with_data_is_told_what_it_ignores() {
+fn member_with_data_lists_the_ignored_flags() {
     let all = ["initial-", "discovery"].map(|prefix| {
         let of_first_start = flags::all().filter(|flag| flag.scope == Scope::FirstStart);
         of_first_start.map(|flag| flag.name).filter(move |name| name.starts_with(prefix))
@@ -174,14 +176,14 @@ fn a_member_with_data_is_told_what_it_ignores() {
 fn settings_are_printed_and_recorded_without_passwords() {
     let mut settings = flag("discovery", "http://user:hunter2@d/token")
         .flag("discovery-proxy", "\"user:hunter2,hunter2@proxy:1\"");
-    settings.read_as_meant();
+    settings.sanitize();
     let config = validate(settings).unwrap();
     let recorded = postcard::to_allocvec(&config).unwrap();
     let first = config.bootstrap().unwrap();
     let printed = std::format!("{config:?} {first:?} {}", String::from_utf8_lossy(&recorded));
     // The second is `user:hunter` in base64.
     assert!(!printed.contains("hunter2") && !printed.contains("dXNlcjpodW50ZX"), "{printed}");
-    let Members::Discovery(discovery) = first.members else { panic!("{first:?}") };
+    let MemberSource::Discovery(discovery) = first.members else { panic!("{first:?}") };
     assert_eq!(discovery.token.as_str(), "http://user:hunter2@d/token");
     let credentials = discovery.via.unwrap().credentials.unwrap();
     assert_eq!(credentials, "Basic dXNlcjpodW50ZXIyLGh1bnRlcjI=");

@@ -5,7 +5,7 @@ use std::format;
 use super::*;
 
 /// The flags of 0.4, each with its successor.
-const ROWS: [(&str, &str); 4] = [
+const LEGACY_PAIRS: [(&str, &str); 4] = [
     ("peer-addr", "initial-advertise-peer-urls"),
     ("addr", "advertise-client-urls"),
     ("peer-bind-addr", "listen-peer-urls"),
@@ -17,8 +17,8 @@ fn effective(settings: &Settings, flag: &str) -> String {
 }
 
 #[test]
-fn addresses_of_0_4_are_https_where_that_side_has_a_certificate() {
-    for (old, new) in ROWS {
+fn legacy_address_is_https_if_its_port_has_a_certificate() {
+    for (old, new) in LEGACY_PAIRS {
         let side = if new.contains("peer") { "peer-" } else { "" };
         let settings = flag(old, "10.0.1.10:1").flag(&format!("{side}cert-file"), "c");
         assert_eq!(effective(&settings, new), "https://10.0.1.10:1", "{old}");
@@ -28,8 +28,8 @@ fn addresses_of_0_4_are_https_where_that_side_has_a_certificate() {
 }
 
 #[test]
-fn each_old_flag_is_the_only_value_of_the_new_one() {
-    for (old, new) in ROWS {
+fn legacy_flag_sets_its_successor() {
+    for (old, new) in LEGACY_PAIRS {
         for (address, url) in [
             ("10.0.1.10:7001", "http://10.0.1.10:7001"),
             ("infra0.example.com:7001", "http://infra0.example.com:7001"),
@@ -43,11 +43,11 @@ fn each_old_flag_is_the_only_value_of_the_new_one() {
 }
 
 #[test]
-fn old_and_new_of_one_row_exclude_each_other() {
-    for (old, new) in ROWS {
+fn legacy_flag_conflicts_with_its_successor() {
+    for (old, new) in LEGACY_PAIRS {
         for settings in [
             flag(old, "10.0.1.10:1").flag(new, "http://10.0.1.10:1"),
-            variable_of(old, "10.0.1.10:1").flag(new, "http://10.0.1.10:1"),
+            from_env(old, "10.0.1.10:1").flag(new, "http://10.0.1.10:1"),
         ] {
             let settings = match new {
                 "listen-client-urls" => settings.flag("advertise-client-urls", "http://h:1"),
@@ -67,7 +67,7 @@ fn old_and_new_of_one_row_exclude_each_other() {
 }
 
 #[test]
-fn an_advertised_address_alone_is_listened_on_and_yields_to_everything_explicit() {
+fn advertised_address_sets_the_listener_unless_overridden() {
     for (old, bind, listen) in [
         ("peer-addr", "peer-bind-addr", "listen-peer-urls"),
         ("addr", "bind-addr", "listen-client-urls"),
@@ -83,7 +83,7 @@ fn an_advertised_address_alone_is_listened_on_and_yields_to_everything_explicit(
 }
 
 #[test]
-fn addresses_are_no_urls() {
+fn legacy_address_must_be_host_and_port() {
     let table = [
         ("10.0.1.10", "address 10.0.1.10: missing port in address"),
         ("a:1,b:1", "address a:1,b:1: it must be one address, not a list"),
@@ -96,7 +96,7 @@ fn addresses_are_no_urls() {
         ("h:x", "parse \"http://h:x\": invalid port \":x\" after host"),
         ("", "address : missing port in address"),
     ];
-    for (old, _) in ROWS {
+    for (old, _) in LEGACY_PAIRS {
         for (value, cause) in table {
             let refusal = validate(flag(old, value)).unwrap_err();
             assert_eq!(
@@ -109,22 +109,22 @@ fn addresses_are_no_urls() {
 }
 
 #[test]
-fn the_flags_that_are_gone_point_to_their_successor() {
+fn removed_flags_point_to_their_successor() {
     for name in ["peers", "peers-file"] {
         let refusal = validate(flag(name, "10.0.1.10:7001,10.0.1.11:7001")).unwrap_err();
-        let gone = format!("flag \"-{name}\" is no longer supported.");
+        let cause = format!("flag \"-{name}\" is no longer supported.");
         let expected =
-            format!("invalid value \"10.0.1.10:7001,10.0.1.11:7001\" for flag -{name}: {gone}");
+            format!("invalid value \"10.0.1.10:7001,10.0.1.11:7001\" for flag -{name}: {cause}");
         assert_eq!((refusal.message, refusal.syntax), (expected, true));
         assert!(refusal.hints[0].contains("-initial-cluster"));
-        let refusal = validate(variable_of(name, "x")).unwrap_err();
+        let refusal = validate(from_env(name, "x")).unwrap_err();
         assert_eq!(refusal.code(), 1);
-        assert!(refusal.message.ends_with(&gone), "{refusal:?}");
+        assert!(refusal.message.ends_with(&cause), "{refusal:?}");
     }
 }
 
 #[test]
-fn the_flags_that_mean_nothing_any_more_stop_nobody() {
+fn ignored_flags_accept_any_value() {
     let ignored: Vec<_> = flags::all().filter(|flag| flag.scope == Scope::Ignored).collect();
     assert_eq!(ignored.len(), 15);
     for flag in ignored {

@@ -1,18 +1,18 @@
 //! Settings that keep clients out are enforced or refused, wherever they are written.
 
 use super::*;
-use crate::base::tls::{Allowed, Version};
+use crate::base::tls::{AllowedCerts, TlsVersion};
 
-fn of_file(text: &str) -> Result<Config, Refusal> {
+fn validate_file(text: &str) -> Result<Config, Refusal> {
     let (mut settings, notices) = Settings::new().from_file("etcd.yml", text.as_bytes())?;
     assert_eq!(notices, [""; 0]);
-    settings.read_as_meant();
+    settings.sanitize();
     validate(settings)
 }
 
 #[test]
 fn restrictions_in_a_file_are_enforced() {
-    let config = of_file(
+    let config = validate_file(
         "tls-min-version: TLS1.3
 enable-v2: false
 enable-grpc-gateway: false
@@ -21,9 +21,9 @@ peer-transport-security: {cert-file: c, key-file: k, trusted-ca-file: a, allowed
     )
     .unwrap();
     let Security { client, peer, suites, .. } = &config.security;
-    assert_eq!((client.demand, &client.allowed), (true, &Allowed::CommonName("x,z".into())));
-    assert_eq!((peer.demand, &peer.allowed), (true, &Allowed::Host("g,h".into())));
-    assert!(!suites.allows(Version::Tls12));
+    assert_eq!((client.demand, &client.allowed), (true, &AllowedCerts::CommonName("x,z".into())));
+    assert_eq!((peer.demand, &peer.allowed), (true, &AllowedCerts::Host("g,h".into())));
+    assert!(!suites.allows(TlsVersion::Tls12));
     let exposure = config.exposure();
     assert_eq!((exposure.v2_keys, exposure.gateway), (V2Keys::Off, false));
     assert!(!exposure.certificates_name_users());
@@ -32,7 +32,7 @@ peer-transport-security: {cert-file: c, key-file: k, trusted-ca-file: a, allowed
 #[test]
 fn configuration_file_counts_as_a_setting_of_etcd_3() {
     let file = "peer-transport-security: {cert-file: c, key-file: k, trusted-ca-file: a}";
-    assert!(of_file(file).unwrap().security.peer.demand);
+    assert!(validate_file(file).unwrap().security.peer.demand);
 }
 
 #[test]
@@ -44,7 +44,7 @@ fn restrictions_that_cannot_be_enforced_are_refused() {
         "peer-transport-security: {trusted-ca-file: a, allowed-cn: ['Acme, Inc']}",
         "client-transport-security: {allowed-cn: [x]}",
     ] {
-        assert!(of_file(file).is_err(), "{file}");
+        assert!(validate_file(file).is_err(), "{file}");
     }
 }
 
@@ -75,7 +75,7 @@ fn every_restriction_of_etcd_has_a_variable_with_an_effect() {
         "v2-deprecation",
     ] {
         let mut settings = Settings::new();
-        settings.take_environment([(variable(name), "x".into())], |_| true);
+        settings.take_environment([(variable_name(name), "x".into())], |_| true);
         assert_eq!(settings.text(name), Some("x"), "{name}");
         let scope = flags::find(name).unwrap().scope;
         assert!(matches!(scope, Scope::Always | Scope::Missing { .. }), "{name}");

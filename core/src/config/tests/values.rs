@@ -7,7 +7,7 @@ use proptest::prelude::*;
 use super::*;
 
 #[test]
-fn values_that_are_none_are_errors_of_syntax() {
+fn invalid_values_are_syntax_errors() {
     let table = [
         ("election-timeout", "x", "parse error"),
         ("election-timeout", "", "parse error"),
@@ -23,14 +23,14 @@ fn values_that_are_none_are_errors_of_syntax() {
         assert_eq!(refusal.message, format!("invalid value {value:?} for flag -{name}: {cause}"));
         assert_eq!(refusal.code(), 2);
         assert!(!refusal.hints.is_empty());
-        let refusal = validate(variable_of(name, value)).unwrap_err();
-        let expected = format!("invalid value {value:?} for {}: {cause}", variable(name));
+        let refusal = validate(from_env(name, value)).unwrap_err();
+        let expected = format!("invalid value {value:?} for {}: {cause}", variable_name(name));
         assert_eq!((refusal.message.as_str(), refusal.code()), (expected.as_str(), 1));
     }
 }
 
 #[test]
-fn booleans_are_go_s() {
+fn booleans_follow_go_syntax() {
     let yes = ["1", "t", "T", "true", "TRUE", "True"];
     for value in yes {
         assert!(validate(flag("force-new-cluster", value)).unwrap().force_new_cluster);
@@ -71,41 +71,41 @@ fn origins_have_a_scheme_and_a_host_and_no_path() {
 
 /// Values as Docker passes them on from a file of variables, and as people copy them into one.
 #[test]
-fn values_are_taken_as_they_were_meant() {
-    let mut settings = variable_of("name", "\"infra0\"").flag("initial-cluster-state", "Existing");
+fn pasted_values_are_sanitized() {
+    let mut settings = from_env("name", "\"infra0\"").flag("initial-cluster-state", "Existing");
     for (flag, text) in
         [("initial-cluster-token", "'t'\r"), ("discovery", "\"\""), ("force-new-cluster", "TRUE")]
     {
-        settings.set(flag, Given { text: text.into(), source: Source::Environment });
+        settings.set(flag, GivenValue { text: text.into(), source: ValueSource::Environment });
     }
-    let line = settings.read_as_meant().unwrap();
+    let line = settings.sanitize().unwrap();
     assert_eq!(
         line,
         "ETCD_DISCOVERY, ETCD_INITIAL_CLUSTER_TOKEN, ETCD_NAME read without a carriage return (U+000D), the \
          quotation mark \" (U+0022), the quotation mark ' (U+0027)"
     );
     assert_eq!(settings.literal_dir().as_deref(), Some("\"infra0\".quorate"));
-    assert_eq!(settings.read_as_meant(), None);
+    assert_eq!(settings.sanitize(), None);
     let config = validate(settings).unwrap();
     assert_eq!((config.name.as_str(), config.data_dir.as_str()), ("infra0", "infra0.quorate"));
     let bootstrap = config.bootstrap().unwrap();
     assert_eq!(bootstrap.token, "t");
-    assert!(matches!(bootstrap.members, Members::Existing(_)));
+    assert!(matches!(bootstrap.members, MemberSource::Existing(_)));
 }
 
 /// Scripts pass variables that are not set.
 #[test]
-fn an_empty_value_says_nothing_but_for_the_list_of_members() {
+fn empty_value_is_unset_except_for_initial_cluster() {
     let mut settings = flag("discovery", "").flag("data-dir", "").flag("initial-cluster", "");
-    assert_eq!(settings.read_as_meant(), None);
+    assert_eq!(settings.sanitize(), None);
     let given: Vec<&str> = settings.iter().map(|(flag, _)| flag).collect();
     assert_eq!(given, ["initial-cluster"]);
 }
 
 #[test]
-fn a_value_with_two_readings_is_refused_and_names_the_character() {
-    let mut settings = variable_of("name", "\"infra0");
-    settings.read_as_meant();
+fn ambiguous_value_is_refused_and_names_the_character() {
+    let mut settings = from_env("name", "\"infra0");
+    settings.sanitize();
     let refusal = validate(settings).unwrap_err();
     assert_eq!(
         refusal.message,
@@ -114,8 +114,8 @@ fn a_value_with_two_readings_is_refused_and_names_the_character() {
     );
     assert_eq!(refusal.hints.len(), 2);
     // Flags for the first start are checked only then.
-    let mut settings = variable_of("initial-cluster-token", "t # ours");
-    settings.read_as_meant();
+    let mut settings = from_env("initial-cluster-token", "t # ours");
+    settings.sanitize();
     let refusal = validate(settings).unwrap().bootstrap().unwrap_err();
     assert!(refusal.message.contains("the character # (U+0023)"), "{refusal:?}");
     // The refusal of an invalid value names its odd characters.
@@ -126,10 +126,10 @@ fn a_value_with_two_readings_is_refused_and_names_the_character() {
 /// Earlier releases took the quotation marks for a part of the name, and made a directory with that
 /// name.
 #[test]
-fn a_directory_under_the_written_name_has_to_be_chosen_or_not() {
-    let mut settings = variable_of("data-dir", "\"/srv/a\"");
+fn data_dir_under_the_unsanitized_name_is_refused() {
+    let mut settings = from_env("data-dir", "\"/srv/a\"");
     assert_eq!(settings.literal_dir(), None);
-    settings.read_as_meant();
+    settings.sanitize();
     let dir = settings.literal_dir().unwrap();
     assert_eq!(dir, "\"/srv/a\"");
     settings.literal_dir_found(dir);
@@ -138,25 +138,25 @@ fn a_directory_under_the_written_name_has_to_be_chosen_or_not() {
 }
 
 #[test]
-fn requests_may_become_larger_and_not_smaller() {
+fn max_request_bytes_only_raises_the_body_limit() {
     let bytes = |value: &str| validate(flag("max-request-bytes", value)).unwrap().limits.body_bytes;
-    let default = Limits::default().body_bytes;
+    let default = ClientLimits::default().body_bytes;
     assert_eq!([bytes("1572864"), bytes("33554432")], [default, 33_554_432]);
     let both = flag("max-request-bytes", "33554432").flag("max-body-bytes", "1000");
     assert_eq!(validate(both).unwrap().limits.body_bytes, 1000);
 }
 
 #[test]
-fn limits_let_somebody_in() {
+fn limits_below_their_minimum_are_refused() {
     let limits = validate(flag("max-url-bytes", "100")).unwrap().limits;
-    assert_eq!(limits, Limits { url_bytes: 100, ..Limits::default() });
-    for (name, value, least) in [
+    assert_eq!(limits, ClientLimits { url_bytes: 100, ..ClientLimits::default() });
+    for (name, value, min) in [
         ("max-client-connections", "0", "1"),
         ("max-header-bytes", "8191", "8192"),
         ("header-timeout", "0", "1"),
     ] {
         let refusal = validate(flag(name, value)).unwrap_err();
-        let expected = format!("error verifying flags, -{name} should be at least {least}");
+        let expected = format!("error verifying flags, -{name} should be at least {min}");
         assert!(refusal.message.starts_with(&expected), "{}", refusal.message);
     }
 }
@@ -187,7 +187,7 @@ fn some_value() -> impl Strategy<Value = String> {
 proptest! {
     /// No settings make the checks panic, and every refusal has a remedy.
     #[test]
-    fn any_settings_are_taken_or_refused_with_a_remedy(
+    fn any_settings_are_accepted_or_refused_with_a_remedy(
         given in proptest::collection::vec(
             (proptest::sample::select(flags::all().collect::<Vec<_>>()), some_value(), any::<bool>()),
             0..6,
@@ -195,13 +195,13 @@ proptest! {
     ) {
         let mut settings = Settings::default();
         for (flag, text, environment) in given {
-            let source = if environment { Source::Environment } else { Source::Flag };
-            settings.set(flag.name, Given { text, source });
+            let source = if environment { ValueSource::Environment } else { ValueSource::Flag };
+            settings.set(flag.name, GivenValue { text, source });
         }
-        settings.read_as_meant();
+        settings.sanitize();
         settings.notices();
-        let judged = validate(settings).and_then(|config| config.bootstrap());
-        if let Err(refusal) = judged {
+        let result = validate(settings).and_then(|config| config.bootstrap());
+        if let Err(refusal) = result {
             prop_assert!(!refusal.hints.is_empty(), "{refusal:?}");
         }
     }

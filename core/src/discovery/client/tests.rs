@@ -11,47 +11,57 @@ use alloc::vec;
 use proptest::prelude::*;
 
 use super::*;
-use crate::base::disk::double::Dice;
-use crate::base::rng::{Rng, Stream};
+use crate::base::disk::mock::TestRng;
+use crate::base::rng::{Rng, RngStream};
 use crate::base::url::Url;
-use service::{Fate, Service};
+use service::{CallFault, MockService};
 
 const TOKEN: &str = "http://h/v2/keys/t";
 
-fn token() -> Token {
-    Token::parse(TOKEN).unwrap()
+fn token() -> DiscoveryToken {
+    DiscoveryToken::parse(TOKEN).unwrap()
 }
 
-fn looker(seed: u64) -> Client {
+fn new_client(seed: u64) -> DiscoveryClient {
     let mut bytes = [0; 32];
     bytes[..8].copy_from_slice(&seed.to_le_bytes());
-    Client::new(token(), None, "dir".to_owned(), Rng::new(bytes, Stream::Boot), Instant::default())
+    DiscoveryClient::new(
+        token(),
+        None,
+        "dir".to_owned(),
+        Rng::new(bytes, RngStream::Boot),
+        Instant::default(),
+    )
 }
 
-fn member(own: &str, recorded: Option<Registration>) -> Client {
-    looker(1).member(&InitialCluster::parse(own).unwrap(), recorded).unwrap()
+fn member(own: &str, recorded: Option<Registration>) -> DiscoveryClient {
+    new_client(1).member(&InitialCluster::parse(own).unwrap(), recorded).unwrap()
 }
 
 /// What its next call asks for: method, what follows the token in the URL, and the body.
-fn asks(client: &mut Client) -> (Method, String, String) {
+fn next_call(client: &mut DiscoveryClient) -> (Method, String, String) {
     let now = client.deadline().expect("it has something to ask");
     let (_, call) = client.ask(now, || CallId(1)).expect("it is due");
     let body = String::from_utf8(call.body.to_vec()).unwrap();
     (call.method, call.url.strip_prefix(TOKEN).unwrap().to_owned(), body)
 }
 
-fn asks_get(client: &mut Client, rest: &str) {
-    assert_eq!(asks(client), (Method::Get, rest.to_owned(), String::new()));
+fn expect_get(client: &mut DiscoveryClient, rest: &str) {
+    assert_eq!(next_call(client), (Method::Get, rest.to_owned(), String::new()));
 }
 
-fn hears(client: &mut Client, status: u16, body: &str) -> Result<Verdict, Refusal> {
+fn respond(
+    client: &mut DiscoveryClient,
+    status: u16,
+    body: &str,
+) -> Result<DiscoveryStatus, Refusal> {
     let headers = vec![("x-etcd-index".to_owned(), "7".to_owned())];
-    let answer = Answer { status, headers, body: Bytes::copy_from_slice(body.as_bytes()) };
-    client.answered(Instant::default(), CallId(1), Ok(answer))
+    let response = CallResponse { status, headers, body: Bytes::copy_from_slice(body.as_bytes()) };
+    client.answered(Instant::default(), CallId(1), Ok(response))
 }
 
 const SIZE: &str = r#"{"action":"get","node":{"key":"/t/_config/size","value":"2"}}"#;
-const NOBODY: &str = r#"{"action":"get","node":{"key":"/t","dir":true}}"#;
+const EMPTY_DIR: &str = r#"{"action":"get","node":{"key":"/t","dir":true}}"#;
 const MISSING: &str = r#"{"errorCode":100,"message":"Key not found","cause":"/t","index":7}"#;
 const EXISTS: &str = r#"{"errorCode":105,"message":"Key already exists","cause":"/t/x","index":7}"#;
 const CLEARED: &str = r#"{"errorCode":401,"message":"The event in requested index is outdated and cleared","cause":"","index":7}"#;
@@ -73,12 +83,12 @@ fn key_of_a() -> String {
 }
 
 /// A member that is about to register.
-fn about_to_register() -> Client {
+fn about_to_register() -> DiscoveryClient {
     let mut client = member("a=http://a:1", None);
-    asks_get(&mut client, "/_config/size?quorum=true");
-    assert_eq!(hears(&mut client, 200, SIZE), Ok(Verdict::Wait));
-    asks_get(&mut client, "?quorum=true&recursive=false&sorted=true");
-    assert_eq!(hears(&mut client, 200, NOBODY), Ok(Verdict::Register));
+    expect_get(&mut client, "/_config/size?quorum=true");
+    assert_eq!(respond(&mut client, 200, SIZE), Ok(DiscoveryStatus::Wait));
+    expect_get(&mut client, "?quorum=true&recursive=false&sorted=true");
+    assert_eq!(respond(&mut client, 200, EMPTY_DIR), Ok(DiscoveryStatus::Register));
     assert_eq!(client.deadline(), None, "nothing is asked before the record is there");
     assert_eq!(client.to_record().map(|r| r.value.as_str()), Some("a=http://a:1"));
     client.register(Instant::default());
@@ -86,123 +96,126 @@ fn about_to_register() -> Client {
     client
 }
 
-fn looks(client: &mut Client, listing: &str) -> Result<Verdict, Refusal> {
-    asks_get(client, "/_config/size?quorum=true");
-    assert_eq!(hears(client, 200, SIZE), Ok(Verdict::Wait));
-    asks_get(client, "?quorum=true&recursive=false&sorted=true");
-    hears(client, 200, listing)
+fn poll_listing(client: &mut DiscoveryClient, listing: &str) -> Result<DiscoveryStatus, Refusal> {
+    expect_get(client, "/_config/size?quorum=true");
+    assert_eq!(respond(client, 200, SIZE), Ok(DiscoveryStatus::Wait));
+    expect_get(client, "?quorum=true&recursive=false&sorted=true");
+    respond(client, 200, listing)
 }
 
 #[test]
-fn the_requests_are_those_of_etcd() {
+fn requests_match_etcd() {
     let mut client = about_to_register();
     let key = key_of_a();
     let create =
         (Method::Put, format!("/{key}?prevExist=false"), "value=a%3Dhttp%3A%2F%2Fa%3A1".to_owned());
-    assert_eq!(asks(&mut client), create);
+    assert_eq!(next_call(&mut client), create);
     let created = format!(r#"{{"action":"create","node":{{"key":"/t/{key}","createdIndex":7}}}}"#);
-    assert_eq!(hears(&mut client, 201, &created), Ok(Verdict::Wait));
+    assert_eq!(respond(&mut client, 201, &created), Ok(DiscoveryStatus::Wait));
     let one = directory(&[(&key, "a=http://a:1")]);
-    assert_eq!(looks(&mut client, &one), Ok(Verdict::Wait));
-    asks_get(&mut client, "?recursive=true&wait=true&waitIndex=8");
-    assert_eq!(hears(&mut client, 200, &created), Ok(Verdict::Wait));
+    assert_eq!(poll_listing(&mut client, &one), Ok(DiscoveryStatus::Wait));
+    expect_get(&mut client, "?recursive=true&wait=true&waitIndex=8");
+    assert_eq!(respond(&mut client, 200, &created), Ok(DiscoveryStatus::Wait));
     let both = directory(&[(&key, "a=http://a:1"), ("1", "b=http://b:1")]);
     let list = InitialCluster::parse("a=http://a:1,b=http://b:1").unwrap();
-    assert_eq!(looks(&mut client, &both), Ok(Verdict::Complete(list)));
+    assert_eq!(poll_listing(&mut client, &both), Ok(DiscoveryStatus::Complete(list)));
     assert_eq!(client.deadline(), None);
-    let told = |registered: &[&str], missing| Note::Discovered {
+    let discovered = |registered: &[&str], missing| Note::Discovered {
         registered: registered.iter().map(ToString::to_string).collect(),
         missing,
     };
     let (a, b) = ("a=http://a:1", "b=http://b:1");
-    assert_eq!(client.news(), [told(&[], 2), told(&[a], 1), told(&[a, b], 0)]);
+    assert_eq!(
+        client.take_notes(),
+        [discovered(&[], 2), discovered(&[a], 1), discovered(&[a, b], 0)]
+    );
 }
 
 #[test]
-fn a_lost_answer_to_the_registration_is_no_conflict_but_a_first_conflict_is() {
+fn existing_key_is_a_conflict_unless_a_response_was_lost() {
     let one = directory(&[(&key_of_a(), "a=http://a:1")]);
     // Nothing was sent before, so the key is another member's.
     let mut client = about_to_register();
-    asks(&mut client);
-    assert_eq!(hears(&mut client, 412, EXISTS), Ok(Verdict::Wait));
-    let Err(refusal) = looks(&mut client, &one) else { panic!("it is refused") };
+    next_call(&mut client);
+    assert_eq!(respond(&mut client, 412, EXISTS), Ok(DiscoveryStatus::Wait));
+    let Err(refusal) = poll_listing(&mut client, &one) else { panic!("it is refused") };
     assert!(refusal.message.contains("has previously registered"), "{refusal:?}");
     assert!(client.record_is_wrong());
     // The answer to the first attempt is lost.
     let mut client = about_to_register();
-    asks(&mut client);
+    next_call(&mut client);
     let lost = client.answered(Instant::default(), CallId(1), Err("reset".to_owned()));
-    assert_eq!(lost, Ok(Verdict::Wait));
-    assert_eq!(asks(&mut client).0, Method::Put);
-    assert_eq!(hears(&mut client, 412, EXISTS), Ok(Verdict::Wait));
-    assert_eq!(looks(&mut client, &one), Ok(Verdict::Wait));
-    asks_get(&mut client, "?recursive=true&wait=true&waitIndex=8");
+    assert_eq!(lost, Ok(DiscoveryStatus::Wait));
+    assert_eq!(next_call(&mut client).0, Method::Put);
+    assert_eq!(respond(&mut client, 412, EXISTS), Ok(DiscoveryStatus::Wait));
+    assert_eq!(poll_listing(&mut client, &one), Ok(DiscoveryStatus::Wait));
+    expect_get(&mut client, "?recursive=true&wait=true&waitIndex=8");
     assert!(!client.record_is_wrong());
 }
 
 #[test]
-fn a_member_that_is_started_again_goes_on_where_it_was() {
+fn restarted_member_resumes_from_its_recorded_registration() {
     let own = InitialCluster::parse("a=http://a:1").unwrap();
     let record = Registration::new(&token(), &own);
     let one = directory(&[(&key_of_a(), "a=http://a:1")]);
     let mut client = member("a=http://a:1", Some(record.clone()));
-    assert_eq!(looks(&mut client, &one), Ok(Verdict::Register));
+    assert_eq!(poll_listing(&mut client, &one), Ok(DiscoveryStatus::Register));
     assert_eq!(client.to_record(), None, "it is recorded");
     client.register(Instant::default());
-    asks(&mut client);
-    assert_eq!(hears(&mut client, 412, EXISTS), Ok(Verdict::Wait));
-    assert_eq!(looks(&mut client, &one), Ok(Verdict::Wait));
+    next_call(&mut client);
+    assert_eq!(respond(&mut client, 412, EXISTS), Ok(DiscoveryStatus::Wait));
+    assert_eq!(poll_listing(&mut client, &one), Ok(DiscoveryStatus::Wait));
     // The other member has registered before this one is started again.
     let both = directory(&[(&key_of_a(), "a=http://a:1"), ("1", "b=http://b:1")]);
     let mut client = member("a=http://a:1", Some(record));
-    assert!(matches!(looks(&mut client, &both), Ok(Verdict::Complete(_))));
+    assert!(matches!(poll_listing(&mut client, &both), Ok(DiscoveryStatus::Complete(_))));
     // Without the record, the key is taken for another member's.
     let mut client = member("a=http://a:1", None);
-    assert!(looks(&mut client, &one).is_err());
+    assert!(poll_listing(&mut client, &one).is_err());
 }
 
 #[test]
-fn failures_are_answered_with_growing_pauses_and_told() {
+fn failures_are_reported_and_retried_with_backoff() {
     // A proxy looks every second: its clients wait for it.
-    let (member, proxy) = (member("a=http://a:1", None), looker(1));
+    let (member, proxy) = (member("a=http://a:1", None), new_client(1));
     for (mut client, low) in [(member, [1, 2, 4, 8, 16, 32, 32, 32]), (proxy, [1; 8])] {
         for low in low {
             let now = client.deadline().unwrap();
             let call = client.ask(now, || CallId(1)).unwrap().0;
             let verdict = client.answered(now, call, Err("connection refused".to_owned()));
-            assert_eq!(verdict, Ok(Verdict::Wait));
+            assert_eq!(verdict, Ok(DiscoveryStatus::Wait));
             let pause = client.deadline().unwrap().since(now).as_millis();
             assert!((low * 1000..=low * 1500).contains(&pause), "{pause} {low}");
-            let [Note::DiscoveryFailed { service, cause, .. }] = &client.news()[..] else {
+            let [Note::DiscoveryFailed { service, cause, .. }] = &client.take_notes()[..] else {
                 panic!("it is told");
             };
             assert_eq!((service.as_str(), cause.as_str()), ("http://h", "connection refused"));
         }
     }
-    let (mut client, mut now) = (looker(1), Instant::default());
+    let (mut client, mut now) = (new_client(1), Instant::default());
     // After a successful listing the pauses begin anew.
-    let mut at = |client: &mut Client, result: Result<&str, &str>| {
+    let mut at = |client: &mut DiscoveryClient, result: Result<&str, &str>| {
         now = client.deadline().unwrap();
         let call = client.ask(now, || CallId(1)).unwrap().0;
-        let answer = |body: &str| Answer {
+        let response = |body: &str| CallResponse {
             status: 200,
             headers: Vec::new(),
             body: Bytes::copy_from_slice(body.as_bytes()),
         };
-        client.answered(now, call, result.map(answer).map_err(str::to_owned)).unwrap();
+        client.answered(now, call, result.map(response).map_err(str::to_owned)).unwrap();
         client.deadline().unwrap().since(now)
     };
     assert_eq!(at(&mut client, Ok(SIZE)), Duration::ZERO);
-    assert_eq!(at(&mut client, Ok(NOBODY)), Duration::ZERO);
-    client.news();
-    assert!(at(&mut client, Err("closed")) >= PAUSE);
-    assert_eq!(client.news(), [], "a watch that ends is no trouble");
-    assert!(at(&mut client, Err("closed")) < PAUSE * 2);
-    assert_eq!(client.news().len(), 1, "a look that fails is");
+    assert_eq!(at(&mut client, Ok(EMPTY_DIR)), Duration::ZERO);
+    client.take_notes();
+    assert!(at(&mut client, Err("closed")) >= RETRY_DELAY);
+    assert_eq!(client.take_notes(), [], "a watch that ends is no trouble");
+    assert!(at(&mut client, Err("closed")) < RETRY_DELAY * 2);
+    assert_eq!(client.take_notes().len(), 1, "a look that fails is");
 }
 
 #[test]
-fn what_will_never_succeed_is_final() {
+fn permanent_errors_are_not_retried() {
     for (status, body, message) in [
         (
             404,
@@ -222,48 +235,51 @@ fn what_will_never_succeed_is_final() {
             "discovery: the service has refused the request: error 209: Invalid field ()",
         ),
     ] {
-        let mut client = looker(1);
-        asks(&mut client);
-        let Err(refusal) = hears(&mut client, status, body) else { panic!("{body}") };
+        let mut client = new_client(1);
+        next_call(&mut client);
+        let Err(refusal) = respond(&mut client, status, body) else { panic!("{body}") };
         assert_eq!(refusal.message, message);
         assert!(!refusal.hints.is_empty());
         assert_eq!(client.deadline(), None);
     }
     for size in ["0", "-1", "abc", "", "3.5", " 3", "+3", "99999999999999999999999"] {
-        let mut client = looker(1);
-        asks(&mut client);
+        let mut client = new_client(1);
+        next_call(&mut client);
         let body = format!(r#"{{"node":{{"key":"/t/_config/size","value":"{size}"}}}}"#);
-        let Err(refusal) = hears(&mut client, 200, &body) else { panic!("{size}") };
+        let Err(refusal) = respond(&mut client, 200, &body) else { panic!("{size}") };
         assert_eq!(refusal.message, "discovery: size key is bad");
     }
 }
 
 #[test]
-fn once_it_was_a_service_strange_answers_pass() {
-    let mut client = looker(1);
-    assert_eq!(looks(&mut client, NOBODY), Ok(Verdict::Wait));
-    asks(&mut client);
-    assert_eq!(hears(&mut client, 200, "<html>"), Ok(Verdict::Wait));
-    assert_eq!(looks(&mut client, NOBODY), Ok(Verdict::Wait));
+fn invalid_responses_are_retried_once_the_service_is_verified() {
+    let mut client = new_client(1);
+    assert_eq!(poll_listing(&mut client, EMPTY_DIR), Ok(DiscoveryStatus::Wait));
+    next_call(&mut client);
+    assert_eq!(respond(&mut client, 200, "<html>"), Ok(DiscoveryStatus::Wait));
+    assert_eq!(poll_listing(&mut client, EMPTY_DIR), Ok(DiscoveryStatus::Wait));
     // After a watch that comes too late, the client lists again. A token that is gone by then is
     // gone for good.
-    asks(&mut client);
-    assert_eq!(hears(&mut client, 400, CLEARED), Ok(Verdict::Wait));
-    asks(&mut client);
-    assert!(hears(&mut client, 404, MISSING).is_err());
+    next_call(&mut client);
+    assert_eq!(respond(&mut client, 400, CLEARED), Ok(DiscoveryStatus::Wait));
+    next_call(&mut client);
+    assert!(respond(&mut client, 404, MISSING).is_err());
 }
 
 #[test]
-fn redirections_are_followed_and_credentials_stay_at_home() {
-    let token = Token::parse("http://u:p@h/t").unwrap();
-    let rng = Rng::new([0; 32], Stream::Boot);
-    let mut client = Client::new(token, None, String::new(), rng, Instant::default());
+fn redirects_are_followed_without_leaking_credentials() {
+    let token = DiscoveryToken::parse("http://u:p@h/t").unwrap();
+    let rng = Rng::new([0; 32], RngStream::Boot);
+    let mut client = DiscoveryClient::new(token, None, String::new(), rng, Instant::default());
     let mut step = |to: Option<&str>| {
         let (call, request) = client.ask(Instant::default(), || CallId(1))?;
         let headers = to.map(|to| ("location".to_owned(), to.to_owned()));
-        let answer =
-            Answer { status: 307, headers: headers.into_iter().collect(), body: Bytes::new() };
-        let _ = client.answered(Instant::default(), call, Ok(answer));
+        let response = CallResponse {
+            status: 307,
+            headers: headers.into_iter().collect(),
+            body: Bytes::new(),
+        };
+        let _ = client.answered(Instant::default(), call, Ok(response));
         Some((request.url, request.headers.len()))
     };
     for (to, url, headers) in [
@@ -279,10 +295,10 @@ fn redirections_are_followed_and_credentials_stay_at_home() {
 }
 
 #[test]
-fn names_that_others_would_take_apart_are_refused() {
+fn names_with_separators_are_refused() {
     for name in ["a,b", "a=b"] {
         let own = InitialCluster::alone(name, &[Url::parse("http://a:1").unwrap()]);
-        assert!(looker(1).member(&own, None).is_err(), "{name}");
+        assert!(new_client(1).member(&own, None).is_err(), "{name}");
     }
 }
 
@@ -291,53 +307,53 @@ proptest! {
     /// same list.
     #[test]
     fn one_token_forms_one_cluster(seed in 1u64.., size in 1usize..4, more in 0usize..3) {
-        let mut dice = Dice(seed);
-        let mut service = Service::new(size);
+        let mut rng = TestRng(seed);
+        let mut service = MockService::new(size);
         let names: Vec<String> = (0..size + more).map(|n| format!("m{n}=http://m{n}:1")).collect();
         let mut records: Vec<Option<Registration>> = vec![None; names.len()];
-        let mut clients: Vec<Client> = names.iter().map(|own| member(own, None)).collect();
-        let mut ends: Vec<Option<Result<Verdict, Refusal>>> = vec![None; names.len()];
+        let mut clients: Vec<DiscoveryClient> = names.iter().map(|own| member(own, None)).collect();
+        let mut results: Vec<Option<Result<DiscoveryStatus, Refusal>>> = vec![None; names.len()];
         let mut now = Instant::default();
         for round in 0.. {
-            prop_assert!(round < 20_000, "nobody gets on: {:?}", ends);
-            if ends.iter().all(Option::is_some) {
+            prop_assert!(round < 20_000, "nobody gets on: {:?}", results);
+            if results.iter().all(Option::is_some) {
                 break;
             }
             let faults = if round < 500 { 4 } else { 0 };
-            let n = dice.below(names.len());
-            if ends[n].is_some() {
+            let n = rng.below(names.len());
+            if results[n].is_some() {
                 continue;
             }
             // Killed and started again.
-            if dice.below(40) < faults {
+            if rng.below(40) < faults {
                 clients[n] = member(&names[n], records[n].clone());
             }
             now = now + Duration::from_millis(200);
-            let fate = if dice.below(20) < faults { Fate::draw(&mut dice) } else { Fate::Served };
+            let fault = if rng.below(20) < faults { CallFault::random(&mut rng) } else { CallFault::None };
             let Some((call, request)) = clients[n].ask(now, || CallId(1)) else { continue };
-            let result = service.answer(&request, fate);
+            let result = service.handle(&request, fault);
             match clients[n].answered(now, call, result) {
-                Ok(Verdict::Wait) => {}
-                Ok(Verdict::Register) => {
+                Ok(DiscoveryStatus::Wait) => {}
+                Ok(DiscoveryStatus::Register) => {
                     if let Some(registration) = clients[n].to_record() {
                         records[n] = Some(registration.clone());
                     }
                     // Killed between the record and the registration.
-                    if dice.below(10) < faults {
+                    if rng.below(10) < faults {
                         clients[n] = member(&names[n], records[n].clone());
                     } else {
                         clients[n].register(now);
                     }
                 }
-                end => ends[n] = Some(end),
+                result => results[n] = Some(result),
             }
         }
-        let lists: BTreeSet<String> = ends.iter().flatten().map(|end| match end {
-            Ok(Verdict::Complete(list) | Verdict::Full(list, _)) => list.to_string(),
+        let lists: BTreeSet<String> = results.iter().flatten().map(|result| match result {
+            Ok(DiscoveryStatus::Complete(list) | DiscoveryStatus::Full(list, _)) => list.to_string(),
             other => panic!("{other:?}"),
         }).collect();
-        prop_assert_eq!(lists.len(), 1, "{:?}", ends);
-        let inside = ends.iter().flatten().filter(|end| matches!(end, Ok(Verdict::Complete(_)))).count();
+        prop_assert_eq!(lists.len(), 1, "{:?}", results);
+        let inside = results.iter().flatten().filter(|result| matches!(result, Ok(DiscoveryStatus::Complete(_)))).count();
         prop_assert_eq!(inside, size);
     }
 }

@@ -4,7 +4,7 @@ use crate::base::time::{Instant, Now};
 
 /// The leader's statistics of one follower.
 #[derive(Clone, Debug, Default)]
-pub struct Follower {
+pub struct FollowerStats {
     /// Appends that were answered.
     pub success: u64,
     /// Appends that were lost.
@@ -14,7 +14,7 @@ pub struct Follower {
     /// Since when the follower has answered without a loss; `None` after a loss.
     pub well_since: Option<Now>,
     /// When the oldest append without an answer was sent.
-    asked: Option<Instant>,
+    sent_at: Option<Instant>,
 }
 
 /// How long answers took, in nanoseconds.
@@ -28,32 +28,32 @@ pub struct Latency {
     pub maximum: u64,
     count: u64,
     sum: u128,
-    squares: u128,
+    sum_of_squares: u128,
 }
 
-impl Follower {
+impl FollowerStats {
     /// Notes when an append is sent. If several wait for an answer, the first one is timed.
-    pub(super) fn asked(&mut self, now: Instant) {
-        self.asked.get_or_insert(now);
+    pub(super) fn record_send(&mut self, now: Instant) {
+        self.sent_at.get_or_insert(now);
     }
 
-    pub(super) fn answered(&mut self, now: Instant) {
+    pub(super) fn record_response(&mut self, now: Instant) {
         self.success += 1;
-        if let Some(asked) = self.asked.take() {
-            let nanos = u64::try_from(now.since(asked).as_nanos()).unwrap_or(u64::MAX);
+        if let Some(sent_at) = self.sent_at.take() {
+            let nanos = u64::try_from(now.since(sent_at).as_nanos()).unwrap_or(u64::MAX);
             self.latency.add(nanos);
         }
     }
 
     /// Records that a message came from the follower.
-    pub(super) fn heard(&mut self, now: Now) {
+    pub(super) fn record_contact(&mut self, now: Now) {
         self.well_since.get_or_insert(now);
     }
 
-    pub(super) fn lost(&mut self) {
+    pub(super) fn record_loss(&mut self) {
         self.well_since = None;
         self.fail += 1;
-        self.asked = None;
+        self.sent_at = None;
     }
 }
 
@@ -64,7 +64,7 @@ impl Latency {
         self.maximum = self.maximum.max(nanos);
         self.count += 1;
         self.sum += u128::from(nanos);
-        self.squares = self.squares.saturating_add(u128::from(nanos).pow(2));
+        self.sum_of_squares = self.sum_of_squares.saturating_add(u128::from(nanos).pow(2));
     }
 
     /// The mean.
@@ -75,7 +75,7 @@ impl Latency {
 
     /// The standard deviation.
     pub fn deviation(&self) -> u64 {
-        let mean_of_squares = self.squares / u128::from(self.count.max(1));
+        let mean_of_squares = self.sum_of_squares / u128::from(self.count.max(1));
         let variance = mean_of_squares.saturating_sub(u128::from(self.average()).pow(2));
         u64::try_from(variance.isqrt()).unwrap_or(u64::MAX)
     }

@@ -8,14 +8,14 @@ use crate::base::time::{Duration, Instant};
 use crate::interface::condition;
 
 /// The length of a step.
-const STEP: Duration = Duration::from_secs(5);
+const BUCKET_WIDTH: Duration = Duration::from_secs(5);
 /// How many steps are kept: those of ten minutes.
-const STEPS: usize = 120;
+const MAX_BUCKETS: usize = 120;
 
 /// The last minutes of a member. It costs a few additions for each request and sync.
 #[derive(Clone, Debug, Default)]
-pub struct Recent {
-    steps: VecDeque<Step>,
+pub struct RecentStats {
+    buckets: VecDeque<StatsBucket>,
     /// The number of the last of them, counted from the clock's origin.
     last: u64,
     /// The last committed entry.
@@ -23,43 +23,43 @@ pub struct Recent {
 }
 
 #[derive(Clone, Copy, Debug, Default)]
-struct Step {
+struct StatsBucket {
     committed: u64,
-    answers: Times,
-    syncs: Times,
+    requests: DurationSum,
+    syncs: DurationSum,
 }
 
 /// Several durations.
 #[derive(Clone, Copy, Debug, Default)]
-struct Times {
+struct DurationSum {
     count: u64,
     sum: Duration,
 }
 
-impl Times {
+impl DurationSum {
     fn add(&mut self, time: Duration) {
         self.count += 1;
         self.sum = self.sum.saturating_add(time);
     }
 
     /// The mean in milliseconds, with two digits after the point.
-    fn mean(self) -> Option<f64> {
+    fn mean_ms(self) -> Option<f64> {
         let mean = self.sum.as_micros().checked_div(self.count.into())?;
         let hundredths = u32::try_from(mean / 10).unwrap_or(u32::MAX);
         Some(f64::from(hundredths) / 100.0)
     }
 }
 
-impl Recent {
+impl RecentStats {
     /// Counts the entries that are committed.
     pub fn note(&mut self, now: Instant, note: &Note) {
         match note {
             Note::Committed { last } => {
                 // After a start, nobody knows when the earlier entries were committed.
-                let known = self.committed > 0;
-                let more = last.index.saturating_sub(self.committed);
+                let has_baseline = self.committed > 0;
+                let delta = last.index.saturating_sub(self.committed);
                 self.committed = last.index;
-                self.step(now).committed += if known { more } else { 0 };
+                self.bucket_at(now).committed += if has_baseline { delta } else { 0 };
             }
             Note::SnapshotInstalled { last } => self.committed = last.index,
             _ => {}
@@ -67,45 +67,45 @@ impl Recent {
     }
 
     /// Counts a request that needed the cluster, and how long its client waited.
-    pub fn answered(&mut self, now: Instant, waited: Duration) {
-        self.step(now).answers.add(waited);
+    pub fn answered(&mut self, now: Instant, latency: Duration) {
+        self.bucket_at(now).requests.add(latency);
     }
 
     /// Counts a sync of the log.
-    pub fn synced(&mut self, now: Instant, took: Duration) {
-        self.step(now).syncs.add(took);
+    pub fn synced(&mut self, now: Instant, latency: Duration) {
+        self.bucket_at(now).syncs.add(latency);
     }
 
     /// What happened up to now, without the step that has just begun.
-    pub fn show(&self, now: Instant) -> condition::Recent {
+    pub fn series(&self, now: Instant) -> condition::RecentSeries {
         let mut recent = self.clone();
-        recent.step(now);
-        recent.steps.pop_back();
-        let (step, steps) = (STEP.as_secs(), &recent.steps);
-        condition::Recent {
+        recent.bucket_at(now);
+        recent.buckets.pop_back();
+        let (step, buckets) = (BUCKET_WIDTH.as_secs(), &recent.buckets);
+        condition::RecentSeries {
             step,
-            committed: steps.iter().map(|step| step.committed).collect(),
-            answer_ms: steps.iter().map(|step| step.answers.mean()).collect::<Vec<_>>(),
-            sync_ms: steps.iter().map(|step| step.syncs.mean()).collect(),
+            committed: buckets.iter().map(|step| step.committed).collect(),
+            answer_ms: buckets.iter().map(|step| step.requests.mean_ms()).collect::<Vec<_>>(),
+            sync_ms: buckets.iter().map(|step| step.syncs.mean_ms()).collect(),
         }
     }
 
     /// The step of this moment. Steps in which nothing happened are empty.
-    fn step(&mut self, now: Instant) -> &mut Step {
-        let number = now.as_nanos() / u64::try_from(STEP.as_nanos()).unwrap_or(u64::MAX);
-        let new = match self.steps.is_empty() {
+    fn bucket_at(&mut self, now: Instant) -> &mut StatsBucket {
+        let number = now.as_nanos() / u64::try_from(BUCKET_WIDTH.as_nanos()).unwrap_or(u64::MAX);
+        let new = match self.buckets.is_empty() {
             true => 1,
             false => number.saturating_sub(self.last),
         };
         self.last = self.last.max(number);
-        for _ in 0..new.min(STEPS as u64 + 1) {
-            if self.steps.len() > STEPS {
-                self.steps.pop_front();
+        for _ in 0..new.min(MAX_BUCKETS as u64 + 1) {
+            if self.buckets.len() > MAX_BUCKETS {
+                self.buckets.pop_front();
             }
-            self.steps.push_back(Step::default());
+            self.buckets.push_back(StatsBucket::default());
         }
-        let last = self.steps.len() - 1;
-        &mut self.steps[last]
+        let last = self.buckets.len() - 1;
+        &mut self.buckets[last]
     }
 }
 
@@ -125,34 +125,34 @@ mod tests {
     }
 
     #[test]
-    fn each_step_has_its_counts_and_times() {
-        let (mut recent, ms) = (Recent::default(), Duration::from_millis);
+    fn buckets_hold_commit_counts_and_mean_latencies() {
+        let (mut recent, ms) = (RecentStats::default(), Duration::from_millis);
         recent.note(at(1_000), &committed(500));
         recent.note(at(1_001), &committed(510));
         recent.answered(at(1_001), ms(2));
         recent.answered(at(1_004), ms(5));
         recent.synced(at(1_011), Duration::from_micros(1_234));
         recent.note(at(1_011), &committed(511));
-        let shown = recent.show(at(1_015));
-        assert_eq!(shown.step, 5);
-        assert_eq!(shown.committed, [10, 0, 1]);
-        assert_eq!(shown.answer_ms, [Some(3.5), None, None]);
-        assert_eq!(shown.sync_ms, [None, None, Some(1.23)]);
-        assert_eq!(recent.show(at(1_014)).committed, [10, 0], "a step that goes on");
-        assert_eq!(Recent::default().show(at(1_000)).committed, vec![0; 0]);
+        let series = recent.series(at(1_015));
+        assert_eq!(series.step, 5);
+        assert_eq!(series.committed, [10, 0, 1]);
+        assert_eq!(series.answer_ms, [Some(3.5), None, None]);
+        assert_eq!(series.sync_ms, [None, None, Some(1.23)]);
+        assert_eq!(recent.series(at(1_014)).committed, [10, 0], "a step that goes on");
+        assert_eq!(RecentStats::default().series(at(1_000)).committed, vec![0; 0]);
     }
 
     #[test]
-    fn only_the_last_minutes_are_kept() {
-        let mut recent = Recent::default();
+    fn old_buckets_are_dropped() {
+        let mut recent = RecentStats::default();
         for second in 0..10_000 {
             recent.note(at(second), &committed(second + 1));
         }
-        assert_eq!(recent.show(at(10_000)).committed, vec![5; 120]);
-        assert_eq!(recent.show(at(90_000)).committed, vec![0; 120]);
+        assert_eq!(recent.series(at(10_000)).committed, vec![5; 120]);
+        assert_eq!(recent.series(at(90_000)).committed, vec![0; 120]);
         recent
             .note(at(90_000), &Note::SnapshotInstalled { last: LogId { index: 50_000, term: 2 } });
         recent.note(at(90_001), &committed(50_001));
-        assert_eq!(recent.show(at(90_005)).committed.last(), Some(&1));
+        assert_eq!(recent.series(at(90_005)).committed.last(), Some(&1));
     }
 }

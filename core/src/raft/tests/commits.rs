@@ -5,24 +5,24 @@ use alloc::vec;
 use bytes::Bytes;
 use proptest::prelude::*;
 
-use super::harness::{Net, entries, id};
+use super::harness::{Network, entries, id};
 use crate::base::id::LogId;
-use crate::raft::{Body, Entry, EntryKind, Log, Message, Proposed};
+use crate::raft::{Body, Entry, EntryKind, Log, Message, ProposeResult};
 
 proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..Default::default() })]
 
     /// Entries come in pieces, late and repeatedly, and the follower may hold others beyond them.
     #[test]
-    fn a_follower_commits_only_entries_of_its_leader(
+    fn follower_commits_only_entries_of_its_leader(
         common in 0..5_usize,
-        theirs in 0..5_usize,
-        own in 0..5_usize,
+        leader_only in 0..5_usize,
+        follower_only in 0..5_usize,
         appends in prop::collection::vec((0..10_usize, 0..5_usize, 0..10_u64), 1..8),
     ) {
-        let leader = [vec![1; common], vec![3; theirs]].concat();
-        let follower = [vec![1; common], vec![2; own]].concat();
-        let mut net = Net::with_logs(&[&leader, &follower]);
+        let leader = [vec![1; common], vec![3; leader_only]].concat();
+        let follower = [vec![1; common], vec![2; follower_only]].concat();
+        let mut net = Network::with_logs(&[&leader, &follower]);
         let all = entries(LogId::default(), &leader);
         for (first, count, commit) in appends {
             let first = first.min(all.len());
@@ -39,22 +39,22 @@ proptest! {
 }
 
 #[test]
-fn a_leader_takes_more_once_entries_are_committed() {
-    let mut net = Net::new(3);
+fn leader_accepts_more_proposals_once_entries_are_committed() {
+    let mut net = Network::new(3);
     net.elect(1);
     let data = Bytes::from(vec![0; 16 << 20]);
     for _ in 0..3 {
-        let mut taken = 0;
-        while net.raft(1).propose(EntryKind::Normal, data.clone()) == Proposed::Appended {
-            taken += 1;
+        let mut accepted = 0;
+        while net.raft(1).propose(EntryKind::Normal, data.clone()) == ProposeResult::Appended {
+            accepted += 1;
         }
-        assert_eq!(taken, 4, "64 MiB may wait");
-        net.settle();
+        assert_eq!(accepted, 4, "64 MiB may wait");
+        net.run_until_idle();
     }
 }
 
 #[test]
-fn the_end_of_a_write_proves_nothing_about_what_has_replaced_its_entries() {
+fn stale_write_does_not_make_replaced_entries_durable() {
     let (base, mut log) = (LogId::default(), Log::new(LogId::default(), []));
     log.offer(base, entries(base, &[1, 1]), 0);
     let (_, old) = log.take_unwritten().expect("two entries");

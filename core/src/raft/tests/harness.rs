@@ -6,21 +6,21 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use crate::base::id::{LogId, MemberId};
-use crate::base::rng::{Rng, Stream};
+use crate::base::rng::{Rng, RngStream};
 use crate::base::time::{Duration, Instant};
 use crate::raft::{
-    Body, Conf, Entry, EntryKind, Gate, HardState, Log, Message, Outgoing, Proposed, Raft,
-    Settings, Start, Written,
+    Body, Conf, Entry, EntryKind, Gate, HardState, InitialState, Log, Message, Outgoing,
+    ProposeResult, Raft, RaftSettings, WriteId,
 };
 
 pub(super) const HEARTBEAT: Duration = Duration::from_millis(100);
 pub(super) const ELECTION: Duration = Duration::from_millis(1000);
 
 /// One member, its disk, and the messages held back until the disk has answered.
-pub(super) struct Peer {
+pub(super) struct TestPeer {
     pub(super) raft: Raft,
     /// Writes that have begun and not ended.
-    writes: VecDeque<(Option<HardState>, Option<Written>)>,
+    writes: VecDeque<(Option<HardState>, Option<WriteId>)>,
     held: Vec<Outgoing>,
     /// The durable term, vote and commit index.
     pub(super) durable: HardState,
@@ -28,12 +28,12 @@ pub(super) struct Peer {
     pub(super) slow_disk: bool,
 }
 
-pub(super) struct Net {
+pub(super) struct Network {
     pub(super) now: Instant,
-    pub(super) peers: BTreeMap<MemberId, Peer>,
+    pub(super) peers: BTreeMap<MemberId, TestPeer>,
     pub(super) wire: VecDeque<Message>,
     /// Members that are cut off: they neither send nor receive.
-    pub(super) cut: BTreeSet<MemberId>,
+    pub(super) isolated: BTreeSet<MemberId>,
     /// Every message that was delivered.
     pub(super) delivered: Vec<Message>,
 }
@@ -53,7 +53,7 @@ pub(super) fn entries(base: LogId, terms: &[u64]) -> Vec<Entry> {
     (base.index + 1..).zip(terms).map(entry).collect()
 }
 
-impl Net {
+impl Network {
     /// Members 1 to `n`, all with the empty log.
     pub(super) fn new(n: u64) -> Self {
         Self::with_logs(&alloc::vec![&[][..]; usize::try_from(n).unwrap()])
@@ -62,27 +62,27 @@ impl Net {
     /// A member for each log, given by the terms of its entries.
     pub(super) fn with_logs(logs: &[&[u64]]) -> Self {
         let ids: BTreeSet<MemberId> = (1..=logs.len() as u64).map(MemberId).collect();
-        let peers = ids.iter().zip(logs).map(|(&id, terms)| (id, Peer::new(id, &ids, terms)));
+        let peers = ids.iter().zip(logs).map(|(&id, terms)| (id, TestPeer::new(id, &ids, terms)));
         Self {
             now: Instant::default(),
             peers: peers.collect(),
             wire: VecDeque::new(),
-            cut: BTreeSet::new(),
+            isolated: BTreeSet::new(),
             delivered: Vec::new(),
         }
     }
 
     /// Restarts a member on a disk that holds only entries of these terms.
-    pub(super) fn replace(&mut self, n: u64, terms: &[u64]) {
+    pub(super) fn restart_with_log(&mut self, n: u64, terms: &[u64]) {
         let ids = self.peers.keys().copied().collect();
-        self.peers.insert(id(n), Peer::new(id(n), &ids, terms));
+        self.peers.insert(id(n), TestPeer::new(id(n), &ids, terms));
     }
 
     pub(super) fn raft(&mut self, n: u64) -> &mut Raft {
         &mut self.peers.get_mut(&id(n)).unwrap().raft
     }
 
-    pub(super) fn peer(&mut self, n: u64) -> &mut Peer {
+    pub(super) fn peer(&mut self, n: u64) -> &mut TestPeer {
         self.peers.get_mut(&id(n)).unwrap()
     }
 
@@ -98,12 +98,12 @@ impl Net {
         if !peer.slow_disk {
             peer.finish_writes(now);
         }
-        let settled = peer.writes.is_empty();
-        let hard_settled = !peer.writes.iter().any(|(hard, _)| hard.is_some());
+        let is_synced = peer.writes.is_empty();
+        let is_hard_synced = !peer.writes.iter().any(|(hard, _)| hard.is_some());
         let (ready, held): (Vec<_>, Vec<_>) =
             peer.held.drain(..).partition(|outgoing| match outgoing.gate {
-                Gate::HardState => hard_settled,
-                Gate::Log => settled,
+                Gate::HardState => is_hard_synced,
+                Gate::Log => is_synced,
             });
         peer.held = held;
         self.wire.extend(ready.into_iter().map(|outgoing| outgoing.message));
@@ -112,7 +112,7 @@ impl Net {
     }
 
     /// Delivers messages until there are none.
-    pub(super) fn settle(&mut self) {
+    pub(super) fn run_until_idle(&mut self) {
         for _ in 0..10_000 {
             let ids: Vec<u64> = self.peers.keys().map(|id| id.0).collect();
             ids.into_iter().for_each(|n| self.flush(n));
@@ -123,7 +123,7 @@ impl Net {
     }
 
     pub(super) fn deliver(&mut self, message: Message) {
-        if self.cut.contains(&message.from) || self.cut.contains(&message.to) {
+        if self.isolated.contains(&message.from) || self.isolated.contains(&message.to) {
             return;
         }
         self.delivered.push(message.clone());
@@ -133,13 +133,13 @@ impl Net {
     }
 
     /// Lets time pass in steps of a tenth of the heartbeat interval.
-    pub(super) fn pass(&mut self, time: Duration) {
+    pub(super) fn advance(&mut self, time: Duration) {
         let until = self.now + time;
         while self.now < until {
             self.now = self.now + HEARTBEAT / 10;
             let now = self.now;
             self.peers.values_mut().for_each(|peer| peer.raft.tick(now));
-            self.settle();
+            self.run_until_idle();
         }
     }
 
@@ -147,20 +147,20 @@ impl Net {
     pub(super) fn elect(&mut self, n: u64) {
         let now = self.now;
         self.raft(n).campaign(now);
-        self.settle();
+        self.run_until_idle();
         assert!(self.raft(n).leads(), "{n} wins");
     }
 
-    pub(super) fn propose(&mut self, n: u64, data: &'static str) -> Proposed {
+    pub(super) fn propose(&mut self, n: u64, data: &'static str) -> ProposeResult {
         self.raft(n).propose(EntryKind::Normal, Bytes::from_static(data.as_bytes()))
     }
 
     /// Cuts a member off while the leader, member 1, commits `count` entries with the others.
-    pub(super) fn leave_behind(&mut self, n: u64, count: usize) {
-        self.cut.insert(id(n));
+    pub(super) fn commit_without(&mut self, n: u64, count: usize) {
+        self.isolated.insert(id(n));
         for _ in 0..count {
             self.propose(1, "x");
-            self.settle();
+            self.run_until_idle();
         }
     }
 
@@ -169,7 +169,7 @@ impl Net {
     }
 
     /// The log of all members, which must be the same everywhere.
-    pub(super) fn same_log(&self) -> Vec<LogId> {
+    pub(super) fn assert_same_log(&self) -> Vec<LogId> {
         let mut logs = self.peers.values().map(|peer| {
             let log = peer.raft.log();
             (log.base().index + 1..=log.last().index)
@@ -181,20 +181,21 @@ impl Net {
         first
     }
 
-    pub(super) fn count(&self, wanted: impl Fn(&Body) -> bool) -> usize {
-        self.delivered.iter().filter(|message| wanted(&message.body)).count()
+    pub(super) fn count(&self, filter: impl Fn(&Body) -> bool) -> usize {
+        self.delivered.iter().filter(|message| filter(&message.body)).count()
     }
 }
 
-impl Peer {
+impl TestPeer {
     fn new(id: MemberId, ids: &BTreeSet<MemberId>, terms: &[u64]) -> Self {
         let log = Log::new(LogId::default(), entries(LogId::default(), terms));
         let term = log.last().term;
-        let settings = Settings { id, heartbeat_interval: HEARTBEAT, election_timeout: ELECTION };
+        let settings =
+            RaftSettings { id, heartbeat_interval: HEARTBEAT, election_timeout: ELECTION };
         let conf = Conf { voters: ids.clone(), learners: BTreeSet::new() };
         let hard = HardState { term, vote: None, commit: 0 };
-        let start = Start { hard, log, conf, applied: 0 };
-        let rng = Rng::new([u8::try_from(id.0).unwrap(); 32], Stream::Election);
+        let start = InitialState { hard, log, conf, applied: 0 };
+        let rng = Rng::new([u8::try_from(id.0).unwrap(); 32], RngStream::Election);
         let raft = Raft::new(settings, start, rng, Instant::default());
         let (writes, held, applied) = (VecDeque::new(), Vec::new(), Vec::new());
         Self { raft, writes, held, durable: hard, applied, slow_disk: false }

@@ -2,14 +2,14 @@
 
 use alloc::vec::Vec;
 
-use super::harness::{HEARTBEAT, Net, entries, id};
+use super::harness::{HEARTBEAT, Network, entries, id};
 use crate::base::id::LogId;
 use crate::raft::{Body, Message};
 
 /// Three members, and ten appends from the first to the second that have not arrived yet. Each has
 /// one entry.
-fn ten_on_their_way() -> (Net, Vec<Message>) {
-    let mut net = Net::new(3);
+fn ten_appends_in_flight() -> (Network, Vec<Message>) {
+    let mut net = Network::new(3);
     net.elect(1);
     for _ in 0..10 {
         net.propose(1, "x");
@@ -24,9 +24,9 @@ fn ten_on_their_way() -> (Net, Vec<Message>) {
 }
 
 /// The indexes of the entries that reached the second member, in order.
-fn arrived(net: &Net) -> Vec<u64> {
-    let to_it = net.delivered.iter().filter(|message| message.to == id(2));
-    let appended = to_it.filter_map(|message| match &message.body {
+fn delivered_indexes(net: &Network) -> Vec<u64> {
+    let to_second = net.delivered.iter().filter(|message| message.to == id(2));
+    let appended = to_second.filter_map(|message| match &message.body {
         Body::Append { entries, .. } => Some(entries.iter().map(|entry| entry.index)),
         _ => None,
     });
@@ -36,48 +36,48 @@ fn arrived(net: &Net) -> Vec<u64> {
 }
 
 #[test]
-fn appends_in_the_wrong_order_are_not_sent_again() {
-    let (mut net, late) = ten_on_their_way();
+fn reordered_appends_are_not_resent() {
+    let (mut net, late) = ten_appends_in_flight();
     late.into_iter().rev().for_each(|message| net.deliver(message));
-    net.pass(HEARTBEAT * 5);
+    net.advance(HEARTBEAT * 5);
     assert_eq!(net.raft(2).commit(), 11);
-    assert_eq!(arrived(&net), (2..=11).collect::<Vec<_>>());
+    assert_eq!(delivered_indexes(&net), (2..=11).collect::<Vec<_>>());
 }
 
 #[test]
-fn only_what_was_lost_is_sent_again() {
-    let (mut net, mut late) = ten_on_their_way();
+fn only_lost_appends_are_resent() {
+    let (mut net, mut late) = ten_appends_in_flight();
     late.remove(7);
     late.remove(2);
     late.into_iter().for_each(|message| net.deliver(message));
-    net.pass(HEARTBEAT * 5);
+    net.advance(HEARTBEAT * 5);
     assert_eq!(net.raft(2).commit(), 11);
-    assert_eq!(arrived(&net), (2..=11).collect::<Vec<_>>());
+    assert_eq!(delivered_indexes(&net), (2..=11).collect::<Vec<_>>());
 }
 
 #[test]
-fn a_follower_that_keeps_nothing_catches_up_too() {
-    let (mut net, late) = ten_on_their_way();
+fn follower_catches_up_without_a_reorder_buffer() {
+    let (mut net, late) = ten_appends_in_flight();
     for message in late.into_iter().skip(1) {
         net.deliver(message);
-        assert!(net.raft(2).forget_early());
+        assert!(net.raft(2).clear_reordered());
     }
-    net.pass(HEARTBEAT * 5);
+    net.advance(HEARTBEAT * 5);
     assert_eq!(net.raft(2).commit(), 11);
 }
 
 #[test]
-fn a_slow_link_does_not_fill_up_with_copies() {
-    let (mut net, mut late) = ten_on_their_way();
+fn slow_link_is_not_flooded_with_resends() {
+    let (mut net, mut late) = ten_appends_in_flight();
     for _ in 0..100 {
         net.now = net.now + HEARTBEAT / 10;
         let now = net.now;
         net.raft(1).tick(now);
         net.flush(1);
         while let Some(message) = net.wire.pop_front() {
-            let is_long =
+            let has_entries =
                 matches!(&message.body, Body::Append { entries, .. } if !entries.is_empty());
-            if message.to == id(2) && is_long {
+            if message.to == id(2) && has_entries {
                 late.push(message);
             } else {
                 net.deliver(message);
@@ -86,25 +86,25 @@ fn a_slow_link_does_not_fill_up_with_copies() {
     }
     assert_eq!(late.len(), 10 + 4, "the pauses grow, and only the first entry is sent again");
     late.into_iter().for_each(|message| net.deliver(message));
-    net.settle();
+    net.run_until_idle();
     assert_eq!(net.raft(2).log().last().index, 11);
     // The answer to the first entry could be the answer to its copy. The leader then has to assume
     // that the follower has kept none of the nine others, so it sends each of them once more.
-    assert_eq!(arrived(&net).len(), 10 + 4 + 9);
+    assert_eq!(delivered_indexes(&net).len(), 10 + 4 + 9);
 }
 
 #[test]
-fn a_follower_that_lacks_nothing_is_heard_again() {
-    let mut net = Net::new(3);
+fn up_to_date_follower_has_no_lag_after_being_unreachable() {
+    let mut net = Network::new(3);
     net.elect(1);
     net.raft(1).unreachable(id(2));
-    net.pass(HEARTBEAT * 2);
-    assert_eq!(net.raft(1).followed(id(2)).and_then(|followed| followed.lag()), None);
+    net.advance(HEARTBEAT * 2);
+    assert_eq!(net.raft(1).follower_status(id(2)).and_then(|status| status.lag()), None);
 }
 
 #[test]
-fn entries_of_an_earlier_leader_are_not_taken() {
-    let mut net = Net::with_logs(&[&[1], &[1], &[1]]);
+fn buffered_entries_of_an_earlier_term_are_dropped() {
+    let mut net = Network::with_logs(&[&[1], &[1], &[1]]);
     let now = net.now;
     let append = |from, term, prev: u64, terms: &[u64]| {
         let prev = LogId { term: 1, index: prev };

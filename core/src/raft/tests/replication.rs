@@ -2,18 +2,18 @@ use alloc::vec;
 
 use bytes::Bytes;
 
-use super::harness::{ELECTION, HEARTBEAT, Net, id};
+use super::harness::{ELECTION, HEARTBEAT, Network, id};
 use crate::base::id::{LogId, MemberId};
-use crate::entry::conf_change::{ConfChange, ConfChangeKind};
-use crate::raft::{Body, Change, ConfState, EntryKind, Limits, Proposed, Snapshot};
+use crate::raft::{Body, ConfState, EntryKind, MemberChange, ProposeResult, RaftLimits, Snapshot};
+use crate::state::entry::conf_change::{ConfChange, ConfChangeKind};
 
 #[test]
-fn an_entry_is_applied_everywhere() {
-    let mut net = Net::new(3);
+fn entry_is_applied_on_all_members() {
+    let mut net = Network::new(3);
     net.elect(1);
-    assert_eq!(net.propose(1, "a"), Proposed::Appended);
-    assert_eq!(net.propose(2, "b"), Proposed::Forwarded);
-    net.settle();
+    assert_eq!(net.propose(1, "a"), ProposeResult::Appended);
+    assert_eq!(net.propose(2, "b"), ProposeResult::Forwarded);
+    net.run_until_idle();
     for n in 1..=3 {
         let data: vec::Vec<Bytes> = net.peer(n).applied.iter().map(|e| e.data.clone()).collect();
         assert_eq!(data, ["", "a", "b"]);
@@ -21,37 +21,37 @@ fn an_entry_is_applied_everywhere() {
 }
 
 #[test]
-fn a_leader_counts_itself_only_for_what_is_durable() {
-    let mut net = Net::new(3);
+fn leader_counts_itself_only_for_durable_entries() {
+    let mut net = Network::new(3);
     net.elect(1);
-    net.cut.insert(id(3));
+    net.isolated.insert(id(3));
     net.peer(1).slow_disk = true;
     net.propose(1, "a");
-    net.settle();
+    net.run_until_idle();
     assert_eq!(net.raft(1).commit(), 1, "only one disk has it");
     assert_eq!(net.raft(2).log().last().index, 2, "though it was sent at once");
     net.peer(1).slow_disk = false;
-    net.settle();
+    net.run_until_idle();
     assert_eq!(net.raft(1).commit(), 2);
 }
 
 #[test]
-fn a_follower_answers_only_for_what_is_durable() {
-    let mut net = Net::new(3);
+fn follower_acknowledges_only_durable_entries() {
+    let mut net = Network::new(3);
     net.elect(1);
-    net.cut.insert(id(3));
+    net.isolated.insert(id(3));
     net.peer(2).slow_disk = true;
     net.propose(1, "a");
-    net.settle();
+    net.run_until_idle();
     assert_eq!(net.raft(1).commit(), 1);
     net.peer(2).slow_disk = false;
-    net.settle();
+    net.run_until_idle();
     assert_eq!(net.raft(1).commit(), 2);
 }
 
 /// Figure 7 of the paper: a follower may lack entries, have too many, or both.
 #[test]
-fn every_kind_of_divergence_is_mended() {
+fn divergent_follower_logs_are_repaired() {
     let leader = [1, 1, 1, 4, 4, 5, 5, 6, 6, 6];
     let others: [&[u64]; 6] = [
         &[1, 1, 1, 4, 4, 5, 5, 6, 6],
@@ -62,11 +62,11 @@ fn every_kind_of_divergence_is_mended() {
         &[1, 1, 1, 2, 2, 2, 3, 3, 3, 3, 3],
     ];
     for other in others {
-        let mut net = Net::with_logs(&[&leader, other, &[1, 1]]);
+        let mut net = Network::with_logs(&[&leader, other, &[1, 1]]);
         // A message of term 8 lifts member 1 above all terms in the logs. The third member, which
         // lacks nearly everything, then votes for it.
         let now = net.now;
-        net.cut.insert(id(2));
+        net.isolated.insert(id(2));
         net.raft(1).step(
             now,
             crate::raft::Message {
@@ -77,28 +77,28 @@ fn every_kind_of_divergence_is_mended() {
             },
         );
         net.elect(1);
-        net.cut.clear();
-        net.pass(HEARTBEAT * 4);
-        assert_eq!(net.same_log().len(), leader.len() + 1, "{other:?}");
+        net.isolated.clear();
+        net.advance(HEARTBEAT * 4);
+        assert_eq!(net.assert_same_log().len(), leader.len() + 1, "{other:?}");
     }
 }
 
 #[test]
-fn hints_jump_over_whole_terms() {
+fn rejection_hints_skip_whole_terms() {
     let long: vec::Vec<u64> = [vec![1; 3], vec![2; 300]].concat();
     let winner: vec::Vec<u64> = [vec![1; 3], vec![3; 300]].concat();
-    let mut net = Net::with_logs(&[&winner, &long, &winner]);
+    let mut net = Network::with_logs(&[&winner, &long, &winner]);
     net.elect(1);
-    net.pass(HEARTBEAT * 2);
-    net.same_log();
-    let refused = net.count(|b| matches!(b, Body::AppendRejected { .. }));
-    assert!(refused <= 3, "{refused} round trips");
+    net.advance(HEARTBEAT * 2);
+    net.assert_same_log();
+    let rejected = net.count(|b| matches!(b, Body::AppendRejected { .. }));
+    assert!(rejected <= 3, "{rejected} round trips");
 }
 
 /// Figure 8 of the paper: an entry of an older term is not committed by counting its copies.
 #[test]
-fn older_terms_are_committed_only_behind_the_own() {
-    let mut net = Net::with_logs(&[&[1, 2], &[1], &[1]]);
+fn entries_of_older_terms_are_not_committed_by_counting() {
+    let mut net = Network::with_logs(&[&[1, 2], &[1], &[1]]);
     let now = net.now;
     net.raft(1).campaign(now);
     while !net.raft(1).leads() {
@@ -122,37 +122,37 @@ fn older_terms_are_committed_only_behind_the_own() {
 }
 
 #[test]
-fn a_member_that_was_away_catches_up() {
-    let mut net = Net::new(3);
+fn isolated_member_catches_up_after_reconnecting() {
+    let mut net = Network::new(3);
     net.elect(1);
-    net.leave_behind(3, 50);
-    net.cut.clear();
-    net.pass(HEARTBEAT * 3);
-    assert_eq!(net.same_log().len(), 51);
+    net.commit_without(3, 50);
+    net.isolated.clear();
+    net.advance(HEARTBEAT * 3);
+    assert_eq!(net.assert_same_log().len(), 51);
     assert_eq!(net.raft(3).commit(), 51);
 }
 
 #[test]
-fn the_loss_of_the_last_append_is_noticed() {
-    let mut net = Net::new(3);
+fn lost_last_append_is_resent() {
+    let mut net = Network::new(3);
     net.elect(1);
     net.propose(1, "x");
     net.flush(1);
     net.wire.clear();
-    net.pass(HEARTBEAT * 3);
+    net.advance(HEARTBEAT * 3);
     assert_eq!(net.raft(3).commit(), 2);
 }
 
 /// Member 3 was away, and needs the snapshot that is returned.
-fn behind_the_compaction() -> (Net, Snapshot) {
-    let mut net = Net::new(3);
+fn with_compacted_log() -> (Network, Snapshot) {
+    let mut net = Network::new(3);
     net.elect(1);
-    net.leave_behind(3, 50);
+    net.commit_without(3, 50);
     for n in 1..=2 {
         net.raft(n).compact(40);
     }
-    net.cut.clear();
-    net.pass(HEARTBEAT * 3);
+    net.isolated.clear();
+    net.advance(HEARTBEAT * 3);
     assert!(net.raft(1).wants_snapshot());
     let members: vec::Vec<MemberId> = (1..=3).map(id).collect();
     let snapshot = Snapshot {
@@ -164,37 +164,37 @@ fn behind_the_compaction() -> (Net, Snapshot) {
 }
 
 #[test]
-fn a_member_behind_the_compaction_gets_a_snapshot() {
-    let (mut net, snapshot) = behind_the_compaction();
+fn follower_gets_a_snapshot_if_its_entries_are_compacted() {
+    let (mut net, snapshot) = with_compacted_log();
     net.raft(1).send_snapshot(&snapshot);
-    assert_eq!(net.raft(1).needed_after(), Some(45), "or it would need another snapshot");
-    net.settle();
+    assert_eq!(net.raft(1).compaction_limit(), Some(45), "or it would need another snapshot");
+    net.run_until_idle();
     let now = net.now;
     let incoming = net.raft(3).take_incoming().expect("it is offered");
     net.raft(3).installed(now, &incoming);
-    net.settle();
-    net.pass(HEARTBEAT * 3);
+    net.run_until_idle();
+    net.advance(HEARTBEAT * 3);
     assert_eq!(net.raft(3).commit(), 51);
     assert_eq!(net.raft(3).log().base().index, 45);
-    assert_eq!(net.raft(1).needed_after(), None);
+    assert_eq!(net.raft(1).compaction_limit(), None);
 }
 
 #[test]
-fn a_snapshot_without_an_answer_is_lost_at_some_time() {
-    let (mut net, snapshot) = behind_the_compaction();
-    net.raft(1).set_limits(Limits { snapshot_checks: 3, ..Limits::DEFAULT });
+fn unacknowledged_snapshot_times_out() {
+    let (mut net, snapshot) = with_compacted_log();
+    net.raft(1).set_limits(RaftLimits { snapshot_checks: 3, ..RaftLimits::DEFAULT });
     net.raft(1).send_snapshot(&snapshot);
     net.flush(1);
     net.wire.clear();
-    net.pass(ELECTION * 2);
+    net.advance(ELECTION * 2);
     assert!(!net.raft(1).wants_snapshot(), "it may still be on its way");
-    net.pass(ELECTION * 3);
+    net.advance(ELECTION * 3);
     assert!(net.raft(1).wants_snapshot());
 }
 
 #[test]
-fn a_second_change_waits_for_the_first() {
-    let mut net = Net::new(3);
+fn second_conf_change_waits_for_the_first() {
+    let mut net = Network::new(3);
     net.elect(1);
     let change = |text| ConfChange {
         id: 1,
@@ -207,33 +207,33 @@ fn a_second_change_waits_for_the_first() {
     net.raft(1).propose(EntryKind::ConfChange, second.clone());
     net.flush(1);
     assert_eq!(net.raft(1).log().last().index, 2, "only the first is in the log");
-    net.settle();
+    net.run_until_idle();
     let data = [2, 3].map(|i| net.raft(3).log().get(i).map(|entry| entry.data.clone()));
     assert_eq!(data, [Some(first), Some(second)]);
 }
 
 #[test]
-fn a_removed_member_does_not_count() {
-    let mut net = Net::new(2);
+fn removed_member_leaves_the_quorum() {
+    let mut net = Network::new(2);
     net.elect(1);
-    net.cut.insert(id(2));
+    net.isolated.insert(id(2));
     net.propose(1, "x");
-    net.settle();
+    net.run_until_idle();
     assert_eq!(net.raft(1).commit(), 1);
-    net.raft(1).change_conf(Change::Remove(id(2)));
+    net.raft(1).change_conf(MemberChange::Remove(id(2)));
     assert_eq!(net.raft(1).commit(), 2);
 }
 
 #[test]
-fn a_full_disk_neither_appends_nor_campaigns() {
-    let mut net = Net::new(3);
+fn member_with_full_disk_neither_appends_nor_campaigns() {
+    let mut net = Network::new(3);
     net.elect(1);
     let now = net.now;
     net.raft(1).set_full(now, true);
-    assert_eq!(net.propose(1, "x"), Proposed::Full);
+    assert_eq!(net.propose(1, "x"), ProposeResult::Full);
     net.raft(2).set_full(now, true);
     net.raft(3).set_full(now, true);
-    net.cut.insert(id(1));
-    net.pass(ELECTION * 4);
+    net.isolated.insert(id(1));
+    net.advance(ELECTION * 4);
     assert!(net.leaders().is_empty());
 }

@@ -7,8 +7,8 @@ use bytes::Bytes;
 use prost::encoding::{decode_varint, encode_varint};
 use serde::{Deserialize, Serialize};
 
-use crate::keyspace::segment::{Encoded, SegmentId};
-use crate::keyspace::{Dropped, RecordId};
+use crate::state::v3::keyspace::segment::{EncodedSegment, SegmentId};
+use crate::state::v3::keyspace::{DroppedRecord, RecordId};
 
 /// The share of garbage that all segments together may have. With less, overwrites cause more
 /// rewriting; with more, they take more space.
@@ -18,14 +18,14 @@ const GARBAGE_PERCENT: u64 = 30;
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Catalog {
     /// In the order of their records.
-    pub(super) segments: Vec<Segment>,
+    pub(super) segments: Vec<SegmentInfo>,
     /// The segments have the records up to this revision.
     pub(super) revision: i64,
 }
 
 /// A segment in a catalog.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Segment {
+pub(crate) struct SegmentInfo {
     pub(super) id: SegmentId,
     /// Bytes of the file.
     pub(super) len: u64,
@@ -52,19 +52,19 @@ impl Catalog {
 
     /// Bytes of garbage that the segments can still take before they need rewriting. Negative if they
     /// have too much.
-    pub(crate) fn room_for_garbage(&self) -> i64 {
+    pub(crate) fn garbage_headroom(&self) -> i64 {
         let garbage: u64 = self.segments.iter().map(|segment| segment.garbage).sum();
         (self.len() * GARBAGE_PERCENT / 100).cast_signed() - garbage.cast_signed()
     }
 
     /// Lists records as dropped, and forgets the segments that have no others.
-    pub(super) fn drop_records(&mut self, mut dropped: Vec<Dropped>) {
+    pub(super) fn drop_records(&mut self, mut dropped: Vec<DroppedRecord>) {
         dropped.sort_unstable_by_key(|record| record.id);
         // What remains after the last segment was never written.
         let mut rest = dropped.as_slice();
         for segment in &mut self.segments {
-            let (own, later) = rest.split_at(rest.partition_point(|r| r.id <= segment.last));
-            segment.drop_records(own);
+            let (in_segment, later) = rest.split_at(rest.partition_point(|r| r.id <= segment.last));
+            segment.drop_records(in_segment);
             rest = later;
         }
         self.segments.retain(|segment| segment.live_records > 0);
@@ -72,7 +72,7 @@ impl Catalog {
 
     /// The runs of segments to rewrite, each into one segment of at most `segment_bytes`. Together they
     /// have about `budget` bytes of live records at most.
-    pub(super) fn rewrites(&self, segment_bytes: u64, budget: u64) -> Vec<Range<usize>> {
+    pub(super) fn plan_rewrites(&self, segment_bytes: u64, budget: u64) -> Vec<Range<usize>> {
         let chosen = self.choose(segment_bytes, budget);
         let mut runs: Vec<Range<usize>> = Vec::new();
         let mut run_bytes = 0;
@@ -97,14 +97,14 @@ impl Catalog {
         let mut chosen = alloc::vec![false; segments.len()];
         let mut worst: Vec<usize> = (0..segments.len()).collect();
         worst.sort_by_key(|at| segments[*at].live_bytes() * 1000 / segments[*at].len.max(1));
-        let mut room = self.room_for_garbage();
+        let mut headroom = self.garbage_headroom();
         let mut spent = 0;
         for at in worst {
-            if room >= 0 || spent >= budget {
+            if headroom >= 0 || spent >= budget {
                 break;
             }
             chosen[at] = true;
-            room += (segments[at].garbage * (100 - GARBAGE_PERCENT) / 100).cast_signed();
+            headroom += (segments[at].garbage * (100 - GARBAGE_PERCENT) / 100).cast_signed();
             spent += segments[at].live_bytes();
         }
         let is_small = |at: usize| segments[at].live_bytes() < segment_bytes / 4;
@@ -122,8 +122,8 @@ impl Catalog {
     }
 }
 
-impl Segment {
-    pub(super) fn new(encoded: &Encoded) -> Self {
+impl SegmentInfo {
+    pub(super) fn new(encoded: &EncodedSegment) -> Self {
         Self {
             id: encoded.id,
             len: encoded.bytes.len() as u64,
@@ -149,7 +149,7 @@ impl Segment {
         core::iter::from_fn(next).collect()
     }
 
-    fn drop_records(&mut self, records: &[Dropped]) {
+    fn drop_records(&mut self, records: &[DroppedRecord]) {
         if records.is_empty() {
             return;
         }

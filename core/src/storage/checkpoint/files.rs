@@ -10,11 +10,11 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::Catalog;
-use crate::base::disk::{DirEntry, DiskError, Done, FileId, Op, Script, Ticket};
-use crate::keyspace::segment::{DIR, SegmentId};
+use crate::base::disk::{DirEntry, DiskError, DiskOps, FileId, Op, OpResult, Ticket};
+use crate::state::v3::keyspace::segment::{DIR, SegmentId};
 use crate::storage::disk_state::ROOT;
 
-const TEMPORARY: &str = ".tmp";
+const TEMP_SUFFIX: &str = ".tmp";
 
 /// The segments on the disk.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -32,17 +32,13 @@ pub(crate) struct SegmentFiles {
 impl SegmentFiles {
     /// Starts from the listing of the directory, and removes temporary files. `catalog` is that of the
     /// checkpoint that was loaded. Other segments stay for now: they may be from a transfer that can resume.
-    pub(crate) fn new(
-        listing: &[DirEntry],
-        catalog: Option<&Catalog>,
-        script: &mut Script,
-    ) -> Self {
+    pub(crate) fn new(listing: &[DirEntry], catalog: Option<&Catalog>, ops: &mut DiskOps) -> Self {
         let mut files = Self::default();
         for entry in listing.iter().filter(|entry| !entry.is_dir) {
             if let Some(id) = SegmentId::parse(&entry.name) {
                 files.present.insert(id, entry.len);
-            } else if entry.name.strip_suffix(TEMPORARY).and_then(SegmentId::parse).is_some() {
-                script.push(Op::Remove { path: format!("{DIR}/{}", entry.name).into() });
+            } else if entry.name.strip_suffix(TEMP_SUFFIX).and_then(SegmentId::parse).is_some() {
+                ops.push(Op::Remove { path: format!("{DIR}/{}", entry.name).into() });
             }
         }
         files.set_newest(ids(catalog));
@@ -72,25 +68,25 @@ impl SegmentFiles {
 
     /// Has a damaged segment fetched again. If one of this member's checkpoints lists it, the file stays
     /// until it is replaced: only one read may have failed.
-    pub(crate) fn distrust(&mut self, id: SegmentId, script: &mut Script) {
+    pub(crate) fn mark_suspect(&mut self, id: SegmentId, ops: &mut DiskOps) {
         if self.is_listed(id) {
             self.present.remove(&id);
         } else {
-            self.remove(id, script);
+            self.remove(id, ops);
         }
     }
 
     /// Removes a segment.
-    pub(super) fn remove(&mut self, id: SegmentId, script: &mut Script) {
+    pub(super) fn remove(&mut self, id: SegmentId, ops: &mut DiskOps) {
         self.present.remove(&id);
-        script.push(Op::Remove { path: id.path().into() });
+        ops.push(Op::Remove { path: id.path().into() });
     }
 
     /// Removes the segments that are neither `wanted` nor in one of the last two checkpoints.
-    pub(crate) fn remove_unlisted(&mut self, wanted: &BTreeSet<SegmentId>, script: &mut Script) {
+    pub(crate) fn remove_unlisted(&mut self, wanted: &BTreeSet<SegmentId>, ops: &mut DiskOps) {
         for id in self.all().difference(wanted) {
             if !self.is_listed(*id) {
-                self.remove(*id, script);
+                self.remove(*id, ops);
             }
         }
     }
@@ -101,13 +97,13 @@ impl SegmentFiles {
     }
 
     /// Records a snapshot whose mark is durable, and removes the segments that no start needs any more.
-    pub(crate) fn marked(&mut self, catalog: Option<&Catalog>, script: &mut Script) {
+    pub(crate) fn on_mark_durable(&mut self, catalog: Option<&Catalog>, ops: &mut DiskOps) {
         if planted!(RemoveFallbackSegments) {
             self.drop_fallback();
         }
         self.previous = mem::take(&mut self.newest);
         let newest = ids(catalog);
-        self.remove_unlisted(&newest, script);
+        self.remove_unlisted(&newest, ops);
         self.set_newest(newest);
     }
 
@@ -147,19 +143,19 @@ struct OpenSegment {
 }
 
 /// What a finished disk operation means for a [`SegmentWriter`].
-pub(crate) enum WriteEvent {
+pub(crate) enum SegmentEvent {
     /// Nothing to report. The operation may not even be the writer's.
     Nothing,
     /// The segment is complete, and has its name.
     Added(SegmentId),
-    /// The disk failed. The caller must [abandon](SegmentWriter::abandon) the writer.
+    /// The disk failed. The caller must [abandon](SegmentWriter::abort) the writer.
     Failed(DiskError),
 }
 
 impl SegmentWriter {
     /// Makes the directory, if it is absent.
-    pub(crate) fn begin(script: &mut Script) -> Self {
-        script.push(Op::MakeDir { path: DIR.into() });
+    pub(crate) fn begin(ops: &mut DiskOps) -> Self {
+        ops.push(Op::MakeDir { path: DIR.into() });
         Self::default()
     }
 
@@ -169,71 +165,71 @@ impl SegmentWriter {
     }
 
     /// Writes and syncs the next chunk of a segment that has `len` bytes in all.
-    pub(crate) fn write(&mut self, id: SegmentId, len: u64, bytes: Bytes, script: &mut Script) {
+    pub(crate) fn write(&mut self, id: SegmentId, len: u64, bytes: Bytes, ops: &mut DiskOps) {
         assert!(self.is_idle(), "chunks come one at a time");
         let open = self.open.get_or_insert_with(|| {
-            let file = script.file();
-            script.push(Op::Remove { path: temporary(id).into() });
-            script.push(Op::Create { file, path: temporary(id).into() });
+            let file = ops.file();
+            ops.push(Op::Remove { path: temp_path(id).into() });
+            ops.push(Op::Create { file, path: temp_path(id).into() });
             OpenSegment { id, file, len, written: 0 }
         });
         assert_eq!(open.id, id, "a segment is complete before the next begins");
         let (file, at) = (open.file, open.written);
         open.written += bytes.len() as u64;
-        script.push(Op::Write { file, at, bytes });
-        let ticket = script.ticket();
+        ops.push(Op::Write { file, at, bytes });
+        let ticket = ops.ticket();
         self.syncs.push(ticket);
         if planted!(NameUnsyncedSegment) {
-            return script.push(Op::SyncDir { path: DIR.into(), ticket });
+            return ops.push(Op::SyncDir { path: DIR.into(), ticket });
         }
-        script.push(Op::Sync { file, ticket });
+        ops.push(Op::Sync { file, ticket });
     }
 
     /// Makes the names of all segments durable.
-    pub(crate) fn sync_names(&mut self, script: &mut Script) {
+    pub(crate) fn sync_dirs(&mut self, ops: &mut DiskOps) {
         for path in [DIR, ROOT] {
-            let ticket = script.ticket();
+            let ticket = ops.ticket();
             self.syncs.push(ticket);
             let path = if planted!(LeaveSegmentNamesUnsynced) { ROOT } else { path };
-            script.push(Op::SyncDir { path: path.into(), ticket });
+            ops.push(Op::SyncDir { path: path.into(), ticket });
         }
     }
 
     /// Handles the result of a disk operation.
     pub(crate) fn handle(
         &mut self,
-        done: &Done,
+        done: &OpResult,
         files: &mut SegmentFiles,
-        script: &mut Script,
-    ) -> WriteEvent {
+        ops: &mut DiskOps,
+    ) -> SegmentEvent {
         let Some(at) = self.syncs.iter().position(|ticket| *ticket == done.ticket) else {
-            return WriteEvent::Nothing;
+            return SegmentEvent::Nothing;
         };
         self.syncs.remove(at);
         if let Err(error) = &done.result
             && !(planted!(IgnoreFullDiskInSegment) && error.kind.is_lack())
         {
-            return WriteEvent::Failed(error.clone());
+            return SegmentEvent::Failed(error.clone());
         }
         let Some(OpenSegment { id, file, len, .. }) = self.open.take_if(|s| s.written >= s.len)
         else {
-            return WriteEvent::Nothing;
+            return SegmentEvent::Nothing;
         };
-        script.push(Op::Close { file });
-        script.push(Op::Rename { from: temporary(id).into(), to: id.path().into() });
+        ops.push(Op::Close { file });
+        ops.push(Op::Rename { from: temp_path(id).into(), to: id.path().into() });
         files.present.insert(id, len);
-        WriteEvent::Added(id)
+        SegmentEvent::Added(id)
     }
 
     /// Removes the incomplete segment, if there is one.
-    pub(crate) fn abandon(&mut self, script: &mut Script) {
+    pub(crate) fn abort(&mut self, ops: &mut DiskOps) {
         if let Some(OpenSegment { id, file, .. }) = self.open.take() {
-            script.push(Op::Close { file });
-            script.push(Op::Remove { path: temporary(id).into() });
+            ops.push(Op::Close { file });
+            ops.push(Op::Remove { path: temp_path(id).into() });
         }
     }
 }
 
-fn temporary(id: SegmentId) -> String {
-    id.path() + TEMPORARY
+fn temp_path(id: SegmentId) -> String {
+    id.path() + TEMP_SUFFIX
 }

@@ -10,10 +10,10 @@ use bytes::Bytes;
 use prost::Message as _;
 use serde::{Deserialize, Serialize};
 
-use super::catalog::{Catalog, Segment};
-use crate::keyspace::segment::{Outline, Restorer, SegmentId};
-use crate::keyspace::{self, Dropped, RecordId};
-use crate::storage::dump::{self, Dump};
+use super::catalog::{Catalog, SegmentInfo};
+use crate::state::v3::keyspace::segment::{Outline, SegmentId, SegmentLoader};
+use crate::state::v3::keyspace::{self, DroppedRecord, RecordId};
+use crate::storage::dump::{self, StateSnapshot};
 
 #[derive(Clone, PartialEq, prost::Message)]
 struct Manifest {
@@ -23,7 +23,7 @@ struct Manifest {
     segments: Vec<Listed>,
 }
 
-/// A [`Segment`].
+/// A [`SegmentInfo`].
 #[derive(Clone, PartialEq, prost::Message)]
 struct Listed {
     #[prost(fixed64, tag = "1")]
@@ -42,19 +42,19 @@ struct Listed {
 
 /// The content of a snapshot file.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Loaded {
-    pub(crate) dump: Dump,
+pub(crate) struct LoadedSnapshot {
+    pub(crate) state: StateSnapshot,
     /// `None` if the file has the v3 records itself.
     pub(crate) catalog: Option<Catalog>,
     /// The records that were swept during the load. The catalog does not list them yet.
-    pub(crate) dropped: Vec<Dropped>,
+    pub(crate) dropped: Vec<DroppedRecord>,
     /// Bytes of the file's data, without the segments.
     pub(crate) len: u64,
 }
 
 /// The manifest of a keyspace whose records are in the segments of `catalog`.
-pub(crate) fn encode_manifest(keys: &keyspace::Image, catalog: &Catalog) -> Vec<u8> {
-    let listed = |segment: &Segment| Listed {
+pub(crate) fn encode_manifest(keys: &keyspace::KeyspaceImage, catalog: &Catalog) -> Vec<u8> {
+    let listed = |segment: &SegmentInfo| Listed {
         id: segment.id.0.get(),
         last_revision: segment.last.revision,
         last_sub: segment.last.sub,
@@ -78,21 +78,24 @@ pub(crate) fn listed_segments(data: &[u8]) -> Vec<SegmentId> {
 ///
 /// # Errors
 /// A description of what is malformed.
-pub(crate) fn load(data: &Bytes, segments: &BTreeMap<SegmentId, Bytes>) -> Result<Loaded, String> {
+pub(crate) fn load(
+    data: &Bytes,
+    segments: &BTreeMap<SegmentId, Bytes>,
+) -> Result<LoadedSnapshot, String> {
     let len = data.len() as u64;
     let Some(manifest) = dump::manifest(data) else {
-        let dump = Dump::decode_shared(data)?;
-        return Ok(Loaded { dump, catalog: None, dropped: Vec::new(), len });
+        let state = StateSnapshot::decode_shared(data)?;
+        return Ok(LoadedSnapshot { state, catalog: None, dropped: Vec::new(), len });
     };
     let manifest = Manifest::decode(manifest).map_err(|error| format!("the manifest: {error}"))?;
-    let mut restorer = Restorer::new(manifest.outline);
+    let mut restorer = SegmentLoader::new(manifest.outline);
     let mut catalog = Catalog::default();
     for listed in manifest.segments {
         let found =
             NonZeroU64::new(listed.id).and_then(|id| segments.get_key_value(&SegmentId(id)));
         let (&id, file) = found.ok_or("the manifest lists an unknown segment")?;
         let len = file.len() as u64;
-        let segment = Segment {
+        let segment = SegmentInfo {
             id,
             len,
             last: RecordId { revision: listed.last_revision, sub: listed.last_sub },
@@ -106,5 +109,10 @@ pub(crate) fn load(data: &Bytes, segments: &BTreeMap<SegmentId, Bytes>) -> Resul
     }
     let (keys, dropped) = restorer.finish().map_err(|cause| format!("the manifest: {cause}"))?;
     catalog.revision = keys.revision();
-    Ok(Loaded { dump: Dump::decode_around(data, &keys)?, catalog: Some(catalog), dropped, len })
+    Ok(LoadedSnapshot {
+        state: StateSnapshot::decode_with_keys(data, &keys)?,
+        catalog: Some(catalog),
+        dropped,
+        len,
+    })
 }

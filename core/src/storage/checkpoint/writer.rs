@@ -8,20 +8,20 @@ use core::ops::Range;
 
 use bytes::Bytes;
 
-use super::catalog::{Catalog, Segment};
-use super::work::Unwritten;
+use super::catalog::{Catalog, SegmentInfo};
+use super::work::PendingRows;
 use super::{
-    Completion, Io, OutcomeKind, SegmentError, SegmentFiles, SegmentWriter, Verifier, WorkKind,
-    WriteEvent,
+    CheckpointIo, Completion, ResultKind, SegmentError, SegmentEvent, SegmentFiles,
+    SegmentVerifier, SegmentWriter, TaskKind,
 };
-use crate::base::disk::Script;
+use crate::base::disk::DiskOps;
 use crate::base::id::CallId;
-use crate::keyspace::segment::{Encoded, SegmentId};
-use crate::keyspace::{self, Dropped};
+use crate::state::v3::keyspace::segment::{EncodedSegment, SegmentId};
+use crate::state::v3::keyspace::{self, DroppedRecord};
 
 /// The sizes of a checkpoint, in bytes.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Sizes {
+pub(crate) struct CheckpointLimits {
     /// A segment ends with the record that brings it to this size.
     pub(crate) segment: u64,
     /// The most that is copied from old segments. New values stay on the heap meanwhile.
@@ -30,13 +30,13 @@ pub(crate) struct Sizes {
 
 /// Writes the segments of one checkpoint.
 #[derive(Clone, Debug)]
-pub(crate) struct Writer {
+pub(crate) struct CheckpointWriter {
     segment_bytes: u64,
-    stage: Stage,
+    stage: CheckpointStage,
     disk: SegmentWriter,
     catalog: Catalog,
     /// `None` once all new records are encoded.
-    rows: Option<Unwritten>,
+    rows: Option<PendingRows>,
     /// The runs that are still to be rewritten. The last comes first, so the others keep their places.
     rewrites: Vec<Range<usize>>,
     /// The segments that this checkpoint is the first to list.
@@ -47,29 +47,34 @@ pub(crate) struct Writer {
 }
 
 #[derive(Clone, Debug)]
-enum Stage {
+enum CheckpointStage {
     Planning(CallId),
     Encoding(CallId),
-    Verifying(Range<usize>, Verifier),
+    Verifying(Range<usize>, SegmentVerifier),
     Merging(Range<usize>, CallId),
     Writing { id: SegmentId, len: u64, rest: Bytes },
-    SyncingNames,
+    SyncingDirs,
 }
 
-impl Writer {
+impl CheckpointWriter {
     /// Begins a checkpoint of `keys`. `catalog` is that of the last one, and `dropped` are the records
     /// that were swept since.
     pub(crate) fn begin(
-        keys: keyspace::Image,
+        keys: keyspace::KeyspaceImage,
         catalog: Catalog,
-        dropped: Vec<Dropped>,
-        sizes: Sizes,
-        io: &mut impl Io,
+        dropped: Vec<DroppedRecord>,
+        sizes: CheckpointLimits,
+        io: &mut impl CheckpointIo,
     ) -> Self {
         Self {
             segment_bytes: sizes.segment,
-            stage: Stage::Planning(io.compute(WorkKind::Plan { keys, catalog, dropped, sizes })),
-            disk: SegmentWriter::begin(io.script()),
+            stage: CheckpointStage::Planning(io.compute(TaskKind::Plan {
+                keys,
+                catalog,
+                dropped,
+                sizes,
+            })),
+            disk: SegmentWriter::begin(io.disk_ops()),
             catalog: Catalog::default(),
             rows: None,
             rewrites: Vec::new(),
@@ -87,45 +92,49 @@ impl Writer {
     /// Handles a completion, and writes at most `chunk` bytes. Returns true once all segments are durable.
     ///
     /// # Errors
-    /// The disk failed, or an old segment is damaged. The caller must [abandon](Self::abandon) the writer.
+    /// The disk failed, or an old segment is damaged. The caller must [abandon](Self::abort) the writer.
     pub(crate) fn handle(
         &mut self,
         completion: Completion<'_>,
         chunk: u64,
         files: &mut SegmentFiles,
-        io: &mut impl Io,
+        io: &mut impl CheckpointIo,
     ) -> Result<bool, SegmentError> {
         match (&mut self.stage, completion) {
-            (Stage::Verifying(run, verifier), _) => {
+            (CheckpointStage::Verifying(run, verifier), _) => {
                 verifier.handle(completion, io)?;
                 if verifier.is_done() {
-                    let verified = verifier.take();
-                    let part = |old: &Segment| (old.clone(), verified[&old.id].clone());
-                    let parts = self.catalog.segments[run.clone()].iter().map(part).collect();
-                    self.stage = Stage::Merging(run.clone(), io.compute(WorkKind::Merge(parts)));
-                }
-            }
-            (Stage::Writing { .. } | Stage::SyncingNames, Completion::Disk(done)) => {
-                match self.disk.handle(done, files, io.script()) {
-                    WriteEvent::Failed(error) => return Err(SegmentError::Disk(error)),
-                    WriteEvent::Added(_) => self.next_segment(io),
-                    WriteEvent::Nothing => {}
+                    let verified = verifier.take_segments();
+                    let input = |old: &SegmentInfo| (old.clone(), verified[&old.id].clone());
+                    let inputs = self.catalog.segments[run.clone()].iter().map(input).collect();
+                    self.stage =
+                        CheckpointStage::Merging(run.clone(), io.compute(TaskKind::Merge(inputs)));
                 }
             }
             (
-                Stage::Planning(asked) | Stage::Encoding(asked) | Stage::Merging(_, asked),
+                CheckpointStage::Writing { .. } | CheckpointStage::SyncingDirs,
+                Completion::Disk(done),
+            ) => match self.disk.handle(done, files, io.disk_ops()) {
+                SegmentEvent::Failed(error) => return Err(SegmentError::Disk(error)),
+                SegmentEvent::Added(_) => self.next_segment(io),
+                SegmentEvent::Nothing => {}
+            },
+            (
+                CheckpointStage::Planning(pending)
+                | CheckpointStage::Encoding(pending)
+                | CheckpointStage::Merging(_, pending),
                 Completion::Work(call, outcome),
-            ) if *asked == call => self.computed(outcome, files, io),
+            ) if *pending == call => self.handle_result(outcome, files, io),
             _ => {}
         }
-        if let Stage::Writing { id, len, rest } = &mut self.stage
+        if let CheckpointStage::Writing { id, len, rest } = &mut self.stage
             && self.disk.is_idle()
         {
             let bytes = rest.split_to(usize::try_from(chunk).unwrap_or(usize::MAX).min(rest.len()));
             self.written += bytes.len() as u64;
-            self.disk.write(*id, *len, bytes, io.script());
+            self.disk.write(*id, *len, bytes, io.disk_ops());
         }
-        Ok(matches!(self.stage, Stage::SyncingNames) && self.disk.is_idle())
+        Ok(matches!(self.stage, CheckpointStage::SyncingDirs) && self.disk.is_idle())
     }
 
     /// The catalog of the checkpoint, and the segments that it is the first to list.
@@ -134,51 +143,58 @@ impl Writer {
     }
 
     /// Removes what was written.
-    pub(crate) fn abandon(mut self, files: &mut SegmentFiles, script: &mut Script) {
-        self.disk.abandon(script);
+    pub(crate) fn abort(mut self, files: &mut SegmentFiles, ops: &mut DiskOps) {
+        self.disk.abort(ops);
         for id in self.created {
-            files.remove(id, script);
+            files.remove(id, ops);
         }
     }
 
-    fn computed(&mut self, outcome: &OutcomeKind, files: &SegmentFiles, io: &mut impl Io) {
+    fn handle_result(
+        &mut self,
+        outcome: &ResultKind,
+        files: &SegmentFiles,
+        io: &mut impl CheckpointIo,
+    ) {
         match outcome {
-            OutcomeKind::Planned { catalog, rewrites, rows } => {
+            ResultKind::Planned { catalog, rewrites, rows } => {
                 self.catalog.clone_from(catalog);
                 self.rewrites.clone_from(rewrites);
                 self.rows = Some(rows.clone());
             }
-            OutcomeKind::Encoded { segment, rest } => {
-                let listed = segment.as_ref().map(Segment::new);
-                if let Stage::Merging(run, _) = &self.stage {
+            ResultKind::Encoded { segment, rest } => {
+                let listed = segment.as_ref().map(SegmentInfo::new);
+                if let CheckpointStage::Merging(run, _) = &self.stage {
                     self.catalog.segments.splice(run.clone(), listed);
                 } else if let Some(listed) = listed {
                     self.catalog.segments.push(listed);
                     self.rows = Some(rest.clone());
                 }
-                if let Some(Encoded { id, bytes, .. }) = segment {
+                if let Some(EncodedSegment { id, bytes, .. }) = segment {
                     self.new_segments.push(*id);
                     self.created.extend((!files.contains(*id)).then_some(*id));
                     let len = bytes.len() as u64;
-                    self.stage = Stage::Writing { id: *id, len, rest: bytes.clone() };
+                    self.stage = CheckpointStage::Writing { id: *id, len, rest: bytes.clone() };
                     return;
                 }
             }
-            OutcomeKind::Intact(_) | OutcomeKind::Loaded(_) => return,
+            ResultKind::Intact(_) | ResultKind::Loaded(_) => return,
         }
         self.next_segment(io);
     }
 
-    fn next_segment(&mut self, io: &mut impl Io) {
+    fn next_segment(&mut self, io: &mut impl CheckpointIo) {
         self.stage = if let Some(rows) = mem::take(&mut self.rows) {
-            Stage::Encoding(io.compute(WorkKind::Encode { rows, bytes: self.segment_bytes }))
+            CheckpointStage::Encoding(
+                io.compute(TaskKind::Encode { rows, bytes: self.segment_bytes }),
+            )
         } else if let Some(run) = self.rewrites.pop() {
-            let mut verifier = Verifier::default();
+            let mut verifier = SegmentVerifier::default();
             verifier.add(self.catalog.segments[run.clone()].iter().map(|old| old.id), io);
-            Stage::Verifying(run, verifier)
+            CheckpointStage::Verifying(run, verifier)
         } else {
-            self.disk.sync_names(io.script());
-            Stage::SyncingNames
+            self.disk.sync_dirs(io.disk_ops());
+            CheckpointStage::SyncingDirs
         };
     }
 }

@@ -7,41 +7,49 @@ use core::{fmt, iter};
 
 use bytes::Bytes;
 
-use super::{Dump, Section};
+use super::{SectionEncoder, StateSnapshot};
 
 /// A chunk ends with the record that brings it to this many bytes, or with a section.
-const CHUNK: usize = if cfg!(test) { 100 } else { 256 << 10 };
+const CHUNK_BYTES: usize = if cfg!(test) { 100 } else { 256 << 10 };
 
-/// The bytes of [`Dump::encode`], of which only one chunk is in memory.
-pub(crate) struct Chunks {
-    dump: Dump,
+/// The bytes of [`StateSnapshot::encode`], of which only one chunk is in memory.
+pub(crate) struct StateChunks {
+    state: StateSnapshot,
     /// The section that has begun, or the last one that has ended.
-    section: Section,
-    has_begun: bool,
+    section: SectionEncoder,
+    in_section: bool,
     /// The heads of the sections that have not begun.
-    heads: vec::IntoIter<Vec<u8>>,
+    headers: vec::IntoIter<Vec<u8>>,
     size: u64,
 }
 
-impl Dump {
+impl StateSnapshot {
     /// The length of what [`encode`](Self::encode) returns. It takes time in proportion to the number
     /// of records, but reads no v3 value.
     pub fn encoded_len(&self) -> u64 {
-        Chunks::new(self.clone()).size()
+        StateChunks::new(self.clone()).size()
     }
 }
 
-impl Chunks {
-    /// Measures the dump: see [`Dump::encoded_len`].
-    pub(crate) fn new(dump: Dump) -> Self {
-        let (mut heads, mut size) = (Vec::new(), 0);
-        for section in iter::successors(Some(Section::default()), |section| section.next(&dump)) {
-            let len = content_len(section.clone(), &dump);
-            let head = section.head(&dump, len);
-            size += head.len() as u64 + len;
-            heads.push(head);
+impl StateChunks {
+    /// Measures the dump: see [`StateSnapshot::encoded_len`].
+    pub(crate) fn new(state: StateSnapshot) -> Self {
+        let (mut headers, mut size) = (Vec::new(), 0);
+        for section in
+            iter::successors(Some(SectionEncoder::default()), |section| section.next(&state))
+        {
+            let len = content_len(section.clone(), &state);
+            let header = section.header(&state, len);
+            size += header.len() as u64 + len;
+            headers.push(header);
         }
-        Self { dump, section: Section::default(), has_begun: false, heads: heads.into_iter(), size }
+        Self {
+            state,
+            section: SectionEncoder::default(),
+            in_section: false,
+            headers: headers.into_iter(),
+            size,
+        }
     }
 
     /// The bytes of all chunks together.
@@ -50,29 +58,29 @@ impl Chunks {
     }
 }
 
-fn content_len(mut section: Section, dump: &Dump) -> u64 {
-    if let (Section::Keys(_), Some(v3)) = (&section, &dump.v3) {
+fn content_len(mut section: SectionEncoder, state: &StateSnapshot) -> u64 {
+    if let (SectionEncoder::Keys(_), Some(v3)) = (&section, &state.v3) {
         return v3.keys.encoded_len();
     }
-    let (mut len, mut chunk, mut ended) = (0, Vec::new(), false);
-    while !ended {
+    let (mut len, mut chunk, mut done) = (0, Vec::new(), false);
+    while !done {
         chunk.clear();
-        ended = section.write(dump, None, CHUNK, &mut chunk);
+        done = section.write(state, None, CHUNK_BYTES, &mut chunk);
         len += chunk.len() as u64;
     }
     len
 }
 
-impl Iterator for Chunks {
+impl Iterator for StateChunks {
     type Item = Bytes;
 
     fn next(&mut self) -> Option<Bytes> {
-        let mut chunk = if self.has_begun { Vec::new() } else { self.heads.next()? };
+        let mut chunk = if self.in_section { Vec::new() } else { self.headers.next()? };
         // The last record goes beyond the size.
-        chunk.reserve(CHUNK + CHUNK / 8);
-        self.has_begun = !self.section.write(&self.dump, None, CHUNK, &mut chunk);
-        if !self.has_begun
-            && let Some(next) = self.section.next(&self.dump)
+        chunk.reserve(CHUNK_BYTES + CHUNK_BYTES / 8);
+        self.in_section = !self.section.write(&self.state, None, CHUNK_BYTES, &mut chunk);
+        if !self.in_section
+            && let Some(next) = self.section.next(&self.state)
         {
             self.section = next;
         }
@@ -80,7 +88,7 @@ impl Iterator for Chunks {
     }
 }
 
-impl fmt::Debug for Chunks {
+impl fmt::Debug for StateChunks {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Chunks").field("size", &self.size).finish_non_exhaustive()
     }

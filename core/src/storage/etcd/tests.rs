@@ -1,14 +1,14 @@
 use proptest::prelude::*;
 
 use super::*;
-use crate::messages::kv::RangeRequest;
+use crate::proto::kv::RangeRequest;
 
 /// The database of a member of etcd 3.4.23, after versions, deletions, a compaction, leases and users.
 const RECORDED: &[u8] = include_bytes!("../../../tests/data/etcd-3.4.23/both/db");
 
 /// The checksums are those that etcd had.
 #[test]
-fn the_keyspace_is_that_of_etcd() {
+fn imported_keyspace_matches_etcd_hashes() {
     let found = read(&Bytes::from_static(RECORDED)).unwrap();
     assert!(found.is_used() && found.missing_leases == 0);
     let keys = &found.v3.keys;
@@ -27,7 +27,7 @@ proptest! {
 
     /// What is accepted in spite of the damage must be a state that works.
     #[test]
-    fn damage_does_no_harm(changes in proptest::collection::vec((any::<usize>(), any::<u8>()), 1..9)) {
+    fn corrupt_database_is_refused_or_usable(changes in proptest::collection::vec((any::<usize>(), any::<u8>()), 1..9)) {
         let mut file = RECORDED.to_vec();
         for (at, byte) in changes {
             let at = at % file.len();

@@ -10,7 +10,7 @@ use crate::raft::Snapshot;
 
 /// What a member starts from.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Choice {
+pub struct SnapshotChoice {
     /// The snapshot; `None` if the log holds everything from the first entry on.
     pub snapshot: Option<Snapshot>,
     /// Newer snapshots that the log names, but that cannot be read. The caller should report them.
@@ -18,7 +18,7 @@ pub struct Choice {
 }
 
 /// Chooses the newest snapshot that the log names, that can be read, and that the log reaches back
-/// to. `base` and `marks` are those of [`Recovered`](crate::storage::wal::Recovered). `readable`
+/// to. `base` and `marks` are those of [`RecoveredWal`](crate::storage::wal::RecoveredWal). `readable`
 /// holds the decoded snapshots that belong to this member. Once a marked one is sound, older files
 /// need not be read.
 ///
@@ -28,19 +28,19 @@ pub fn choose(
     base: LogId,
     marks: &[LogId],
     mut readable: Vec<Snapshot>,
-) -> Result<Choice, Refusal> {
+) -> Result<SnapshotChoice, Refusal> {
     let mut skipped = Vec::new();
     for mark in marks.iter().rev() {
         if mark.index < base.index + u64::from(planted!(RefuseSnapshotAtBase)) {
             break;
         }
         if let Some(at) = readable.iter().position(|snapshot| snapshot.last == *mark) {
-            return Ok(Choice { snapshot: Some(readable.swap_remove(at)), skipped });
+            return Ok(SnapshotChoice { snapshot: Some(readable.swap_remove(at)), skipped });
         }
         skipped.push(*mark);
     }
     if base.index == 0 {
-        return Ok(Choice { snapshot: None, skipped });
+        return Ok(SnapshotChoice { snapshot: None, skipped });
     }
     let mut refusal = Refusal::new(format!(
         "the log begins after entry {}, but no snapshot up to that entry can be read",

@@ -9,15 +9,15 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use crc32fast::Hasher;
 
-use super::pieces::Write;
-use super::{CRC, MAGIC, SaveEvent, Saver, head};
-use crate::base::disk::{Done, Script};
-use crate::base::id::{ClusterId, LogId, MemberId, Owner};
+use super::encoder::FileWrite;
+use super::{CRC_LEN, MAGIC, SaveEvent, SnapshotWriter, encode_header};
+use crate::base::disk::{DiskOps, OpResult};
+use crate::base::id::{ClusterId, LogId, LogOwner, MemberId};
 use crate::raft::ConfState;
 
 /// What a follower must know about the data of a snapshot file before it has any.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
-pub(crate) struct DataInfo {
+pub(crate) struct SnapshotDataInfo {
     #[prost(fixed32, tag = "1")]
     pub(crate) version: u32,
     /// In bytes.
@@ -29,78 +29,79 @@ pub(crate) struct DataInfo {
 
 /// The data in a snapshot file with this configuration, which is not verified. `None` if the file is too
 /// short to have any.
-pub(crate) fn data_of(file: &Bytes, conf: &ConfState) -> Option<(DataInfo, Bytes)> {
-    let anybody = Owner { member: MemberId(0), cluster: ClusterId(0) };
-    let head_len = head(anybody, LogId::default(), conf, 0, 0).len();
-    let (content, crc) = file.split_last_chunk::<CRC>()?;
-    let (head, data) = content.split_at_checked(head_len).filter(|(_, data)| !data.is_empty())?;
-    let version = u32::from_le_bytes(*head[MAGIC.len()..].first_chunk()?);
+pub(crate) fn data_of(file: &Bytes, conf: &ConfState) -> Option<(SnapshotDataInfo, Bytes)> {
+    let no_owner = LogOwner { member: MemberId(0), cluster: ClusterId(0) };
+    let header_len = encode_header(no_owner, LogId::default(), conf, 0, 0).len();
+    let (content, crc) = file.split_last_chunk::<CRC_LEN>()?;
+    let (header, data) =
+        content.split_at_checked(header_len).filter(|(_, data)| !data.is_empty())?;
+    let version = u32::from_le_bytes(*header[MAGIC.len()..].first_chunk()?);
     let len = data.len() as u64;
-    let crc = u32::from_le_bytes(*crc) ^ share_of_head(head, len);
-    Some((DataInfo { version, len, crc }, file.slice_ref(data)))
+    let crc = u32::from_le_bytes(*crc) ^ header_crc_term(header, len);
+    Some((SnapshotDataInfo { version, len, crc }, file.slice_ref(data)))
 }
 
 /// The CRC of a file is that of its `len` bytes of data, XOR this.
-fn share_of_head(head: &[u8], len: u64) -> u32 {
+fn header_crc_term(header: &[u8], len: u64) -> u32 {
     let mut hasher = Hasher::new();
-    hasher.update(head);
+    hasher.update(header);
     hasher.combine(&Hasher::new_with_initial_len(0, len));
     hasher.finalize()
 }
 
 /// Writes a snapshot file whose data arrives in chunks.
 #[derive(Clone, Debug)]
-pub(crate) struct Copier {
-    saver: Saver,
-    head: Bytes,
-    data: DataInfo,
+pub(crate) struct SnapshotCopier {
+    saver: SnapshotWriter,
+    header: Bytes,
+    data: SnapshotDataInfo,
     written: u64,
 }
 
-impl Copier {
+impl SnapshotCopier {
     pub(crate) fn begin(
-        owner: Owner,
+        owner: LogOwner,
         last: LogId,
         conf: &ConfState,
-        data: DataInfo,
-        script: &mut Script,
+        data: SnapshotDataInfo,
+        ops: &mut DiskOps,
     ) -> Self {
-        let head = head(owner, last, conf, data.version, data.len).into();
-        Self { saver: Saver::create(last, script), head, data, written: 0 }
+        let header = encode_header(owner, last, conf, data.version, data.len).into();
+        Self { saver: SnapshotWriter::create(last, ops), header, data, written: 0 }
     }
 
     /// Whether all chunks so far are durable, and more must follow.
     pub(crate) const fn wants_chunk(&self) -> bool {
-        self.saver.wants_piece()
+        self.saver.wants_chunk()
     }
 
     /// Writes and syncs the next chunk of the data.
-    pub(crate) fn write(&mut self, bytes: Bytes, script: &mut Script) {
-        let data_at = self.head.len() as u64;
+    pub(crate) fn write(&mut self, bytes: Bytes, ops: &mut DiskOps) {
+        let data_at = self.header.len() as u64;
         let mut writes = Vec::new();
         if self.written == 0 {
-            writes.push(Write { at: 0, bytes: self.head.clone() });
+            writes.push(FileWrite { at: 0, bytes: self.header.clone() });
         }
         let at = data_at + self.written;
         self.written += bytes.len() as u64;
-        writes.push(Write { at, bytes });
+        writes.push(FileWrite { at, bytes });
         let complete = self.written == self.data.len;
         if complete {
-            let crc = self.data.crc ^ share_of_head(&self.head, self.data.len);
+            let crc = self.data.crc ^ header_crc_term(&self.header, self.data.len);
             let bytes = Bytes::copy_from_slice(&crc.to_le_bytes());
-            writes.push(Write { at: data_at + self.written, bytes });
+            writes.push(FileWrite { at: data_at + self.written, bytes });
         }
-        self.saver.write_all(writes, complete, script);
+        self.saver.write_all(writes, complete, ops);
     }
 
-    /// As [`Saver::handle`].
-    pub(crate) fn handle(&mut self, done: &Done, script: &mut Script) -> SaveEvent {
-        self.saver.handle(done, script)
+    /// As [`SnapshotWriter::handle`].
+    pub(crate) fn handle(&mut self, done: &OpResult, ops: &mut DiskOps) -> SaveEvent {
+        self.saver.handle(done, ops)
     }
 
     /// Removes the file, whether it is complete or not.
-    pub(crate) fn abandon(&mut self, script: &mut Script) {
-        self.saver.abandon(script);
+    pub(crate) fn abort(&mut self, ops: &mut DiskOps) {
+        self.saver.abort(ops);
     }
 }
 
@@ -108,12 +109,12 @@ impl Copier {
 mod tests {
     use super::*;
     use crate::base::disk::Op;
-    use crate::base::disk::double::Disk;
+    use crate::base::disk::mock::MockDisk;
     use crate::raft::Snapshot;
     use crate::storage::snap::{DIR, SnapError, decode, encode, path};
 
-    const LEADER: Owner = Owner { member: MemberId(1), cluster: ClusterId(9) };
-    const FOLLOWER: Owner = Owner { member: MemberId(2), ..LEADER };
+    const LEADER: LogOwner = LogOwner { member: MemberId(1), cluster: ClusterId(9) };
+    const FOLLOWER: LogOwner = LogOwner { member: MemberId(2), ..LEADER };
 
     fn snapshot() -> Snapshot {
         let conf = ConfState { voters: [LEADER.member].into(), learners: [FOLLOWER.member].into() };
@@ -123,21 +124,21 @@ mod tests {
     fn copy(file: &Bytes) -> Bytes {
         let Snapshot { last, conf, .. } = snapshot();
         let (info, data) = data_of(file, &conf).unwrap();
-        let (mut disk, mut script) = (Disk::default(), Script::default());
-        script.push(Op::MakeDir { path: DIR.into() });
-        let mut copier = Copier::begin(FOLLOWER, last, &conf, info, &mut script);
+        let (mut disk, mut ops) = (MockDisk::default(), DiskOps::default());
+        ops.push(Op::MakeDir { path: DIR.into() });
+        let mut copier = SnapshotCopier::begin(FOLLOWER, last, &conf, info, &mut ops);
         for chunk in data.chunks(4) {
-            copier.write(data.slice_ref(chunk), &mut script);
-            disk.take(&mut script);
-            copier.handle(&disk.finish()[0], &mut script);
+            copier.write(data.slice_ref(chunk), &mut ops);
+            disk.submit(&mut ops);
+            copier.handle(&disk.run_all()[0], &mut ops);
         }
-        disk.take(&mut script);
-        assert_eq!(copier.handle(&disk.finish()[0], &mut script), SaveEvent::Saved(last));
+        disk.submit(&mut ops);
+        assert_eq!(copier.handle(&disk.run_all()[0], &mut ops), SaveEvent::Saved(last));
         disk.read(&path(last, "snap"))
     }
 
     #[test]
-    fn copy_is_the_file_that_the_follower_would_write() {
+    fn copy_equals_locally_encoded_file() {
         assert_eq!(copy(&encode(LEADER, &snapshot())), encode(FOLLOWER, &snapshot()));
     }
 

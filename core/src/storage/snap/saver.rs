@@ -6,27 +6,27 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::pieces::Write;
-use super::{DIR, Piece, frame, path};
-use crate::base::disk::{DiskError, Done, FileId, Op, Script, Ticket};
-use crate::base::id::{LogId, Owner};
+use super::encoder::FileWrite;
+use super::{DIR, SnapshotChunk, frame, path};
+use crate::base::disk::{DiskError, DiskOps, FileId, Op, OpResult, Ticket};
+use crate::base::id::{LogId, LogOwner};
 use crate::raft::Snapshot;
 
 /// Data that is in memory as a whole is written with at most this many bytes at a time.
-const WRITE: usize = 1 << 20;
+const MAX_WRITE_BYTES: usize = 1 << 20;
 
 /// Writes one snapshot file. Drop it once it has returned [`SaveEvent::Saved`] or
 /// [`SaveEvent::Failed`].
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Saver {
+pub struct SnapshotWriter {
     id: LogId,
-    temporary: Arc<str>,
+    temp_path: Arc<str>,
     path: Arc<str>,
-    step: Step,
+    stage: SaveStage,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
-enum Step {
+enum SaveStage {
     /// Waits for the next piece.
     Open(FileId),
     /// Waits for what was written to be durable.
@@ -36,8 +36,8 @@ enum Step {
         complete: bool,
     },
     /// Waits for the name to be durable.
-    Naming(Ticket),
-    Over,
+    Renaming(Ticket),
+    Finished,
 }
 
 /// What a finished disk operation means for the snapshot.
@@ -54,60 +54,60 @@ pub enum SaveEvent {
     Unrelated,
 }
 
-impl Saver {
+impl SnapshotWriter {
     /// Begins to write a snapshot. Its directory was made together with the log.
-    pub fn start(owner: Owner, snapshot: &Snapshot, script: &mut Script) -> Self {
-        let (head, crc) = frame(owner, snapshot);
+    pub fn start(owner: LogOwner, snapshot: &Snapshot, ops: &mut DiskOps) -> Self {
+        let (header, crc) = frame(owner, snapshot);
         let data = &snapshot.data;
-        let parts = (0..data.len())
-            .step_by(WRITE)
-            .map(|start| data.slice(start..data.len().min(start + WRITE)));
+        let chunks = (0..data.len())
+            .step_by(MAX_WRITE_BYTES)
+            .map(|start| data.slice(start..data.len().min(start + MAX_WRITE_BYTES)));
         let mut end = 0;
-        let parts = [head].into_iter().chain(parts).chain([Bytes::copy_from_slice(&crc)]);
-        let writes = parts.map(|bytes| {
+        let chunks = [header].into_iter().chain(chunks).chain([Bytes::copy_from_slice(&crc)]);
+        let writes = chunks.map(|bytes| {
             let at = end;
             end += bytes.len() as u64;
-            Write { at, bytes }
+            FileWrite { at, bytes }
         });
-        let mut saver = Self::create(snapshot.last, script);
-        saver.write(&Piece { writes: writes.collect(), rest: None }, script);
+        let mut saver = Self::create(snapshot.last, ops);
+        saver.write(&SnapshotChunk { writes: writes.collect(), rest: None }, ops);
         saver
     }
 
     /// Creates the file of a snapshot that comes in pieces.
-    pub(crate) fn create(id: LogId, script: &mut Script) -> Self {
-        let temporary: Arc<str> = path(id, "tmp").into();
-        script.push(Op::Remove { path: temporary.clone() });
-        let file = script.file();
-        script.push(Op::Create { file, path: temporary.clone() });
-        Self { id, temporary, path: path(id, "snap").into(), step: Step::Open(file) }
+    pub(crate) fn create(id: LogId, ops: &mut DiskOps) -> Self {
+        let temp_path: Arc<str> = path(id, "tmp").into();
+        ops.push(Op::Remove { path: temp_path.clone() });
+        let file = ops.file();
+        ops.push(Op::Create { file, path: temp_path.clone() });
+        Self { id, temp_path, path: path(id, "snap").into(), stage: SaveStage::Open(file) }
     }
 
     /// Whether all pieces so far are durable, and more must follow.
-    pub(crate) const fn wants_piece(&self) -> bool {
-        matches!(self.step, Step::Open(_))
+    pub(crate) const fn wants_chunk(&self) -> bool {
+        matches!(self.stage, SaveStage::Open(_))
     }
 
     /// Writes and syncs a piece. One sync at the end would hold up the log for all pieces together.
     ///
     /// # Panics
-    /// If the saver [wants](Self::wants_piece) none.
-    pub(crate) fn write(&mut self, piece: &Piece, script: &mut Script) {
-        self.write_all(piece.writes.clone(), piece.rest.is_none(), script);
+    /// If the saver [wants](Self::wants_chunk) none.
+    pub(crate) fn write(&mut self, chunk: &SnapshotChunk, ops: &mut DiskOps) {
+        self.write_all(chunk.writes.clone(), chunk.rest.is_none(), ops);
     }
 
     /// As [`write`](Self::write). The file is `complete` with the last of the pieces.
-    pub(super) fn write_all(&mut self, writes: Vec<Write>, complete: bool, script: &mut Script) {
-        let Step::Open(file) = self.step else { unreachable!("pieces come one at a time") };
-        for Write { at, bytes } in writes {
-            script.push(Op::Write { file, at, bytes });
+    pub(super) fn write_all(&mut self, writes: Vec<FileWrite>, complete: bool, ops: &mut DiskOps) {
+        let SaveStage::Open(file) = self.stage else { unreachable!("pieces come one at a time") };
+        for FileWrite { at, bytes } in writes {
+            ops.push(Op::Write { file, at, bytes });
         }
-        let ticket = script.ticket();
-        script.push(match planted!(RenameBeforeSync) {
+        let ticket = ops.ticket();
+        ops.push(match planted!(RenameBeforeSync) {
             false => Op::Sync { file, ticket },
             true => Op::SyncDir { path: DIR.into(), ticket },
         });
-        self.step = Step::Writing { file, ticket, complete };
+        self.stage = SaveStage::Writing { file, ticket, complete };
     }
 
     /// The last entry that the snapshot covers.
@@ -116,28 +116,30 @@ impl Saver {
     }
 
     /// Handles the result of a disk operation.
-    pub fn handle(&mut self, done: &Done, script: &mut Script) -> SaveEvent {
-        match (&self.step, &done.result) {
-            (Step::Writing { file, ticket, complete: false }, Ok(_)) if *ticket == done.ticket => {
-                self.step = Step::Open(*file);
+    pub fn handle(&mut self, done: &OpResult, ops: &mut DiskOps) -> SaveEvent {
+        match (&self.stage, &done.result) {
+            (SaveStage::Writing { file, ticket, complete: false }, Ok(_))
+                if *ticket == done.ticket =>
+            {
+                self.stage = SaveStage::Open(*file);
                 SaveEvent::Progress
             }
-            (Step::Writing { file, ticket, .. }, result) if *ticket == done.ticket => {
-                script.push(Op::Close { file: *file });
+            (SaveStage::Writing { file, ticket, .. }, result) if *ticket == done.ticket => {
+                ops.push(Op::Close { file: *file });
                 if let Err(error) = result {
-                    return self.fail(error, script);
+                    return self.fail(error, ops);
                 }
-                let ticket = script.ticket();
-                let (from, to) = (self.temporary.clone(), self.path.clone());
-                script.push(Op::Rename { from, to });
-                script.push(Op::SyncDir { path: DIR.into(), ticket });
-                self.step = Step::Naming(ticket);
+                let ticket = ops.ticket();
+                let (from, to) = (self.temp_path.clone(), self.path.clone());
+                ops.push(Op::Rename { from, to });
+                ops.push(Op::SyncDir { path: DIR.into(), ticket });
+                self.stage = SaveStage::Renaming(ticket);
                 SaveEvent::Progress
             }
-            (Step::Naming(ticket), result) if *ticket == done.ticket => match result {
-                Err(error) if !planted!(IgnoreFailedDirSync) => self.fail(error, script),
+            (SaveStage::Renaming(ticket), result) if *ticket == done.ticket => match result {
+                Err(error) if !planted!(IgnoreFailedDirSync) => self.fail(error, ops),
                 _ => {
-                    self.step = Step::Over;
+                    self.stage = SaveStage::Finished;
                     SaveEvent::Saved(self.id)
                 }
             },
@@ -146,21 +148,23 @@ impl Saver {
     }
 
     /// Removes the file, which the log has not marked.
-    pub(super) fn abandon(&mut self, script: &mut Script) {
-        match core::mem::replace(&mut self.step, Step::Over) {
-            Step::Open(file) | Step::Writing { file, .. } => {
-                script.push(Op::Close { file });
-                script.push(Op::Remove { path: self.temporary.clone() });
+    pub(super) fn abort(&mut self, ops: &mut DiskOps) {
+        match core::mem::replace(&mut self.stage, SaveStage::Finished) {
+            SaveStage::Open(file) | SaveStage::Writing { file, .. } => {
+                ops.push(Op::Close { file });
+                ops.push(Op::Remove { path: self.temp_path.clone() });
             }
-            Step::Naming(_) | Step::Over => script.push(Op::Remove { path: self.path.clone() }),
+            SaveStage::Renaming(_) | SaveStage::Finished => {
+                ops.push(Op::Remove { path: self.path.clone() })
+            }
         }
     }
 
-    fn fail(&mut self, error: &DiskError, script: &mut Script) -> SaveEvent {
+    fn fail(&mut self, error: &DiskError, ops: &mut DiskOps) -> SaveEvent {
         // A file that already has its final name stays: it does not count without a mark, and it
         // may be one that the log has marked before.
-        script.push(Op::Remove { path: self.temporary.clone() });
-        self.step = Step::Over;
+        ops.push(Op::Remove { path: self.temp_path.clone() });
+        self.stage = SaveStage::Finished;
         SaveEvent::Failed(error.clone())
     }
 }

@@ -9,13 +9,15 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use proptest::prelude::*;
 
-use super::{DIR, SaveEvent, Saver, Shelf, SnapError, candidates, choose, decode, encode};
-use crate::base::disk::double::{Dice, Disk};
-use crate::base::disk::{Op, Script};
-use crate::base::id::{ClusterId, LogId, MemberId, Owner};
+use super::{
+    DIR, SaveEvent, SnapError, SnapshotDir, SnapshotWriter, candidates, choose, decode, encode,
+};
+use crate::base::disk::mock::{MockDisk, TestRng};
+use crate::base::disk::{DiskOps, Op};
+use crate::base::id::{ClusterId, LogId, LogOwner, MemberId};
 use crate::raft::{ConfState, Snapshot};
 
-const OWNER: Owner = Owner { member: MemberId(0xa1), cluster: ClusterId(0xc1) };
+const OWNER: LogOwner = LogOwner { member: MemberId(0xa1), cluster: ClusterId(0xc1) };
 const GOLDEN: &str = include_str!("../../../tests/data/snapshot-v1.hex");
 
 const fn id(term: u64, index: u64) -> LogId {
@@ -30,14 +32,19 @@ fn snapshot(last: LogId, data: &[u8]) -> Snapshot {
 
 /// Carries out up to `steps` operations of the script. Returns the last event of the saver, if it
 /// came to an end.
-fn run(saver: &mut Saver, script: &mut Script, disk: &mut Disk, steps: usize) -> Option<SaveEvent> {
-    disk.take(script);
+fn run(
+    saver: &mut SnapshotWriter,
+    ops: &mut DiskOps,
+    disk: &mut MockDisk,
+    steps: usize,
+) -> Option<SaveEvent> {
+    disk.submit(ops);
     for _ in 0..steps {
         for done in disk.step(false) {
-            match saver.handle(&done, script) {
-                SaveEvent::Progress => disk.take(script),
+            match saver.handle(&done, ops) {
+                SaveEvent::Progress => disk.submit(ops),
                 event => {
-                    disk.take(script);
+                    disk.submit(ops);
                     return Some(event);
                 }
             }
@@ -46,11 +53,11 @@ fn run(saver: &mut Saver, script: &mut Script, disk: &mut Disk, steps: usize) ->
     None
 }
 
-fn save(disk: &mut Disk, snapshot: &Snapshot) -> SaveEvent {
-    let mut script = Script::default();
-    let mut saver = Saver::start(OWNER, snapshot, &mut script);
-    let event = run(&mut saver, &mut script, disk, 1000).expect("a saver comes to an end");
-    disk.finish();
+fn save(disk: &mut MockDisk, snapshot: &Snapshot) -> SaveEvent {
+    let mut ops = DiskOps::default();
+    let mut saver = SnapshotWriter::start(OWNER, snapshot, &mut ops);
+    let event = run(&mut saver, &mut ops, disk, 1000).expect("a saver comes to an end");
+    disk.run_all();
     event
 }
 
@@ -65,7 +72,7 @@ fn version_1_is_read_and_written() {
 }
 
 #[test]
-fn version_2_is_for_data_that_earlier_releases_cannot_read() {
+fn v3_state_is_written_as_version_2() {
     let expected = snapshot(id(3, 77), b"\x01\x05store");
     let mut file = encode(OWNER, &expected).to_vec();
     assert_eq!(file[8..12], [2, 0, 0, 0]);
@@ -75,7 +82,7 @@ fn version_2_is_for_data_that_earlier_releases_cannot_read() {
 }
 
 #[test]
-fn a_later_version_is_told_from_damage() {
+fn later_version_is_distinguished_from_corruption() {
     let mut file = encode(OWNER, &snapshot(id(1, 1), b"x")).to_vec();
     file[8] = 4;
     assert_eq!(decode(&file.clone().into()), Err(SnapError::Damaged), "the CRC is of version 1");
@@ -89,8 +96,8 @@ fn a_later_version_is_told_from_damage() {
 }
 
 #[test]
-fn a_saved_file_is_what_encode_makes() {
-    let mut disk = Disk::default();
+fn saved_file_equals_encoded_snapshot() {
+    let mut disk = MockDisk::default();
     for len in [0, 1, (1 << 20) - 1, 1 << 20, (2 << 20) + 7] {
         let data: Vec<u8> = (0..len).map(|n| (n % 251) as u8).collect();
         let snapshot = snapshot(id(2, len as u64), &data);
@@ -98,22 +105,22 @@ fn a_saved_file_is_what_encode_makes() {
         let path = format!("{DIR}/{:016x}-{len:016x}.snap", 2);
         assert!(disk.read(&path) == encode(OWNER, &snapshot));
     }
-    let mut script = Script::default();
-    Saver::start(OWNER, &snapshot(id(1, 1), &vec![1; 3 << 20]), &mut script);
+    let mut ops = DiskOps::default();
+    SnapshotWriter::start(OWNER, &snapshot(id(1, 1), &vec![1; 3 << 20]), &mut ops);
     let long = |op: Op| matches!(op, Op::Write { bytes, .. } if bytes.len() > 1 << 20);
-    assert!(!script.drain().any(long));
+    assert!(!ops.drain().any(long));
 }
 
 #[test]
-fn a_crash_leaves_a_whole_file_or_none() {
+fn crash_leaves_complete_file_or_none() {
     let data: Vec<u8> = (0..3000).map(|n| (n % 255) as u8 + 1).collect();
     let snapshot = snapshot(id(2, 9), &data);
     for steps in 0..16 {
         for seed in 1..40 {
-            let (mut disk, mut script) = (Disk::default(), Script::default());
-            let mut saver = Saver::start(OWNER, &snapshot, &mut script);
-            let event = run(&mut saver, &mut script, &mut disk, steps);
-            disk.crash(&mut Dice(seed));
+            let (mut disk, mut ops) = (MockDisk::default(), DiskOps::default());
+            let mut saver = SnapshotWriter::start(OWNER, &snapshot, &mut ops);
+            let event = run(&mut saver, &mut ops, &mut disk, steps);
+            disk.crash(&mut TestRng(seed));
             let found = candidates(&disk.list(DIR));
             if event.is_some() {
                 assert_eq!(event, Some(SaveEvent::Saved(snapshot.last)));
@@ -130,43 +137,43 @@ fn a_crash_leaves_a_whole_file_or_none() {
 }
 
 #[test]
-fn a_failure_removes_what_was_written_and_is_told() {
-    let mut disk = Disk::default();
-    disk.broken = true;
+fn failed_save_is_reported_and_cleaned_up() {
+    let mut disk = MockDisk::default();
+    disk.fail_next_sync = true;
     let event = save(&mut disk, &snapshot(id(1, 5), b"data"));
     assert!(matches!(event, SaveEvent::Failed(_)), "{event:?}");
     assert_eq!(disk.list(DIR), []);
 }
 
 #[test]
-fn three_marked_files_are_kept() {
-    let mut disk = Disk::default();
+fn newest_three_marked_snapshots_are_retained() {
+    let mut disk = MockDisk::default();
     for index in 1..=6 {
         save(&mut disk, &snapshot(id(1, index), b"data"));
     }
-    let left = |disk: &Disk| -> Vec<u64> {
+    let left = |disk: &MockDisk| -> Vec<u64> {
         candidates(&disk.list(DIR)).iter().map(|candidate| candidate.id.index).collect()
     };
-    let mut script = Script::default();
+    let mut ops = DiskOps::default();
     let marks: Vec<LogId> = [1, 2, 3, 5].map(|index| id(1, index)).into();
-    let mut shelf = Shelf::new(&disk.list(DIR), &marks, &mut script);
-    disk.take(&mut script);
-    disk.finish();
+    let mut dir = SnapshotDir::new(&disk.list(DIR), &marks, &mut ops);
+    disk.submit(&mut ops);
+    disk.run_all();
     assert_eq!(left(&disk), [5, 3, 2], "6 and 4 have no mark, 1 is too old");
-    assert_eq!(shelf.kept(), [id(1, 2), id(1, 3), id(1, 5)]);
+    assert_eq!(dir.kept(), [id(1, 2), id(1, 3), id(1, 5)]);
 
     for index in [8, 9, 9] {
         save(&mut disk, &snapshot(id(1, index), b"data"));
-        shelf.marked(id(1, index), &mut script);
+        dir.marked(id(1, index), &mut ops);
     }
-    disk.take(&mut script);
-    disk.finish();
+    disk.submit(&mut ops);
+    disk.run_all();
     assert_eq!(left(&disk), [9, 8, 5]);
 }
 
 #[test]
 fn candidates_are_ordered_by_index_first() {
-    let mut disk = Disk::default();
+    let mut disk = MockDisk::default();
     for last in [id(9, 1), id(1, 9), id(2, 4), id(3, 4)] {
         save(&mut disk, &snapshot(last, b""));
     }
@@ -175,7 +182,7 @@ fn candidates_are_ordered_by_index_first() {
 }
 
 #[test]
-fn the_newest_usable_snapshot_is_chosen() {
+fn newest_usable_snapshot_is_chosen() {
     let marks = [id(1, 10), id(1, 20), id(2, 30)];
     let readable = |indexes: &[u64]| -> Vec<Snapshot> {
         let all: BTreeMap<u64, LogId> = marks.iter().map(|mark| (mark.index, *mark)).collect();
@@ -205,7 +212,7 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..Default::default() })]
 
     #[test]
-    fn what_is_written_is_read(
+    fn snapshot_round_trips_and_corruption_is_detected(
         term in any::<u64>(),
         index in any::<u64>(),
         voters in prop::collection::vec(any::<u64>().prop_map(MemberId), 0..9),
@@ -225,12 +232,12 @@ proptest! {
     }
 
     #[test]
-    fn no_bytes_make_the_reader_panic(
+    fn arbitrary_input_never_panics(
         mut bytes in prop::collection::vec(any::<u8>(), 0..300),
-        sound in any::<bool>(),
+        valid_crc in any::<bool>(),
         counts in prop::collection::vec(prop_oneof![0..9_u64, any::<u64>()], 3),
     ) {
-        if sound && bytes.len() > 72 {
+        if valid_crc && bytes.len() > 72 {
             // A correct CRC over wrong counts.
             bytes[..16].copy_from_slice(b"QUORSNP\n\x01\0\0\0\0\0\0\0");
             for (at, count) in counts.iter().enumerate() {

@@ -17,7 +17,7 @@ use bytes::{BufMut as _, Bytes};
 use serde::{Deserialize, Serialize};
 
 use super::cursor::Cursor;
-use super::{Batch, Mark, header};
+use super::{SnapshotMark, WalBatch, header};
 use crate::base::id::{LogId, MemberId};
 use crate::raft::{Entry, EntryKind, HardState};
 
@@ -26,48 +26,48 @@ use crate::raft::{Entry, EntryKind, HardState};
 pub const ENTRY_OVERHEAD: u64 = 128;
 
 const ALIGNMENT: usize = 8;
-const HEADER: usize = 32;
-const RECORD: usize = 12;
-const ENTRY: u8 = 1;
-const HARD_STATE: u8 = 2;
-const SAVED: u8 = 3;
-const INSTALLED: u8 = 4;
+const HEADER_LEN: usize = 32;
+const RECORD_HEADER_LEN: usize = 12;
+const ENTRY_KIND: u8 = 1;
+const HARD_STATE_KIND: u8 = 2;
+const SAVED_KIND: u8 = 3;
+const INSTALLED_KIND: u8 = 4;
 
 /// One record of a batch.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Record {
+pub(super) enum WalRecord {
     /// An entry.
     Entry(Entry),
     /// The hard state from here on.
     HardState(HardState),
     /// A snapshot.
-    Mark(Mark),
+    Mark(SnapshotMark),
 }
 
 /// A batch whose offset is not known yet.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(super) struct Unsealed(Vec<u8>);
+pub(super) struct UnsealedBatch(Vec<u8>);
 
-impl Unsealed {
+impl UnsealedBatch {
     /// The records of `batch`.
     ///
     /// # Panics
     /// If the batch is longer than 4 GiB.
-    pub(super) fn new(batch: &Batch<'_>) -> Self {
+    pub(super) fn new(batch: &WalBatch<'_>) -> Self {
         let data: usize = batch.entries.iter().map(|entry| entry.data.len() + 32).sum();
         let mut out = Vec::with_capacity(data + 128);
-        out.resize(HEADER, 0);
+        out.resize(HEADER_LEN, 0);
         let mut count: u32 = 0;
         if let Some(mark) = batch.mark {
             let (kind, id) = match mark {
-                Mark::Saved(id) => (SAVED, id),
-                Mark::Installed(id) => (INSTALLED, id),
+                SnapshotMark::Saved(id) => (SAVED_KIND, id),
+                SnapshotMark::Installed(id) => (INSTALLED_KIND, id),
             };
-            record(&mut out, kind, |out| numbers(out, &[id.term, id.index]));
+            put_record(&mut out, kind, |out| numbers(out, &[id.term, id.index]));
             count += 1;
         }
         for entry in batch.entries {
-            record(&mut out, ENTRY, |out| {
+            put_record(&mut out, ENTRY_KIND, |out| {
                 numbers(out, &[entry.term, entry.index]);
                 out.put_u8(entry_kind(entry.kind));
                 out.put_slice(&entry.data);
@@ -76,10 +76,10 @@ impl Unsealed {
         }
         if let Some(HardState { term, vote, commit }) = batch.hard_state {
             let vote = vote.map_or(0, |vote| vote.0);
-            record(&mut out, HARD_STATE, |out| numbers(out, &[term, vote, commit]));
+            put_record(&mut out, HARD_STATE_KIND, |out| numbers(out, &[term, vote, commit]));
             count += 1;
         }
-        let body = u32::try_from(out.len() - HEADER).expect("a batch is shorter than 4 GiB");
+        let body = u32::try_from(out.len() - HEADER_LEN).expect("a batch is shorter than 4 GiB");
         out[8..12].copy_from_slice(&body.to_le_bytes());
         out[12..16].copy_from_slice(&count.to_le_bytes());
         out.resize(out.len().next_multiple_of(ALIGNMENT), 0);
@@ -87,10 +87,10 @@ impl Unsealed {
     }
 
     /// Replaces the records by zeros, except their lengths.
-    pub(super) fn blank(&mut self) {
-        let mut rest = &mut self.0[HEADER..];
+    pub(super) fn zero(&mut self) {
+        let mut rest = &mut self.0[HEADER_LEN..];
         while let Some((len, after)) = rest.split_first_chunk_mut::<4>() {
-            let len = RECORD - len.len() + u32::from_le_bytes(*len) as usize;
+            let len = RECORD_HEADER_LEN - len.len() + u32::from_le_bytes(*len) as usize;
             let Some((record, next)) = after.split_at_mut_checked(len) else { return };
             record.fill(0);
             rest = next;
@@ -103,22 +103,22 @@ impl Unsealed {
     }
 
     /// Completes the batch for the offset `at` of the segment with this salt. The segment is known
-    /// to be durable up to `mark`. `chain` is the CRC of what comes before the batch.
-    pub(super) fn seal(mut self, salt: u64, at: u64, mark: u64, chain: u32) -> Sealed {
+    /// to be durable up to `mark`. `prev_crc` is the CRC of what comes before the batch.
+    pub(super) fn seal(mut self, salt: u64, at: u64, mark: u64, prev_crc: u32) -> SealedBatch {
         assert!(header::LEN <= mark && mark <= at, "a batch begins after the durable part");
         assert!(at.is_multiple_of(ALIGNMENT as u64), "a batch begins at an aligned offset");
         self.0[..8].copy_from_slice(&salt.to_le_bytes());
         self.0[16..24].copy_from_slice(&mark.to_le_bytes());
-        self.0[24..28].copy_from_slice(&chain.to_le_bytes());
-        let crc = Shape::of(&self.0).map(|shape| shape.crc(at)).expect("an encoded batch is whole");
+        self.0[24..28].copy_from_slice(&prev_crc.to_le_bytes());
+        let crc = RawBatch::of(&self.0).map(|raw| raw.crc(at)).expect("an encoded batch is whole");
         self.0[28..32].copy_from_slice(&crc.to_le_bytes());
-        Sealed { bytes: self.0.into(), crc }
+        SealedBatch { bytes: self.0.into(), crc }
     }
 }
 
 /// A batch as it is written.
 #[derive(Debug)]
-pub(super) struct Sealed {
+pub(super) struct SealedBatch {
     pub(super) bytes: Bytes,
     /// What the next batch is chained to.
     pub(super) crc: u32,
@@ -137,11 +137,11 @@ fn numbers(out: &mut Vec<u8>, numbers: &[u64]) {
     }
 }
 
-fn record(out: &mut Vec<u8>, kind: u8, content: impl FnOnce(&mut Vec<u8>)) {
+fn put_record(out: &mut Vec<u8>, kind: u8, content: impl FnOnce(&mut Vec<u8>)) {
     let start = out.len();
-    out.resize(start + RECORD, 0);
+    out.resize(start + RECORD_HEADER_LEN, 0);
     content(out);
-    let content = &out[start + RECORD..];
+    let content = &out[start + RECORD_HEADER_LEN..];
     let len = u32::try_from(content.len()).expect("a record is shorter than 4 GiB");
     let crc = crc32fast::hash(content);
     out[start..start + 4].copy_from_slice(&len.to_le_bytes());
@@ -150,34 +150,34 @@ fn record(out: &mut Vec<u8>, kind: u8, content: impl FnOnce(&mut Vec<u8>)) {
 }
 
 /// Bytes whose lengths are those of a batch. The CRCs are not checked.
-struct Shape<'a> {
-    header: &'a [u8; HEADER],
+struct RawBatch<'a> {
+    header: &'a [u8; HEADER_LEN],
     body: &'a [u8],
     mark: u64,
     len: usize,
 }
 
 /// The header and content of each record, up to the first that does not fit.
-fn parts(body: &[u8]) -> impl Iterator<Item = (&[u8; RECORD], &[u8])> {
+fn split_records(body: &[u8]) -> impl Iterator<Item = (&[u8; RECORD_HEADER_LEN], &[u8])> {
     let mut cursor = Cursor::new(body);
     core::iter::from_fn(move || {
-        let header = cursor.rest().first_chunk::<RECORD>()?;
+        let header = cursor.rest().first_chunk::<RECORD_HEADER_LEN>()?;
         let len = Cursor::new(header).u32().and_then(|len| usize::try_from(len).ok())?;
-        cursor.take(RECORD)?;
+        cursor.take(RECORD_HEADER_LEN)?;
         Some((header, cursor.take(len)?))
     })
 }
 
-impl<'a> Shape<'a> {
+impl<'a> RawBatch<'a> {
     fn of(bytes: &'a [u8]) -> Option<Self> {
-        let header = bytes.first_chunk::<HEADER>()?;
+        let header = bytes.first_chunk::<HEADER_LEN>()?;
         let mut fields = Cursor::new(&header[8..]);
         let body_len = usize::try_from(fields.u32()?).ok()?;
         let (count, mark) = (fields.u32()?, fields.u64()?);
-        let len = HEADER.checked_add(body_len)?.checked_next_multiple_of(ALIGNMENT)?;
-        let (body, padding) = bytes.get(HEADER..len)?.split_at_checked(body_len)?;
+        let len = HEADER_LEN.checked_add(body_len)?.checked_next_multiple_of(ALIGNMENT)?;
+        let (body, padding) = bytes.get(HEADER_LEN..len)?.split_at_checked(body_len)?;
         let (mut records, mut used) = (0_usize, 0_usize);
-        for (header, content) in parts(body) {
+        for (header, content) in split_records(body) {
             records += 1;
             used += header.len() + content.len();
         }
@@ -189,8 +189,8 @@ impl<'a> Shape<'a> {
     fn crc(&self, at: u64) -> u32 {
         let mut hasher = crc32fast::Hasher::new();
         hasher.update(&at.to_le_bytes());
-        hasher.update(&self.header[..HEADER - 4]);
-        for (header, _) in parts(self.body) {
+        hasher.update(&self.header[..HEADER_LEN - 4]);
+        for (header, _) in split_records(self.body) {
             hasher.update(header);
         }
         hasher.finalize()
@@ -199,46 +199,46 @@ impl<'a> Shape<'a> {
 
 /// A batch in a segment file, with correct CRCs.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Found<'a> {
+pub(super) struct VerifiedBatch<'a> {
     body: &'a [u8],
     /// The offset up to which the segment was durable when the batch was written.
     pub(super) mark: u64,
     /// The CRC of what comes before the batch.
-    pub(super) chain: u32,
+    pub(super) prev_crc: u32,
     /// Its own CRC.
     pub(super) crc: u32,
     /// The offset for the next batch.
     pub(super) end: u64,
 }
 
-impl<'a> Found<'a> {
+impl<'a> VerifiedBatch<'a> {
     /// The batch at the offset `at` of a segment file, if there is one.
     pub(super) fn at(file: &'a [u8], at: u64, salt: u64) -> Option<Self> {
         let bytes = file.get(usize::try_from(at).ok()?..)?;
         if Cursor::new(bytes).u64() != Some(salt) {
             return None;
         }
-        let shape = Shape::of(bytes)?;
-        let mut cursor = Cursor::new(&shape.header[HEADER - 8..]);
-        let (chain, crc) = (cursor.u32()?, cursor.u32()?);
-        let intact = (header::LEN..=at).contains(&shape.mark)
-            && shape.crc(at) == crc
-            && parts(shape.body).all(|(header, content)| {
+        let raw = RawBatch::of(bytes)?;
+        let mut cursor = Cursor::new(&raw.header[HEADER_LEN - 8..]);
+        let (prev_crc, crc) = (cursor.u32()?, cursor.u32()?);
+        let intact = (header::LEN..=at).contains(&raw.mark)
+            && raw.crc(at) == crc
+            && split_records(raw.body).all(|(header, content)| {
                 Cursor::new(&header[4..]).u32() == Some(crc32fast::hash(content))
                     || planted!(AcceptTornRecord)
             });
-        let end = at.checked_add(shape.len as u64)?;
-        intact.then_some(Self { body: shape.body, mark: shape.mark, chain, crc, end })
+        let end = at.checked_add(raw.len as u64)?;
+        intact.then_some(Self { body: raw.body, mark: raw.mark, prev_crc, crc, end })
     }
 
     /// The records; `None` for each that this release cannot read.
-    pub(super) fn records(&self) -> impl Iterator<Item = Option<Record>> + use<'a> {
-        parts(self.body).map(|(header, content)| decode(header[8], Cursor::new(content)))
+    pub(super) fn records(&self) -> impl Iterator<Item = Option<WalRecord>> + use<'a> {
+        split_records(self.body).map(|(header, content)| decode(header[8], Cursor::new(content)))
     }
 }
 
-fn decode(kind: u8, mut cursor: Cursor<'_>) -> Option<Record> {
-    if kind == ENTRY {
+fn decode(kind: u8, mut cursor: Cursor<'_>) -> Option<WalRecord> {
+    if kind == ENTRY_KIND {
         let (term, index) = (cursor.u64()?, cursor.u64()?);
         let [kind] = cursor.array()?;
         let kind = match kind {
@@ -247,16 +247,16 @@ fn decode(kind: u8, mut cursor: Cursor<'_>) -> Option<Record> {
             _ => return None,
         };
         let data = Bytes::copy_from_slice(cursor.rest());
-        return Some(Record::Entry(Entry { term, index, kind, data }));
+        return Some(WalRecord::Entry(Entry { term, index, kind, data }));
     }
     let record = match kind {
-        HARD_STATE => Record::HardState(HardState {
+        HARD_STATE_KIND => WalRecord::HardState(HardState {
             term: cursor.u64()?,
             vote: Some(MemberId(cursor.u64()?)).filter(|vote| vote.0 != 0),
             commit: cursor.u64()?,
         }),
-        SAVED => Record::Mark(Mark::Saved(log_id(&mut cursor)?)),
-        INSTALLED => Record::Mark(Mark::Installed(log_id(&mut cursor)?)),
+        SAVED_KIND => WalRecord::Mark(SnapshotMark::Saved(log_id(&mut cursor)?)),
+        INSTALLED_KIND => WalRecord::Mark(SnapshotMark::Installed(log_id(&mut cursor)?)),
         _ => return None,
     };
     cursor.rest().is_empty().then_some(record)

@@ -14,10 +14,10 @@ use alloc::vec::Vec;
 use bytes::{BufMut as _, Bytes};
 use serde::{Deserialize, Serialize};
 
-use super::KEPT_MARKS;
+use super::MAX_MARKS;
 use super::cursor::Cursor;
-use super::head::Head;
-use crate::base::id::{ClusterId, LogId, MemberId, Owner};
+use super::log_state::LogState;
+use crate::base::id::{ClusterId, LogId, LogOwner, MemberId};
 use crate::raft::HardState;
 
 /// The length of a header, and so the offset of the first batch.
@@ -34,22 +34,22 @@ pub(super) fn crc(file: &[u8]) -> u32 {
 
 /// The header of a segment.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Header {
+pub(super) struct SegmentHeader {
     /// The member and the cluster that the log belongs to.
-    pub(super) owner: Owner,
+    pub(super) owner: LogOwner,
     /// Counts the segments from 0.
     pub(super) sequence: u64,
     /// A secret number that identifies the batches of this segment.
     pub(super) salt: u64,
     /// The state that the segment starts from.
-    pub(super) head: Head,
+    pub(super) state: LogState,
     /// The segment before.
-    pub(super) previous: Option<Previous>,
+    pub(super) previous: Option<PrevSegment>,
 }
 
 /// What a segment records about the one before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Previous {
+pub(super) struct PrevSegment {
     /// Its salt.
     pub(super) salt: u64,
     /// Where its last batch ends.
@@ -69,17 +69,17 @@ pub(super) enum HeaderError {
     Damaged,
 }
 
-impl Header {
+impl SegmentHeader {
     /// The index of the first entry. It is also in the file's name.
     pub(super) const fn first_index(&self) -> u64 {
-        self.head.last.index.saturating_add(1)
+        self.state.last.index.saturating_add(1)
     }
 
     /// The bytes of the header.
     pub(super) fn encode(&self) -> Bytes {
-        assert!(self.head.marks.len() <= KEPT_MARKS, "the head keeps too many marks");
+        assert!(self.state.marks.len() <= MAX_MARKS, "the head keeps too many marks");
         let previous = self.previous.map_or((0, 0), |previous| (previous.salt, previous.end));
-        let hard_state = self.head.hard_state;
+        let hard_state = self.state.hard_state;
         let mut out = Vec::with_capacity(LEN_USIZE);
         out.put_slice(&MAGIC);
         out.put_u32_le(VERSION);
@@ -89,18 +89,18 @@ impl Header {
             self.owner.cluster.0,
             self.sequence,
             self.salt,
-            self.head.last.term,
-            self.head.last.index,
+            self.state.last.term,
+            self.state.last.index,
             hard_state.term,
             hard_state.vote.map_or(0, |vote| vote.0),
             hard_state.commit,
             previous.0,
             previous.1,
-            self.head.marks.len() as u64,
+            self.state.marks.len() as u64,
         ] {
             out.put_u64_le(number);
         }
-        for mark in &self.head.marks {
+        for mark in &self.state.marks {
             out.put_u64_le(mark.term);
             out.put_u64_le(mark.index);
         }
@@ -132,11 +132,11 @@ impl Header {
         if crc32fast::hash(content).to_le_bytes() != crc {
             return Err(HeaderError::Damaged);
         }
-        Self::fields(Cursor::new(&content[16..])).ok_or(HeaderError::Damaged)
+        Self::decode_fields(Cursor::new(&content[16..])).ok_or(HeaderError::Damaged)
     }
 
-    fn fields(mut cursor: Cursor<'_>) -> Option<Self> {
-        let owner = Owner { member: MemberId(cursor.u64()?), cluster: ClusterId(cursor.u64()?) };
+    fn decode_fields(mut cursor: Cursor<'_>) -> Option<Self> {
+        let owner = LogOwner { member: MemberId(cursor.u64()?), cluster: ClusterId(cursor.u64()?) };
         let (sequence, salt) = (cursor.u64()?, cursor.u64()?);
         let last = LogId { term: cursor.u64()?, index: cursor.u64()? };
         let hard_state = HardState {
@@ -144,8 +144,8 @@ impl Header {
             vote: Some(MemberId(cursor.u64()?)).filter(|vote| vote.0 != 0),
             commit: cursor.u64()?,
         };
-        let previous = Previous { salt: cursor.u64()?, end: cursor.u64()? };
-        let count = usize::try_from(cursor.u64()?).ok().filter(|count| *count <= KEPT_MARKS)?;
+        let previous = PrevSegment { salt: cursor.u64()?, end: cursor.u64()? };
+        let count = usize::try_from(cursor.u64()?).ok().filter(|count| *count <= MAX_MARKS)?;
         let mut marks = Vec::with_capacity(count);
         for _ in 0..count {
             marks.push(LogId { term: cursor.u64()?, index: cursor.u64()? });
@@ -154,6 +154,6 @@ impl Header {
         if previous.is_some() != (sequence > 0) {
             return None;
         }
-        Some(Self { owner, sequence, salt, head: Head { hard_state, last, marks }, previous })
+        Some(Self { owner, sequence, salt, state: LogState { hard_state, last, marks }, previous })
     }
 }

@@ -25,7 +25,7 @@ mod tests {
     use super::{format, parse};
 
     #[test]
-    fn names_are_read_back_and_others_are_not_ours() {
+    fn names_round_trip_and_other_names_are_rejected() {
         for numbers in [(0, 1), (7, 0x1234), (u64::MAX, u64::MAX)] {
             assert_eq!(parse(&format(numbers.0, numbers.1, "wal"), "wal"), Some(numbers));
         }

@@ -8,16 +8,16 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use super::head::Head;
-use super::writer::Segment;
+use super::log_state::LogState;
+use super::writer::WalSegment;
 use super::{DIR, Wal};
-use crate::base::disk::{Op, Script};
+use crate::base::disk::{DiskOps, Op};
 use crate::base::error::Refusal;
-use crate::base::id::{LogId, Owner};
+use crate::base::id::{LogId, LogOwner};
 use crate::raft::{Entry, HardState};
 
 /// Zeros are written in pieces of this length.
-const PIECE: u64 = 1 << 20;
+const ZERO_CHUNK_BYTES: u64 = 1 << 20;
 
 /// An incomplete end of the log that was never known to be durable. It is cut.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -32,9 +32,9 @@ pub struct TornTail {
 
 /// A recovered log.
 #[derive(Clone, Debug)]
-pub struct Recovered {
+pub struct RecoveredWal {
     /// The member and the cluster that the log belongs to.
-    pub owner: Owner,
+    pub owner: LogOwner,
     /// The newest hard state. Its commit index may lag behind snapshots and entries.
     pub hard_state: HardState,
     /// The newest snapshot marks, oldest first: only snapshots named here count.
@@ -46,30 +46,30 @@ pub struct Recovered {
     pub entries: Vec<Entry>,
     /// The incomplete end that [`into_wal`](Self::into_wal) will cut.
     pub tail: Option<TornTail>,
-    pub(super) position: Position,
+    pub(super) position: AppendPosition,
 }
 
 /// Where the log continues.
 #[derive(Clone, Debug)]
-pub(super) struct Position {
-    pub(super) head: Head,
-    pub(super) segments: VecDeque<Segment>,
-    pub(super) leftovers: Vec<Arc<str>>,
+pub(super) struct AppendPosition {
+    pub(super) state: LogState,
+    pub(super) segments: VecDeque<WalSegment>,
+    pub(super) temp_files: Vec<Arc<str>>,
     pub(super) sequence: u64,
     pub(super) salt: u64,
     /// The offset for the next batch.
     pub(super) end: u64,
     /// The CRC that the next batch is chained to.
-    pub(super) chain: u32,
+    pub(super) prev_crc: u32,
     /// Where the bytes of the torn tail end.
     pub(super) written: u64,
     /// The length of the file.
     pub(super) len: u64,
     /// The batches before `end` that no durable mark covers.
-    pub(super) unproven: Bytes,
+    pub(super) unsynced: Bytes,
 }
 
-impl Recovered {
+impl RecoveredWal {
     /// Takes the entries that follow `snapshot`. `LogId::default()` takes the whole log.
     ///
     /// # Errors
@@ -84,15 +84,15 @@ impl Recovered {
             ))
             .of_data());
         };
-        let known = match skip.checked_sub(1) {
+        let log_term = match skip.checked_sub(1) {
             None => Some(self.base.term).filter(|term| *term > 0 || index == 0),
             Some(at) => {
                 usize::try_from(at).ok().and_then(|at| self.entries.get(at)).map(|e| e.term)
             }
         };
-        if let Some(known) = known.filter(|known| *known != term) {
+        if let Some(log_term) = log_term.filter(|log_term| *log_term != term) {
             return Err(Refusal::new(format!(
-                "{DIR}: entry {index} has term {known} in the log, but term {term} in the snapshot"
+                "{DIR}: entry {index} has term {log_term} in the log, but term {term} in the snapshot"
             ))
             .of_data());
         }
@@ -110,25 +110,25 @@ impl Recovered {
     ///
     /// # Panics
     /// If `segment_bytes` is below [`MIN_SEGMENT_BYTES`](super::MIN_SEGMENT_BYTES).
-    pub fn into_wal(self, entropy: u64, segment_bytes: u64, script: &mut Script) -> Wal {
-        let Position { leftovers, end, written, unproven, .. } = &self.position;
-        for path in leftovers {
-            script.push(Op::Remove { path: path.clone() });
+    pub fn into_wal(self, entropy: u64, segment_bytes: u64, ops: &mut DiskOps) -> Wal {
+        let AppendPosition { temp_files, end, written, unsynced, .. } = &self.position;
+        for path in temp_files {
+            ops.push(Op::Remove { path: path.clone() });
         }
         // The recovered batches may exist only in the system's cache. If their sync failed before
         // the restart, the cache may count them as written. Written again, they reach the disk.
         let mut writes = Vec::new();
-        if !unproven.is_empty() && !planted!(TrustCache) {
-            writes.push((end - unproven.len() as u64, unproven.clone()));
+        if !unsynced.is_empty() && !planted!(TrustCache) {
+            writes.push((end - unsynced.len() as u64, unsynced.clone()));
         }
         // The tail is overwritten, not truncated: on a full disk its space must not be lost.
-        let zeros = Bytes::from(alloc::vec![0; PIECE.min(written - end) as usize]);
+        let zeros = Bytes::from(alloc::vec![0; ZERO_CHUNK_BYTES.min(written - end) as usize]);
         let mut at = *end;
         while at < *written {
-            let len = PIECE.min(written - at);
+            let len = ZERO_CHUNK_BYTES.min(written - at);
             writes.push((at, zeros.slice(..len as usize)));
             at += len;
         }
-        Wal::reopened(self.owner, entropy, segment_bytes, self.position, writes, script)
+        Wal::reopen(self.owner, entropy, segment_bytes, self.position, writes, ops)
     }
 }

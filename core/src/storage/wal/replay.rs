@@ -8,16 +8,16 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use super::batch::{Found, Record};
-use super::head::Head;
-use super::header::{Header, HeaderError, Previous};
-use super::recovered::Position;
-use super::segment::{self, Ending};
-use super::writer::Segment;
-use super::{DIR, Mark, Recovered, TornTail, name};
+use super::batch::{VerifiedBatch, WalRecord};
+use super::header::{HeaderError, PrevSegment, SegmentHeader};
+use super::log_state::LogState;
+use super::recovered::AppendPosition;
+use super::segment::{self, SegmentScan};
+use super::writer::WalSegment;
+use super::{DIR, RecoveredWal, SnapshotMark, TornTail, name};
 use crate::base::disk::DirEntry;
 use crate::base::error::Refusal;
-use crate::base::id::{LogId, Owner};
+use crate::base::id::{LogId, LogOwner};
 use crate::raft::Entry;
 
 /// Reads a log. It requests the segments one by one, so that only one is in memory besides the
@@ -29,17 +29,17 @@ use crate::raft::Entry;
 /// let recovered = replay.finish()?;
 /// ```
 #[derive(Debug)]
-pub struct Replay {
-    waiting: VecDeque<Listed>,
+pub struct WalReader {
+    unread: VecDeque<SegmentName>,
     /// Segments that stay on disk but are not read.
-    skipped: VecDeque<Segment>,
-    leftovers: Vec<Arc<str>>,
-    log: Option<Log>,
+    skipped: VecDeque<WalSegment>,
+    temp_files: Vec<Arc<str>>,
+    log: Option<ReplayedLog>,
 }
 
 /// A segment as its name describes it.
 #[derive(Clone, Debug)]
-struct Listed {
+struct SegmentName {
     path: Arc<str>,
     sequence: u64,
     first: u64,
@@ -47,30 +47,30 @@ struct Listed {
 
 /// What has been read so far.
 #[derive(Debug)]
-struct Log {
-    owner: Owner,
-    head: Head,
+struct ReplayedLog {
+    owner: LogOwner,
+    state: LogState,
     base: LogId,
     entries: Vec<Entry>,
-    segments: VecDeque<Segment>,
-    latest: Latest,
+    segments: VecDeque<WalSegment>,
+    latest: LastSegment,
 }
 
 /// The segment read last.
 #[derive(Debug)]
-struct Latest {
+struct LastSegment {
     path: Arc<str>,
     sequence: u64,
     salt: u64,
-    ending: Ending,
+    scan: SegmentScan,
     /// The length of the file.
     len: u64,
     /// The batches that no durable mark covers. They are a copy, so that the next file can be read
     /// into the memory of this one.
-    unproven: Bytes,
+    unsynced: Bytes,
 }
 
-impl Replay {
+impl WalReader {
     /// Finds the segments in the listing of [`DIR`]. Files with names that are not the log's are
     /// left alone.
     ///
@@ -79,14 +79,14 @@ impl Replay {
     pub fn new(listing: &[DirEntry]) -> Result<Self, Refusal> {
         let files = || listing.iter().filter(|entry| !entry.is_dir);
         let path = |name: &str| Arc::from(format!("{DIR}/{name}"));
-        let mut waiting: Vec<Listed> = files()
+        let mut unread: Vec<SegmentName> = files()
             .filter_map(|entry| {
                 let (sequence, first) = name::parse(&entry.name, "wal")?;
-                Some(Listed { path: path(&entry.name), sequence, first })
+                Some(SegmentName { path: path(&entry.name), sequence, first })
             })
             .collect();
-        waiting.sort_by_key(|listed| (listed.sequence, listed.first));
-        for pair in waiting.windows(2) {
+        unread.sort_by_key(|listed| (listed.sequence, listed.first));
+        for pair in unread.windows(2) {
             let [before, after] = pair else { continue };
             if before.sequence == after.sequence {
                 return Err(Refusal::new(format!(
@@ -105,18 +105,18 @@ impl Replay {
                 .of_data());
             }
         }
-        let leftovers =
+        let temp_files =
             files().filter(|e| e.name.ends_with(".tmp")).map(|e| path(&e.name)).collect();
-        Ok(Self { waiting: waiting.into(), skipped: VecDeque::new(), leftovers, log: None })
+        Ok(Self { unread: unread.into(), skipped: VecDeque::new(), temp_files, log: None })
     }
 
     /// Skips the segments that hold nothing after the entry `index`.
     #[must_use]
     pub fn skip_to(mut self, index: u64) -> Self {
-        while self.waiting.get(1).is_some_and(|next| next.first <= index) {
-            let skipped = self.waiting.pop_front().into_iter();
+        while self.unread.get(1).is_some_and(|next| next.first <= index) {
+            let skipped = self.unread.pop_front().into_iter();
             self.skipped.extend(
-                skipped.map(|old| Segment { path: old.path, base: old.first.saturating_sub(1) }),
+                skipped.map(|old| WalSegment { path: old.path, base: old.first.saturating_sub(1) }),
             );
         }
         self
@@ -124,12 +124,12 @@ impl Replay {
 
     /// Whether there is no log.
     pub fn is_empty(&self) -> bool {
-        self.waiting.is_empty() && self.log.is_none()
+        self.unread.is_empty() && self.log.is_none()
     }
 
     /// The next file to read and feed, relative to the data directory.
     pub fn next_file(&self) -> Option<Arc<str>> {
-        self.waiting.front().map(|listed| listed.path.clone())
+        self.unread.front().map(|listed| listed.path.clone())
     }
 
     /// Takes the content of the file that [`next_file`](Self::next_file) named.
@@ -141,9 +141,9 @@ impl Replay {
     /// # Panics
     /// If no file was requested.
     pub fn feed(&mut self, bytes: &Bytes) -> Result<(), Refusal> {
-        let listed = self.waiting.pop_front().expect("a file is fed only when it was requested");
+        let listed = self.unread.pop_front().expect("a file is fed only when it was requested");
         let path = &listed.path;
-        let header = Header::decode(bytes).map_err(|error| unreadable(path, error))?;
+        let header = SegmentHeader::decode(bytes).map_err(|error| header_error(path, error))?;
         if (header.sequence, header.first_index()) != (listed.sequence, listed.first) {
             return Err(Refusal::new(format!("{path}: the header does not match the file name"))
                 .hint(format!(
@@ -154,20 +154,20 @@ impl Replay {
                 .of_data());
         }
         if let Some(log) = &self.log {
-            log.check(path, &header)?;
+            log.check_continuity(path, &header)?;
         }
         let mut log = match self.log.take() {
             Some(log) => log,
-            None => Log::new(&header, path),
+            None => ReplayedLog::new(&header, path),
         };
-        log.segments.push_back(Segment { path: path.clone(), base: header.head.last.index });
-        let ending = segment::read(bytes, header.salt, |at, batch| log.take(path, at, batch))?;
+        log.segments.push_back(WalSegment { path: path.clone(), base: header.state.last.index });
+        let scan = segment::read(bytes, header.salt, |at, batch| log.apply_batch(path, at, batch))?;
         let (sequence, salt) = (header.sequence, header.salt);
         let offset = |at: u64| usize::try_from(at).unwrap_or(usize::MAX);
         // There are none in a corrupt segment, which is refused later.
-        let unproven = bytes.get(offset(ending.durable)..offset(ending.end)).unwrap_or_default();
-        let (len, unproven) = (bytes.len() as u64, Bytes::copy_from_slice(unproven));
-        log.latest = Latest { path: path.clone(), sequence, salt, ending, len, unproven };
+        let unsynced = bytes.get(offset(scan.durable)..offset(scan.end)).unwrap_or_default();
+        let (len, unsynced) = (bytes.len() as u64, Bytes::copy_from_slice(unsynced));
+        log.latest = LastSegment { path: path.clone(), sequence, salt, scan, len, unsynced };
         self.log = Some(log);
         Ok(())
     }
@@ -179,39 +179,39 @@ impl Replay {
     ///
     /// # Panics
     /// If a requested file was not fed.
-    pub fn finish(self) -> Result<Option<Recovered>, Refusal> {
-        assert!(self.waiting.is_empty(), "all files of the log are fed before the end");
-        let (leftovers, mut segments) = (self.leftovers, self.skipped);
+    pub fn finish(self) -> Result<Option<RecoveredWal>, Refusal> {
+        assert!(self.unread.is_empty(), "all files of the log are fed before the end");
+        let (temp_files, mut segments) = (self.temp_files, self.skipped);
         let Some(mut log) = self.log else { return Ok(None) };
         segments.append(&mut log.segments);
         log.segments = segments;
-        log.finish(leftovers).map(Some)
+        log.finish(temp_files).map(Some)
     }
 }
 
-impl Log {
-    fn new(header: &Header, path: &Arc<str>) -> Self {
-        let ending = Ending { end: 0, durable: 0, written: 0, chain: 0 };
+impl ReplayedLog {
+    fn new(header: &SegmentHeader, path: &Arc<str>) -> Self {
+        let scan = SegmentScan { end: 0, durable: 0, written: 0, prev_crc: 0 };
         let (sequence, salt) = (header.sequence, header.salt);
         Self {
             owner: header.owner,
-            head: header.head.clone(),
-            base: header.head.last,
+            state: header.state.clone(),
+            base: header.state.last,
             entries: Vec::new(),
             segments: VecDeque::new(),
-            latest: Latest {
+            latest: LastSegment {
                 path: path.clone(),
                 sequence,
                 salt,
-                ending,
+                scan,
                 len: 0,
-                unproven: Bytes::new(),
+                unsynced: Bytes::new(),
             },
         }
     }
 
     /// Checks that the segment with this header continues the log.
-    fn check(&self, path: &str, header: &Header) -> Result<(), Refusal> {
+    fn check_continuity(&self, path: &str, header: &SegmentHeader) -> Result<(), Refusal> {
         if header.owner != self.owner {
             return Err(Refusal::new(format!("{path}: the segment belongs to another log"))
                 .hint(format!(
@@ -224,60 +224,65 @@ impl Log {
                 ))
                 .of_data());
         }
-        let Latest { path: before, salt, ending, .. } = &self.latest;
+        let LastSegment { path: before, salt, scan, .. } = &self.latest;
         // Only the first segment lacks a predecessor, and it is the first in the list.
-        let previous = header.previous.unwrap_or(Previous { salt: 0, end: 0 });
+        let previous = header.previous.unwrap_or(PrevSegment { salt: 0, end: 0 });
         if previous.salt != *salt {
             return Err(Refusal::new(format!("{path}: the segment does not follow {before}"))
                 .hint("the two come from different copies of the data directory")
                 .of_data());
         }
-        if ending.end < previous.end {
-            return Err(corrupt(before, ending.end, previous.end));
+        if scan.end < previous.end {
+            return Err(corrupt(before, scan.end, previous.end));
         }
-        if ending.end > previous.end || header.head != self.head {
+        if scan.end > previous.end || header.state != self.state {
             return Err(Refusal::new(format!(
                 "{path}: the segment does not continue {before}, which ends at offset {}",
-                ending.end
+                scan.end
             ))
             .of_data());
         }
         Ok(())
     }
 
-    fn take(&mut self, path: &str, at: u64, batch: &Found<'_>) -> Result<(), Refusal> {
+    fn apply_batch(
+        &mut self,
+        path: &str,
+        at: u64,
+        batch: &VerifiedBatch<'_>,
+    ) -> Result<(), Refusal> {
         for record in batch.records() {
-            let taken = match record {
+            let result = match record {
                 None => Err("holds a record that this release cannot read"),
-                Some(Record::HardState(hard_state)) => {
-                    self.head.hard_state = hard_state;
+                Some(WalRecord::HardState(hard_state)) => {
+                    self.state.hard_state = hard_state;
                     Ok(())
                 }
-                Some(Record::Mark(mark)) => {
-                    self.head.mark(mark);
-                    if let Mark::Installed(id) = mark {
+                Some(WalRecord::Mark(mark)) => {
+                    self.state.add_mark(mark);
+                    if let SnapshotMark::Installed(id) = mark {
                         self.base = id;
                         self.entries.clear();
                     }
                     Ok(())
                 }
-                Some(Record::Entry(entry)) => self.entry(entry),
+                Some(WalRecord::Entry(entry)) => self.append_entry(entry),
             };
-            taken.map_err(|why| {
-                Refusal::new(format!("{path}: the batch at offset {at} {why}")).of_data()
+            result.map_err(|cause| {
+                Refusal::new(format!("{path}: the batch at offset {at} {cause}")).of_data()
             })?;
         }
         Ok(())
     }
 
-    fn entry(&mut self, entry: Entry) -> Result<(), &'static str> {
+    fn append_entry(&mut self, entry: Entry) -> Result<(), &'static str> {
         let Some(before) = entry.index.checked_sub(1) else {
             return Err("holds an entry with index 0");
         };
-        if before > self.head.last.index {
+        if before > self.state.last.index {
             return Err("holds an entry that does not follow the one before");
         }
-        if planted!(KeepOverwritten) && before < self.head.last.index {
+        if planted!(KeepOverwritten) && before < self.state.last.index {
             return Ok(());
         }
         match before.checked_sub(self.base.index) {
@@ -293,35 +298,35 @@ impl Log {
         if entry.term < term_before {
             return Err("holds an entry with a lower term than the one before");
         }
-        self.head.last = entry.id();
+        self.state.last = entry.id();
         self.entries.push(entry);
         Ok(())
     }
 
-    fn finish(self, leftovers: Vec<Arc<str>>) -> Result<Recovered, Refusal> {
-        let Latest { path, sequence, salt, ending, len, unproven } = self.latest;
-        if ending.is_corrupt() {
-            return Err(corrupt(&path, ending.end, ending.durable));
+    fn finish(self, temp_files: Vec<Arc<str>>) -> Result<RecoveredWal, Refusal> {
+        let LastSegment { path, sequence, salt, scan, len, unsynced } = self.latest;
+        if scan.is_corrupt() {
+            return Err(corrupt(&path, scan.end, scan.durable));
         }
         let file = String::from(path.rsplit('/').next().unwrap_or(&path));
-        let Ending { end, written, chain, .. } = ending;
+        let SegmentScan { end, written, prev_crc, .. } = scan;
         let tail = (written > end).then(|| TornTail { file, at: end, cut: written - end });
-        let position = Position {
-            head: self.head.clone(),
+        let position = AppendPosition {
+            state: self.state.clone(),
             segments: self.segments,
-            leftovers,
+            temp_files,
             sequence,
             salt,
             end,
-            chain,
+            prev_crc,
             written,
             len,
-            unproven,
+            unsynced,
         };
-        Ok(Recovered {
+        Ok(RecoveredWal {
             owner: self.owner,
-            hard_state: self.head.hard_state,
-            marks: self.head.marks,
+            hard_state: self.state.hard_state,
+            marks: self.state.marks,
             base: self.base,
             entries: self.entries,
             tail,
@@ -330,7 +335,7 @@ impl Log {
     }
 }
 
-fn unreadable(path: &str, error: HeaderError) -> Refusal {
+fn header_error(path: &str, error: HeaderError) -> Refusal {
     match error {
         HeaderError::Version(version) => Refusal::new(format!(
             "{path}: the segment has format version {version}, which this release cannot read"

@@ -6,11 +6,11 @@ use alloc::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::DIR;
-use crate::base::disk::{DiskError, FileId, Op, Script, Ticket};
+use crate::base::disk::{DiskError, DiskOps, FileId, Op, Ticket};
 
 /// The next segment, before it has its final name.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) enum Spare {
+pub(super) enum SpareSegment {
     /// There is none.
     Absent,
     /// Its space is being reserved.
@@ -23,18 +23,18 @@ pub(super) enum Spare {
     Full(DiskError),
 }
 
-impl Spare {
+impl SpareSegment {
     /// The temporary path. A segment gets its final name once its header is durable.
     pub(super) fn path() -> Arc<str> {
         format!("{DIR}/spare.tmp").into()
     }
 
     /// Begins to make a spare of `len` bytes.
-    pub(super) fn prepare(len: u64, script: &mut Script) -> Self {
-        let (file, ticket) = (script.file(), script.ticket());
-        script.push(Op::Remove { path: Self::path() });
-        script.push(Op::Create { file, path: Self::path() });
-        script.push(Op::Preallocate { file, len, ticket });
+    pub(super) fn prepare(len: u64, ops: &mut DiskOps) -> Self {
+        let (file, ticket) = (ops.file(), ops.ticket());
+        ops.push(Op::Remove { path: Self::path() });
+        ops.push(Op::Create { file, path: Self::path() });
+        ops.push(Op::Preallocate { file, len, ticket });
         Self::Allocating(file, ticket)
     }
 
@@ -47,11 +47,11 @@ impl Spare {
     }
 
     /// Takes the next step after the pending operation has succeeded.
-    pub(super) fn advance(&mut self, script: &mut Script) {
+    pub(super) fn advance(&mut self, ops: &mut DiskOps) {
         match *self {
             Self::Allocating(file, _) => {
-                let ticket = script.ticket();
-                script.push(Op::Sync { file, ticket });
+                let ticket = ops.ticket();
+                ops.push(Op::Sync { file, ticket });
                 *self = Self::Syncing(file, ticket);
             }
             Self::Syncing(file, _) => *self = Self::Ready(file),
@@ -60,10 +60,10 @@ impl Spare {
     }
 
     /// Drops the spare after the pending operation has failed for lack of space.
-    pub(super) fn give_up(&mut self, error: DiskError, script: &mut Script) {
+    pub(super) fn discard(&mut self, error: DiskError, ops: &mut DiskOps) {
         if let Self::Allocating(file, _) | Self::Syncing(file, _) | Self::Ready(file) = *self {
-            script.push(Op::Close { file });
-            script.push(Op::Remove { path: Self::path() });
+            ops.push(Op::Close { file });
+            ops.push(Op::Remove { path: Self::path() });
         }
         *self = Self::Full(error);
     }

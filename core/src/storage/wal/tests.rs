@@ -1,30 +1,30 @@
 //! The log on a disk that crashes.
 
+mod corruption;
 mod crash;
-mod damage;
+mod full_disk;
 mod golden;
-mod room;
-mod world;
+mod harness;
 
 use alloc::string::String;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use super::{Recovered, Replay};
+use super::{RecoveredWal, WalReader};
 use crate::base::disk::DirEntry;
 use crate::base::error::Refusal;
-use crate::base::id::{ClusterId, MemberId, Owner};
+use crate::base::id::{ClusterId, LogOwner, MemberId};
 use crate::raft::{Entry, EntryKind};
 
-const OWNER: Owner = Owner { member: MemberId(0xa1), cluster: ClusterId(0xc1) };
+const OWNER: LogOwner = LogOwner { member: MemberId(0xa1), cluster: ClusterId(0xc1) };
 
 fn entry(term: u64, index: u64, data: &[u8]) -> Entry {
     let kind = if index == 1 { EntryKind::ConfChange } else { EntryKind::Normal };
     Entry { term, index, kind, data: Bytes::copy_from_slice(data) }
 }
 
-fn replay(files: &[(String, Bytes)]) -> Result<Option<Recovered>, Refusal> {
+fn replay(files: &[(String, Bytes)]) -> Result<Option<RecoveredWal>, Refusal> {
     let listing: Vec<DirEntry> = files
         .iter()
         .map(|(name, bytes)| DirEntry {
@@ -33,7 +33,7 @@ fn replay(files: &[(String, Bytes)]) -> Result<Option<Recovered>, Refusal> {
             len: bytes.len() as u64,
         })
         .collect();
-    let mut replay = Replay::new(&listing)?;
+    let mut replay = WalReader::new(&listing)?;
     while let Some(path) = replay.next_file() {
         let name = path.strip_prefix("quorate/wal/").unwrap();
         replay.feed(&files.iter().find(|(file, _)| file == name).unwrap().1)?;

@@ -13,48 +13,48 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::batch::Unsealed;
-use super::head::Head;
-use super::header::{self, Header, Previous};
-use super::recovered::Position;
-use super::repair::Repair;
-use super::spare::Spare;
-use super::{Batch, DIR, Event, MIN_SEGMENT_BYTES, Mark, name};
-use crate::base::disk::{DiskError, Done, FileId, Op, Script, Ticket};
-use crate::base::id::{LogId, Owner};
+use super::batch::UnsealedBatch;
+use super::header::{self, PrevSegment, SegmentHeader};
+use super::log_state::LogState;
+use super::recovered::AppendPosition;
+use super::repair::SegmentRepair;
+use super::spare::SpareSegment;
+use super::{DIR, MIN_SEGMENT_BYTES, SnapshotMark, WalBatch, WalEvent, name};
+use crate::base::disk::{DiskError, DiskOps, FileId, Op, OpResult, Ticket};
+use crate::base::id::{LogId, LogOwner};
 use crate::raft::HardState;
 use crate::storage::snap;
 
 /// The write-ahead log of a member.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Wal {
-    owner: Owner,
+    owner: LogOwner,
     entropy: u64,
     segment_bytes: u64,
     /// The state after the last batch that was written.
-    head: Head,
+    state: LogState,
     /// The last entry, including those of queued batches.
     last: LogId,
-    segments: VecDeque<Segment>,
-    current: Option<Current>,
-    spare: Spare,
-    stage: Stage,
-    queue: VecDeque<Queued>,
-    flights: VecDeque<Flight>,
+    segments: VecDeque<WalSegment>,
+    current: Option<ActiveSegment>,
+    spare: SpareSegment,
+    stage: WalStage,
+    queue: VecDeque<QueuedBatch>,
+    inflight: VecDeque<InflightBatch>,
     /// The index of the newest snapshot mark that is durable.
     durable_mark: u64,
     /// How many segments to keep, even if nothing needs them.
-    kept: usize,
+    min_segments: usize,
     /// Nothing needs the entries before this index.
     needed_from: u64,
-    doomed: VecDeque<Arc<str>>,
+    to_remove: VecDeque<Arc<str>>,
     removing: Option<Ticket>,
     failed: bool,
 }
 
 /// A segment file that holds a part of the log.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(super) struct Segment {
+pub(super) struct WalSegment {
     pub(super) path: Arc<str>,
     /// The index of the last entry before the segment.
     pub(super) base: u64,
@@ -62,14 +62,14 @@ pub(super) struct Segment {
 
 /// The segment that is written to.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-struct Current {
+struct ActiveSegment {
     file: FileId,
     sequence: u64,
     salt: u64,
     /// The offset for the next batch.
     end: u64,
     /// The CRC that it is chained to.
-    chain: u32,
+    prev_crc: u32,
     /// Everything before this offset is known to be durable.
     durable: u64,
     /// Space is reserved up to this offset.
@@ -78,40 +78,40 @@ struct Current {
 
 /// What must finish before batches can be written.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-enum Stage {
+enum WalStage {
     /// Nothing.
     Open,
     /// The end of the segment is being rewritten, after a start or because the disk had no space
     /// for it.
-    Repairing(Repair),
+    Repairing(SegmentRepair),
     /// The segment is full. Waits for a spare, and for the written batches to be durable.
     Cutting,
     /// Waits for the header of the spare to be durable.
-    Heading(FileId, Header, Ticket),
+    WritingHeader(FileId, SegmentHeader, Ticket),
     /// Waits for the name of the spare to be durable.
-    Naming(FileId, Header, Vec<Ticket>),
+    Renaming(FileId, SegmentHeader, Vec<Ticket>),
 }
 
 /// A batch that waits to be written.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-struct Queued {
+struct QueuedBatch {
     ticket: Ticket,
-    bytes: Unsealed,
+    bytes: UnsealedBatch,
     /// Whether it may use the space that is reserved for votes and marks.
-    small: bool,
-    mark: Option<Mark>,
+    may_use_reserve: bool,
+    mark: Option<SnapshotMark>,
     last: Option<LogId>,
     hard_state: Option<HardState>,
 }
 
 /// A batch that was written and is being synced.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-struct Flight {
+struct InflightBatch {
     ticket: Ticket,
     at: u64,
     bytes: Bytes,
-    mark: Option<Mark>,
-    answered: bool,
+    mark: Option<SnapshotMark>,
+    synced: bool,
 }
 
 impl Wal {
@@ -125,60 +125,68 @@ impl Wal {
     /// # Panics
     /// If `segment_bytes` is below [`MIN_SEGMENT_BYTES`].
     pub fn create(
-        owner: Owner,
+        owner: LogOwner,
         entropy: u64,
         segment_bytes: u64,
         hard_state: HardState,
         base: LogId,
-        script: &mut Script,
+        ops: &mut DiskOps,
     ) -> Self {
-        let mut head = Head { hard_state, ..Head::default() };
+        let mut state = LogState { hard_state, ..LogState::default() };
         if base.index > 0 {
-            head.mark(Mark::Installed(base));
+            state.add_mark(SnapshotMark::Installed(base));
         }
-        script.push(Op::MakeDir { path: DIR.into() });
-        script.push(Op::MakeDir { path: snap::DIR.into() });
-        let mut wal = Self::with(owner, entropy, segment_bytes, head, Stage::Cutting);
-        wal.advance(script);
+        ops.push(Op::MakeDir { path: DIR.into() });
+        ops.push(Op::MakeDir { path: snap::DIR.into() });
+        let mut wal = Self::with_stage(owner, entropy, segment_bytes, state, WalStage::Cutting);
+        wal.advance(ops);
         wal
     }
 
     /// Continues a recovered log, once `writes` are durable at their offsets in the last segment.
-    pub(super) fn reopened(
-        owner: Owner,
+    pub(super) fn reopen(
+        owner: LogOwner,
         entropy: u64,
         segment_bytes: u64,
-        position: Position,
+        position: AppendPosition,
         writes: Vec<(u64, Bytes)>,
-        script: &mut Script,
+        ops: &mut DiskOps,
     ) -> Self {
-        let Position { head, segments, sequence, salt, end, chain, len, .. } = position;
+        let AppendPosition { state, segments, sequence, salt, end, prev_crc, len, .. } = position;
         let path = &segments.back().expect("a log that was found has a segment").path;
-        let (repair, file) = Repair::begin(writes, path, script);
-        let mut wal = Self::with(owner, entropy, segment_bytes, head, Stage::Repairing(repair));
+        let (repair, file) = SegmentRepair::begin(writes, path, ops);
+        let mut wal =
+            Self::with_stage(owner, entropy, segment_bytes, state, WalStage::Repairing(repair));
         wal.segments = segments;
-        wal.current = Some(Current { file, sequence, salt, end, chain, durable: end, limit: len });
+        wal.current =
+            Some(ActiveSegment { file, sequence, salt, end, prev_crc, durable: end, limit: len });
         wal
     }
 
-    fn with(owner: Owner, entropy: u64, segment_bytes: u64, head: Head, stage: Stage) -> Self {
+    fn with_stage(
+        owner: LogOwner,
+        entropy: u64,
+        segment_bytes: u64,
+        state: LogState,
+        stage: WalStage,
+    ) -> Self {
         assert!(segment_bytes >= MIN_SEGMENT_BYTES, "segments of {segment_bytes} are too short");
         Self {
             owner,
             entropy,
             segment_bytes,
-            last: head.last,
-            head,
+            last: state.last,
+            state,
             segments: VecDeque::new(),
             current: None,
-            spare: Spare::Absent,
+            spare: SpareSegment::Absent,
             stage,
             queue: VecDeque::new(),
-            flights: VecDeque::new(),
+            inflight: VecDeque::new(),
             durable_mark: 0,
-            kept: 0,
+            min_segments: 0,
             needed_from: 0,
-            doomed: VecDeque::new(),
+            to_remove: VecDeque::new(),
             removing: None,
             failed: false,
         }
@@ -186,19 +194,19 @@ impl Wal {
 
     /// Replaces all that waits for the disk by zeros, and forgets the last checksum. The log then
     /// still does the same, but writes nothing that could be read again.
-    pub(crate) fn blank(&mut self) {
-        let blank = |bytes: &mut Bytes| *bytes = alloc::vec![0; bytes.len()].into();
-        self.flights.iter_mut().for_each(|flight| blank(&mut flight.bytes));
-        self.queue.iter_mut().for_each(|queued| queued.bytes.blank());
-        if let Stage::Repairing(repair) = &mut self.stage {
-            repair.each_write(blank);
+    pub(crate) fn zero(&mut self) {
+        let zero = |bytes: &mut Bytes| *bytes = alloc::vec![0; bytes.len()].into();
+        self.inflight.iter_mut().for_each(|flight| zero(&mut flight.bytes));
+        self.queue.iter_mut().for_each(|queued| queued.bytes.zero());
+        if let WalStage::Repairing(repair) = &mut self.stage {
+            repair.for_each_write(zero);
         }
         if let Some(current) = &mut self.current {
-            current.chain = 0;
+            current.prev_crc = 0;
         }
     }
 
-    /// Appends a batch. [`Event::Durable`] with this ticket or a later one reports that it is
+    /// Appends a batch. [`WalEvent::Durable`] with this ticket or a later one reports that it is
     /// durable.
     ///
     /// Entries should be appended only if the log [has room](Self::has_room) for them. Without room
@@ -208,11 +216,11 @@ impl Wal {
     /// # Panics
     /// If the entries are not consecutive, leave a gap after the log, or if a saved snapshot covers
     /// more than the log holds; or if the batch is longer than 4 GiB.
-    pub fn append(&mut self, batch: &Batch<'_>, script: &mut Script) -> Ticket {
-        if let Some(Mark::Installed(id)) = batch.mark {
+    pub fn append(&mut self, batch: &WalBatch<'_>, ops: &mut DiskOps) -> Ticket {
+        if let Some(SnapshotMark::Installed(id)) = batch.mark {
             self.last = id;
         }
-        if let Some(Mark::Saved(id)) = batch.mark {
+        if let Some(SnapshotMark::Saved(id)) = batch.mark {
             assert!(id.index <= self.last.index, "a snapshot covers only entries of the log");
         }
         if let Some(first) = batch.entries.first() {
@@ -224,58 +232,58 @@ impl Wal {
         }
         let last = batch.entries.last().map(|entry| entry.id());
         self.last = last.unwrap_or(self.last);
-        let ticket = script.ticket();
-        self.queue.push_back(Queued {
+        let ticket = ops.ticket();
+        self.queue.push_back(QueuedBatch {
             ticket,
-            bytes: Unsealed::new(batch),
-            small: batch.entries.is_empty(),
+            bytes: UnsealedBatch::new(batch),
+            may_use_reserve: batch.entries.is_empty(),
             mark: batch.mark,
             last,
             hard_state: batch.hard_state,
         });
-        self.advance(script);
+        self.advance(ops);
         ticket
     }
 
     /// Handles the result of a disk operation.
-    pub fn handle(&mut self, done: &Done, script: &mut Script) -> Event {
+    pub fn handle(&mut self, done: &OpResult, ops: &mut DiskOps) -> WalEvent {
         let ticket = done.ticket;
-        let flight = self.flights.iter().position(|flight| flight.ticket == ticket);
+        let flight = self.inflight.iter().position(|flight| flight.ticket == ticket);
         let spare = self.spare.ticket() == Some(ticket);
         let removal = self.removing == Some(ticket);
         if flight.is_none() && !spare && !removal && !self.stage.waits_for(ticket) {
-            return Event::Unrelated;
+            return WalEvent::Unrelated;
         }
         if self.failed {
-            return Event::Progress;
+            return WalEvent::Progress;
         }
         if let Err(error) = &done.result
             && !(planted!(IgnoreFailedSync) && flight.is_some())
         {
-            if error.kind.is_lack() && self.lacks_space(done.ticket, error, script) {
-                self.advance(script);
-                return Event::RoomChanged;
+            if error.kind.is_lack() && self.handle_no_space(done.ticket, error, ops) {
+                self.advance(ops);
+                return WalEvent::RoomChanged;
             }
             self.failed = true;
-            return Event::Fault(error.clone());
+            return WalEvent::Fault(error.clone());
         }
-        let event = if matches!(self.stage, Stage::Repairing(_)) && !spare && !removal {
-            self.repaired(ticket)
+        let event = if matches!(self.stage, WalStage::Repairing(_)) && !spare && !removal {
+            self.handle_repair_done(ticket)
         } else if let Some(at) = flight {
-            self.answered(at)
+            self.handle_synced(at)
         } else if spare {
-            self.spare.advance(script);
+            self.spare.advance(ops);
             match self.spare {
-                Spare::Ready(_) => Event::RoomChanged,
-                _ => Event::Progress,
+                SpareSegment::Ready(_) => WalEvent::RoomChanged,
+                _ => WalEvent::Progress,
             }
         } else if removal {
-            self.removed(script);
-            Event::Progress
+            self.handle_removed(ops);
+            WalEvent::Progress
         } else {
-            self.step(ticket, script)
+            self.advance_stage(ticket, ops)
         };
-        self.advance(script);
+        self.advance(ops);
         event
     }
 
@@ -284,12 +292,12 @@ impl Wal {
     /// Space is reserved for everything that is written, but a copy-on-write file system takes new
     /// space all the same. Batches that are not durable yet are kept in memory, and written again
     /// when there is space.
-    fn lacks_space(&mut self, ticket: Ticket, error: &DiskError, script: &mut Script) -> bool {
+    fn handle_no_space(&mut self, ticket: Ticket, error: &DiskError, ops: &mut DiskOps) -> bool {
         if self.removing != Some(ticket) {
-            self.remove_all_but(0, script);
+            self.remove_all_but(0, ops);
         }
         if self.spare.ticket() == Some(ticket) {
-            self.spare.give_up(error.clone(), script);
+            self.spare.discard(error.clone(), ops);
             return true;
         }
         if self.removing == Some(ticket) {
@@ -298,38 +306,39 @@ impl Wal {
             return true;
         }
         match &mut self.stage {
-            Stage::Repairing(repair) => repair.failed(ticket, error),
-            Stage::Open | Stage::Cutting => {
-                let writes = self.flights.iter().map(|flight| (flight.at, flight.bytes.clone()));
-                let waiting = self.flights.iter().filter(|flight| !flight.answered);
-                let waits = waiting.map(|flight| flight.ticket).filter(|wait| *wait != ticket);
-                let repair = Repair::of_lost(writes.collect(), waits.collect(), error);
-                self.stage = Stage::Repairing(repair);
+            WalStage::Repairing(repair) => repair.handle_no_space(ticket, error),
+            WalStage::Open | WalStage::Cutting => {
+                let writes = self.inflight.iter().map(|flight| (flight.at, flight.bytes.clone()));
+                let waiting = self.inflight.iter().filter(|flight| !flight.synced);
+                let pending = waiting.map(|flight| flight.ticket).filter(|wait| *wait != ticket);
+                let repair =
+                    SegmentRepair::after_no_space(writes.collect(), pending.collect(), error);
+                self.stage = WalStage::Repairing(repair);
             }
-            Stage::Heading(..) => {
-                self.spare.give_up(error.clone(), script);
-                self.stage = Stage::Cutting;
+            WalStage::WritingHeader(..) => {
+                self.spare.discard(error.clone(), ops);
+                self.stage = WalStage::Cutting;
             }
             // The segment may have its old name or its new one.
-            Stage::Naming(..) => return false,
+            WalStage::Renaming(..) => return false,
         }
         true
     }
 
     /// Records a finished operation of the repair.
-    fn repaired(&mut self, ticket: Ticket) -> Event {
-        let Stage::Repairing(repair) = &mut self.stage else { return Event::Progress };
-        if !repair.done(ticket) {
-            return Event::Progress;
+    fn handle_repair_done(&mut self, ticket: Ticket) -> WalEvent {
+        let WalStage::Repairing(repair) = &mut self.stage else { return WalEvent::Progress };
+        if !repair.handle_done(ticket) {
+            return WalEvent::Progress;
         }
-        self.stage = Stage::Open;
-        self.durable_mark = self.head.newest_mark();
-        let Some(last) = self.flights.pop_back() else { return Event::Progress };
-        self.flights.clear();
+        self.stage = WalStage::Open;
+        self.durable_mark = self.state.newest_mark();
+        let Some(last) = self.inflight.pop_back() else { return WalEvent::Progress };
+        self.inflight.clear();
         if let Some(current) = &mut self.current {
             current.durable = last.end();
         }
-        Event::Durable(last.ticket)
+        WalEvent::Durable(last.ticket)
     }
 
     /// Whether a batch of `bytes` bytes fits into the space that is already reserved. For entries,
@@ -342,85 +351,87 @@ impl Wal {
             current.limit.saturating_sub(self.reserve()).saturating_sub(current.end)
         });
         let next = match self.spare {
-            Spare::Ready(_) => self.capacity(),
+            SpareSegment::Ready(_) => self.capacity(),
             _ => 0,
         };
         let fits = |space: u64| waiting.saturating_add(bytes) <= space;
         let long = bytes > self.capacity() && next > 0;
         !self.failed
             && match &self.stage {
-                Stage::Repairing(repair) if repair.lacks().is_some() => false,
-                Stage::Open | Stage::Repairing(_) => fits(current) || fits(next) || long,
-                Stage::Cutting | Stage::Heading(..) | Stage::Naming(..) => fits(next) || long,
+                WalStage::Repairing(repair) if repair.space_error().is_some() => false,
+                WalStage::Open | WalStage::Repairing(_) => fits(current) || fits(next) || long,
+                WalStage::Cutting | WalStage::WritingHeader(..) | WalStage::Renaming(..) => {
+                    fits(next) || long
+                }
             }
     }
 
     /// Prepares the next segment early if there is no room for a batch of `bytes` bytes.
-    /// [`Event::RoomChanged`] says when to check again.
-    pub fn make_room(&mut self, bytes: u64, script: &mut Script) {
-        if self.spare == Spare::Absent && !self.failed && !self.has_room(bytes) {
-            self.spare = Spare::prepare(self.segment_bytes, script);
+    /// [`WalEvent::RoomChanged`] says when to check again.
+    pub fn make_room(&mut self, bytes: u64, ops: &mut DiskOps) {
+        if self.spare == SpareSegment::Absent && !self.failed && !self.has_room(bytes) {
+            self.spare = SpareSegment::prepare(self.segment_bytes, ops);
         }
     }
 
     /// The error of a full disk: there was no space for the next segment, or for a batch.
     pub const fn full(&self) -> Option<&DiskError> {
         match (&self.stage, &self.spare) {
-            (_, Spare::Full(error)) => Some(error),
-            (Stage::Repairing(repair), _) => repair.lacks(),
+            (_, SpareSegment::Full(error)) => Some(error),
+            (WalStage::Repairing(repair), _) => repair.space_error(),
             _ => None,
         }
     }
 
     /// Retries what failed because the disk was full.
-    pub fn retry(&mut self, script: &mut Script) {
+    pub fn retry(&mut self, ops: &mut DiskOps) {
         if self.failed {
             return;
         }
-        if let Stage::Repairing(repair) = &mut self.stage
+        if let WalStage::Repairing(repair) = &mut self.stage
             && let (Some(current), Some(segment)) = (&mut self.current, self.segments.back())
             && repair.can_retry()
         {
             // After an error the old handle would go on reporting it.
-            script.push(Op::Close { file: current.file });
+            ops.push(Op::Close { file: current.file });
             let writes = repair.take_writes();
-            (*repair, current.file) = Repair::begin(writes, &segment.path, script);
+            (*repair, current.file) = SegmentRepair::begin(writes, &segment.path, ops);
         }
-        if matches!(self.spare, Spare::Full(_)) && !planted!(NeverRetrySpare) {
-            self.spare = Spare::prepare(self.segment_bytes, script);
+        if matches!(self.spare, SpareSegment::Full(_)) && !planted!(NeverRetrySpare) {
+            self.spare = SpareSegment::prepare(self.segment_bytes, ops);
         }
-        self.remove(script);
+        self.remove_next(ops);
     }
 
     /// Keeps this many segments while the disk has space, even if nothing needs them.
     pub const fn keep(&mut self, segments: usize) {
-        self.kept = segments;
+        self.min_segments = segments;
     }
 
     /// Removes the segments that hold only entries below `keep_from`, except those to be
     /// [kept](Self::keep). Never removes entries that no durable snapshot covers.
-    pub fn release(&mut self, keep_from: u64, script: &mut Script) {
+    pub fn release(&mut self, keep_from: u64, ops: &mut DiskOps) {
         self.needed_from = keep_from.min(self.durable_mark.saturating_add(1));
-        self.remove_all_but(self.kept, script);
+        self.remove_all_but(self.min_segments, ops);
     }
 
     /// Removes all segments that nothing needs, because something else lacks space.
-    pub fn give_way(&mut self, script: &mut Script) {
-        self.remove_all_but(0, script);
+    pub fn free_space(&mut self, ops: &mut DiskOps) {
+        self.remove_all_but(0, ops);
     }
 
-    fn remove_all_but(&mut self, kept: usize, script: &mut Script) {
-        while self.segments.len() > kept
+    fn remove_all_but(&mut self, min_segments: usize, ops: &mut DiskOps) {
+        while self.segments.len() > min_segments
             && self.segments.get(1).is_some_and(|next| next.base < self.needed_from)
         {
-            self.doomed.extend(self.segments.pop_front().map(|segment| segment.path));
+            self.to_remove.extend(self.segments.pop_front().map(|segment| segment.path));
         }
-        self.remove(script);
+        self.remove_next(ops);
     }
 
     /// The newest snapshot marks that were written, oldest first.
     pub fn marks(&self) -> &[LogId] {
-        &self.head.marks
+        &self.state.marks
     }
 
     /// The space for batches in an empty segment, without the reserve.
@@ -435,199 +446,200 @@ impl Wal {
     }
 
     /// Does what can be done without waiting.
-    fn advance(&mut self, script: &mut Script) {
+    fn advance(&mut self, ops: &mut DiskOps) {
         if self.failed {
             return;
         }
-        let stuck = matches!(self.spare, Spare::Full(_)) && self.current.is_some();
-        if matches!(self.stage, Stage::Cutting) && stuck {
-            self.stage = Stage::Open;
+        let stuck = matches!(self.spare, SpareSegment::Full(_)) && self.current.is_some();
+        if matches!(self.stage, WalStage::Cutting) && stuck {
+            self.stage = WalStage::Open;
         }
-        if matches!(self.stage, Stage::Open) {
-            self.flush(script);
+        if matches!(self.stage, WalStage::Open) {
+            self.flush(ops);
         }
-        if let (Stage::Cutting, Spare::Ready(file)) = (&self.stage, &self.spare)
-            && self.flights.is_empty()
+        if let (WalStage::Cutting, SpareSegment::Ready(file)) = (&self.stage, &self.spare)
+            && self.inflight.is_empty()
         {
-            self.begin(*file, script);
+            self.write_header(*file, ops);
         }
-        let half = |current: &Current| current.end >= current.limit / 2;
-        let wanted = match self.stage {
-            Stage::Cutting => true,
-            Stage::Open => self.current.as_ref().is_some_and(half),
-            Stage::Repairing(_) | Stage::Heading(..) | Stage::Naming(..) => false,
+        let is_half_full = |current: &ActiveSegment| current.end >= current.limit / 2;
+        let needs_spare = match self.stage {
+            WalStage::Cutting => true,
+            WalStage::Open => self.current.as_ref().is_some_and(is_half_full),
+            WalStage::Repairing(_) | WalStage::WritingHeader(..) | WalStage::Renaming(..) => false,
         };
-        if wanted && self.spare == Spare::Absent {
-            self.spare = Spare::prepare(self.segment_bytes, script);
+        if needs_spare && self.spare == SpareSegment::Absent {
+            self.spare = SpareSegment::prepare(self.segment_bytes, ops);
         }
     }
 
     /// Writes the queued batches, up to one that needs a new segment.
-    fn flush(&mut self, script: &mut Script) {
+    fn flush(&mut self, ops: &mut DiskOps) {
         while let Some(queued) = self.queue.pop_front() {
             if self.must_cut(&queued) {
                 self.queue.push_front(queued);
-                self.stage = Stage::Cutting;
+                self.stage = WalStage::Cutting;
                 return;
             }
-            self.write(queued, script);
+            self.write(queued, ops);
         }
     }
 
-    fn must_cut(&self, queued: &Queued) -> bool {
+    fn must_cut(&self, queued: &QueuedBatch) -> bool {
         let current = self.current.as_ref().expect("an open log has a segment");
         let end = current.end.saturating_add(queued.bytes.len());
         if end.saturating_add(self.reserve()) <= current.limit || current.end == header::LEN {
             return false;
         }
         match self.spare {
-            Spare::Ready(_) => true,
-            Spare::Absent | Spare::Allocating(..) | Spare::Syncing(..) => {
-                !(queued.small && end <= current.limit)
+            SpareSegment::Ready(_) => true,
+            SpareSegment::Absent | SpareSegment::Allocating(..) | SpareSegment::Syncing(..) => {
+                !(queued.may_use_reserve && end <= current.limit)
             }
-            Spare::Full(_) => false,
+            SpareSegment::Full(_) => false,
         }
     }
 
-    fn write(&mut self, queued: Queued, script: &mut Script) {
+    fn write(&mut self, queued: QueuedBatch, ops: &mut DiskOps) {
         let current = self.current.as_mut().expect("an open log has a segment");
-        let Queued { ticket, bytes, mark, last, hard_state, .. } = queued;
-        let batch = bytes.seal(current.salt, current.end, current.durable, current.chain);
-        current.chain = batch.crc;
+        let QueuedBatch { ticket, bytes, mark, last, hard_state, .. } = queued;
+        let batch = bytes.seal(current.salt, current.end, current.durable, current.prev_crc);
+        current.prev_crc = batch.crc;
         let bytes = batch.bytes;
         let (file, at) = (current.file, current.end);
         current.end += bytes.len() as u64;
-        let flight = Flight { ticket, at, bytes: bytes.clone(), mark, answered: false };
-        self.flights.push_back(flight);
-        script.push(Op::Write { file, at, bytes });
-        script.push(Op::Sync { file, ticket });
+        let flight = InflightBatch { ticket, at, bytes: bytes.clone(), mark, synced: false };
+        self.inflight.push_back(flight);
+        ops.push(Op::Write { file, at, bytes });
+        ops.push(Op::Sync { file, ticket });
         if let Some(mark) = mark {
-            self.head.mark(mark);
+            self.state.add_mark(mark);
         }
-        self.head.last = last.unwrap_or(self.head.last);
-        self.head.hard_state = hard_state.unwrap_or(self.head.hard_state);
+        self.state.last = last.unwrap_or(self.state.last);
+        self.state.hard_state = hard_state.unwrap_or(self.state.hard_state);
     }
 
     /// Records that a batch is synced. It is durable once all earlier batches are synced, too.
-    fn answered(&mut self, at: usize) -> Event {
-        self.flights[at].answered = true;
-        let mut event = Event::Progress;
-        while let Some(flight) = self.flights.pop_front_if(|flight| flight.answered) {
+    fn handle_synced(&mut self, at: usize) -> WalEvent {
+        self.inflight[at].synced = true;
+        let mut event = WalEvent::Progress;
+        while let Some(flight) = self.inflight.pop_front_if(|flight| flight.synced) {
             let current = self.current.as_mut().expect("what was written has a segment");
             current.durable = flight.end();
             if let Some(mark) = flight.mark {
                 self.durable_mark = mark.id().index;
             }
-            event = Event::Durable(flight.ticket);
+            event = WalEvent::Durable(flight.ticket);
         }
         event
     }
 
     /// Writes the header of the next segment.
-    fn begin(&mut self, file: FileId, script: &mut Script) {
+    fn write_header(&mut self, file: FileId, ops: &mut DiskOps) {
         let current = self.current.as_ref();
         let sequence = current.map_or(0, |current| current.sequence + 1);
-        let header = Header {
+        let header = SegmentHeader {
             owner: self.owner,
             sequence,
-            salt: scramble(self.entropy, sequence),
-            head: self.head.clone(),
-            previous: current.map(|current| Previous { salt: current.salt, end: current.end }),
+            salt: segment_salt(self.entropy, sequence),
+            state: self.state.clone(),
+            previous: current.map(|current| PrevSegment { salt: current.salt, end: current.end }),
         };
-        let ticket = script.ticket();
-        script.push(Op::Write { file, at: 0, bytes: header.encode() });
-        script.push(Op::Sync { file, ticket });
-        self.stage = Stage::Heading(file, header, ticket);
+        let ticket = ops.ticket();
+        ops.push(Op::Write { file, at: 0, bytes: header.encode() });
+        ops.push(Op::Sync { file, ticket });
+        self.stage = WalStage::WritingHeader(file, header, ticket);
     }
 
     /// Advances the stage, which waited for the operation with this ticket.
-    fn step(&mut self, ticket: Ticket, script: &mut Script) -> Event {
-        self.stage = match core::mem::replace(&mut self.stage, Stage::Open) {
-            stage @ (Stage::Open | Stage::Cutting | Stage::Repairing(_)) => stage,
-            Stage::Heading(file, header, _) => {
-                let waits = self.name(&header, script);
-                Stage::Naming(file, header, waits)
+    fn advance_stage(&mut self, ticket: Ticket, ops: &mut DiskOps) -> WalEvent {
+        self.stage = match core::mem::replace(&mut self.stage, WalStage::Open) {
+            stage @ (WalStage::Open | WalStage::Cutting | WalStage::Repairing(_)) => stage,
+            WalStage::WritingHeader(file, header, _) => {
+                let pending = self.rename_spare(&header, ops);
+                WalStage::Renaming(file, header, pending)
             }
-            Stage::Naming(file, header, mut waits) => {
-                waits.retain(|wait| *wait != ticket);
-                if waits.is_empty() {
-                    self.take_over(file, &header, script);
-                    Stage::Open
+            WalStage::Renaming(file, header, mut pending) => {
+                pending.retain(|wait| *wait != ticket);
+                if pending.is_empty() {
+                    self.activate_segment(file, &header, ops);
+                    WalStage::Open
                 } else {
-                    Stage::Naming(file, header, waits)
+                    WalStage::Renaming(file, header, pending)
                 }
             }
         };
-        Event::Progress
+        WalEvent::Progress
     }
 
-    fn name(&self, header: &Header, script: &mut Script) -> Vec<Ticket> {
-        script.push(Op::Rename { from: Spare::path(), to: path_of(header) });
+    fn rename_spare(&self, header: &SegmentHeader, ops: &mut DiskOps) -> Vec<Ticket> {
+        ops.push(Op::Rename { from: SpareSegment::path(), to: path_of(header) });
         // The directories above are as new as the first segment.
         let first = self.current.is_none();
         let dirs: &[&str] = if first { &[DIR, "quorate", ""] } else { &[DIR] };
-        sync_dirs(if planted!(NameNotSynced) { &[""] } else { dirs }, script)
+        sync_dirs(if planted!(NameNotSynced) { &[""] } else { dirs }, ops)
     }
 
     /// Makes the next segment the current one.
-    fn take_over(&mut self, file: FileId, header: &Header, script: &mut Script) {
+    fn activate_segment(&mut self, file: FileId, header: &SegmentHeader, ops: &mut DiskOps) {
         if let Some(old) = self.current.take() {
-            script.push(Op::Close { file: old.file });
+            ops.push(Op::Close { file: old.file });
         }
         if planted!(ReleaseFull) {
-            self.doomed.extend(self.segments.drain(..).map(|segment| segment.path));
-            self.remove(script);
+            self.to_remove.extend(self.segments.drain(..).map(|segment| segment.path));
+            self.remove_next(ops);
         }
-        self.segments.push_back(Segment { path: path_of(header), base: header.head.last.index });
-        self.current = Some(Current {
+        self.segments
+            .push_back(WalSegment { path: path_of(header), base: header.state.last.index });
+        self.current = Some(ActiveSegment {
             file,
             sequence: header.sequence,
             salt: header.salt,
             end: header::LEN,
-            chain: header::crc(&header.encode()),
+            prev_crc: header::crc(&header.encode()),
             durable: header::LEN,
             limit: self.segment_bytes,
         });
-        self.spare = Spare::Absent;
-        self.durable_mark = self.head.newest_mark();
+        self.spare = SpareSegment::Absent;
+        self.durable_mark = self.state.newest_mark();
     }
 
     /// Removes the oldest released segment. Each removal is durable before the next begins, so a
     /// crash leaves no gap between segments.
-    fn remove(&mut self, script: &mut Script) {
+    fn remove_next(&mut self, ops: &mut DiskOps) {
         if self.removing.is_none()
             && !self.failed
-            && let Some(path) = self.doomed.front().cloned()
+            && let Some(path) = self.to_remove.front().cloned()
         {
-            let ticket = script.ticket();
-            script.push(Op::Remove { path });
-            script.push(Op::SyncDir { path: DIR.into(), ticket });
+            let ticket = ops.ticket();
+            ops.push(Op::Remove { path });
+            ops.push(Op::SyncDir { path: DIR.into(), ticket });
             self.removing = Some(ticket);
         }
     }
 
-    fn removed(&mut self, script: &mut Script) {
+    fn handle_removed(&mut self, ops: &mut DiskOps) {
         self.removing = None;
-        self.doomed.pop_front();
-        self.remove(script);
+        self.to_remove.pop_front();
+        self.remove_next(ops);
         if self.removing.is_none() {
-            self.retry(script);
+            self.retry(ops);
         }
     }
 }
 
-impl Stage {
+impl WalStage {
     fn waits_for(&self, ticket: Ticket) -> bool {
         match self {
             Self::Open | Self::Cutting => false,
-            Self::Heading(_, _, wait) => *wait == ticket,
-            Self::Naming(_, _, waits) => waits.contains(&ticket),
+            Self::WritingHeader(_, _, wait) => *wait == ticket,
+            Self::Renaming(_, _, pending) => pending.contains(&ticket),
             Self::Repairing(repair) => repair.waits_for(ticket),
         }
     }
 }
 
-impl Flight {
+impl InflightBatch {
     /// The offset after the batch.
     fn end(&self) -> u64 {
         self.at + self.bytes.len() as u64
@@ -635,21 +647,21 @@ impl Flight {
 }
 
 /// Makes the names in directories durable. Returns the tickets.
-pub(super) fn sync_dirs(dirs: &[&str], script: &mut Script) -> Vec<Ticket> {
+pub(super) fn sync_dirs(dirs: &[&str], ops: &mut DiskOps) -> Vec<Ticket> {
     let mut sync = |dir: &&str| {
-        let ticket = script.ticket();
-        script.push(Op::SyncDir { path: Arc::from(*dir), ticket });
+        let ticket = ops.ticket();
+        ops.push(Op::SyncDir { path: Arc::from(*dir), ticket });
         ticket
     };
     dirs.iter().map(&mut sync).collect()
 }
 
-fn path_of(header: &Header) -> Arc<str> {
+fn path_of(header: &SegmentHeader) -> Arc<str> {
     format!("{DIR}/{}", name::format(header.sequence, header.first_index(), "wal")).into()
 }
 
 /// Derives the salt of a segment from one random number (SplitMix64).
-const fn scramble(entropy: u64, sequence: u64) -> u64 {
+const fn segment_salt(entropy: u64, sequence: u64) -> u64 {
     let step = sequence.wrapping_add(1).wrapping_mul(0x9e37_79b9_7f4a_7c15);
     let mut mixed = entropy.wrapping_add(step);
     mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);

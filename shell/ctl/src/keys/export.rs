@@ -4,12 +4,12 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Serialize};
 
-use super::{Node, Text};
+use super::{ByteString, Node};
 
 /// A key or a directory in a file.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-pub(crate) struct Saved {
+pub(crate) struct ExportedNode {
     #[serde(deserialize_with = "or_default")]
     pub(crate) key: String,
     /// The key, if it is not UTF-8.
@@ -31,8 +31,8 @@ pub(crate) struct Saved {
 /// What `curl` and `-o json` print has the tree in the field `node`.
 #[derive(Default, Deserialize)]
 #[serde(default)]
-struct Wrapped {
-    node: Option<Saved>,
+struct Envelope {
+    node: Option<ExportedNode>,
 }
 
 fn or_default<'de, D, T>(deserializer: D) -> Result<T, D::Error>
@@ -55,24 +55,24 @@ const fn is_zero(number: &i64) -> bool {
 
 /// One step of an import.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Step {
+pub(crate) struct ImportEntry {
     pub(crate) key: String,
     /// A directory has none.
     pub(crate) value: Option<Vec<u8>>,
     pub(crate) ttl: u64,
 }
 
-impl Saved {
+impl ExportedNode {
     /// The tree below a node.
-    pub(crate) fn of(node: Node) -> Self {
-        let coded = |Text(bytes): Text| match String::from_utf8(bytes) {
+    pub(crate) fn from_node(node: Node) -> Self {
+        let encode = |ByteString(bytes): ByteString| match String::from_utf8(bytes) {
             Ok(text) => (text, String::new()),
             Err(error) => (String::new(), STANDARD.encode(error.as_bytes())),
         };
-        let (key, key_base64) = coded(node.key);
-        let (value, value_base64) = coded(node.value);
+        let (key, key_base64) = encode(node.key);
+        let (value, value_base64) = encode(node.value);
         let value = (!node.dir && value_base64.is_empty()).then_some(value);
-        let nodes = node.nodes.into_iter().flatten().map(Self::of).collect();
+        let nodes = node.nodes.into_iter().flatten().map(Self::from_node).collect();
         Self { key, key_base64, value, value_base64, dir: node.dir, ttl: node.ttl, nodes }
     }
 
@@ -80,11 +80,11 @@ impl Saved {
     ///
     /// # Errors
     /// The cause in words.
-    pub(crate) fn read(text: &[u8]) -> Result<Self, String> {
+    pub(crate) fn parse(text: &[u8]) -> Result<Self, String> {
         // Editors of Windows begin a file with a mark.
         let text = text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(text);
-        let wrapped: Wrapped = serde_json::from_slice(text).map_err(|error| error.to_string())?;
-        let tree = match wrapped.node {
+        let envelope: Envelope = serde_json::from_slice(text).map_err(|error| error.to_string())?;
+        let tree = match envelope.node {
             Some(node) => node,
             None => serde_json::from_slice(text).map_err(|error| error.to_string())?,
         };
@@ -102,20 +102,24 @@ impl Saved {
 
     /// The steps that create the tree, parents first. With `into`, the keys get that directory in
     /// place of the exported one. Directories that their keys create by themselves need no step.
-    pub(crate) fn steps(&self, into: Option<&str>) -> Result<Vec<Step>, String> {
-        let mut steps = Vec::new();
+    pub(crate) fn entries(&self, into: Option<&str>) -> Result<Vec<ImportEntry>, String> {
+        let mut entries = Vec::new();
         let root = self.key.trim_end_matches('/');
-        self.add(&mut steps, &|key| match into {
+        self.push_entries(&mut entries, &|key| match into {
             None => key.to_owned(),
             Some(into) => {
                 let rest = key.strip_prefix(root).unwrap_or(key);
                 format!("{}{rest}", into.trim_end_matches('/'))
             }
         })?;
-        Ok(steps)
+        Ok(entries)
     }
 
-    fn add(&self, steps: &mut Vec<Step>, name: &dyn Fn(&str) -> String) -> Result<(), String> {
+    fn push_entries(
+        &self,
+        entries: &mut Vec<ImportEntry>,
+        name: &dyn Fn(&str) -> String,
+    ) -> Result<(), String> {
         let decode = |text: &str| {
             STANDARD.decode(text).map_err(|error| format!("{}: not in base64: {error}", self.key))
         };
@@ -129,12 +133,12 @@ impl Saved {
             let value = match (&self.value, self.value_base64.as_str()) {
                 (Some(value), "") => value.clone().into_bytes(),
                 (None, "") => Vec::new(),
-                (_, coded) => decode(coded)?,
+                (_, encoded) => decode(encoded)?,
             };
-            steps.push(Step { key, value: Some(value), ttl });
+            entries.push(ImportEntry { key, value: Some(value), ttl });
         } else if !is_root && (self.nodes.is_empty() || ttl > 0) {
-            steps.push(Step { key, value: None, ttl });
+            entries.push(ImportEntry { key, value: None, ttl });
         }
-        self.nodes.iter().try_for_each(|node| node.add(steps, name))
+        self.nodes.iter().try_for_each(|node| node.push_entries(entries, name))
     }
 }

@@ -2,78 +2,78 @@
 
 use std::fmt::Write as _;
 
-use quorate_core::base::go_json::write_string;
+use quorate_core::base::json::go::write_string;
 
-use super::{Node, Response};
+use super::{KeysResponse, Node};
 use crate::settings::Format;
 
 /// The text for an answer about one key.
 ///
 /// # Errors
 /// The text for the standard error: there is no such format.
-pub(crate) fn response(response: &Response, format: &Format) -> Result<Vec<u8>, String> {
-    let Response { action, node, prev_node, index } = response;
+pub(crate) fn format_response(response: &KeysResponse, format: &Format) -> Result<Vec<u8>, String> {
+    let KeysResponse { action, node, prev_node, index } = response;
     let deleted = action == "delete";
     let previous = prev_node.as_ref().map(|node| &node.value.0);
     let mut text = Vec::new();
     match format {
         Format::Simple if deleted => {
-            line(&mut text, &[b"PrevNode.Value: ", previous.map_or(&[], Vec::as_slice)]);
+            push_line(&mut text, &[b"PrevNode.Value: ", previous.map_or(&[], Vec::as_slice)]);
         }
-        Format::Simple => line(&mut text, &[&node.value.0]),
+        Format::Simple => push_line(&mut text, &[&node.value.0]),
         Format::Extended => {
             let numbers = format!(
                 "Created-Index: {}\nModified-Index: {}",
                 node.created_index, node.modified_index
             );
-            line(&mut text, &[b"Key: ", &node.key.0]);
-            line(&mut text, &[numbers.as_bytes()]);
+            push_line(&mut text, &[b"Key: ", &node.key.0]);
+            push_line(&mut text, &[numbers.as_bytes()]);
             if let Some(previous) = previous {
-                line(&mut text, &[b"PrevNode.Value: ", previous]);
+                push_line(&mut text, &[b"PrevNode.Value: ", previous]);
             }
-            line(&mut text, &[format!("TTL: {}\nIndex: {index}", node.ttl).as_bytes()]);
+            push_line(&mut text, &[format!("TTL: {}\nIndex: {index}", node.ttl).as_bytes()]);
             if !deleted {
-                line(&mut text, &[b"\n", &node.value.0]);
+                push_line(&mut text, &[b"\n", &node.value.0]);
             }
         }
-        Format::Json => line(&mut text, &[json(response).as_bytes()]),
+        Format::Json => push_line(&mut text, &[json(response).as_bytes()]),
         Format::Unknown(format) => return Err(format!("Unsupported output format: {format}\n")),
     }
     Ok(text)
 }
 
-fn line(text: &mut Vec<u8>, parts: &[&[u8]]) {
+fn push_line(text: &mut Vec<u8>, parts: &[&[u8]]) {
     parts.iter().for_each(|part| text.extend_from_slice(part));
     text.push(b'\n');
 }
 
 /// The names below a directory, each on its own line; or that of the key itself.
-pub(crate) fn tree(response: &Response, slashes: bool) -> Vec<u8> {
+pub(crate) fn format_tree(response: &KeysResponse, slashes: bool) -> Vec<u8> {
     let mut text = Vec::new();
     if !response.node.dir {
-        line(&mut text, &[&response.node.key.0]);
+        push_line(&mut text, &[&response.node.key.0]);
     }
-    below(&mut text, &response.node, slashes);
+    push_children(&mut text, &response.node, slashes);
     text
 }
 
-fn below(text: &mut Vec<u8>, node: &Node, slashes: bool) {
+fn push_children(text: &mut Vec<u8>, node: &Node, slashes: bool) {
     for node in node.nodes.iter().flatten() {
         let end: &[u8] = if node.dir && slashes { b"/" } else { b"" };
-        line(text, &[&node.key.0, end]);
-        below(text, node, slashes);
+        push_line(text, &[&node.key.0, end]);
+        push_children(text, node, slashes);
     }
 }
 
 /// An answer as Go's encoder writes it.
-pub(super) fn json(response: &Response) -> String {
+pub(super) fn json(response: &KeysResponse) -> String {
     let mut text = String::new();
     // Writing to memory does not fail.
     let _ = write(&mut text, response);
     text
 }
 
-fn write(text: &mut String, response: &Response) -> std::fmt::Result {
+fn write(text: &mut String, response: &KeysResponse) -> std::fmt::Result {
     text.write_str("{\"action\":")?;
     write_string(text, response.action.as_bytes())?;
     text.write_str(",\"node\":")?;

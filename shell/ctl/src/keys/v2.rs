@@ -2,21 +2,21 @@
 
 use percent_encoding::utf8_percent_encode;
 use quorate_core::api::ESCAPED;
-use quorate_core::base::http::Answer;
+use quorate_core::base::http::CallResponse;
 use serde::Deserialize;
 
-use super::{Action, Previous, Response, Wait};
-use crate::failure::Trouble;
+use super::{KeyAction, KeysResponse, Precondition, WatchOptions};
+use crate::failure::RequestError;
 use crate::net::Request;
 
 /// The request for an action. Parameters are in the order in which `etcdctl --debug` prints them.
-pub(crate) fn request(action: &Action) -> Request {
+pub(crate) fn request(action: &KeyAction) -> Request {
     match action {
-        Action::Get { key, sorted, quorum } => read_key(key, (*quorum, false, *sorted)),
-        Action::List { directory, recursive, sorted, quorum } => {
-            read_key(directory, (*quorum, *recursive, *sorted))
+        KeyAction::Get { key, sorted, quorum } => get_request(key, (*quorum, false, *sorted)),
+        KeyAction::List { directory, recursive, sorted, quorum } => {
+            get_request(directory, (*quorum, *recursive, *sorted))
         }
-        Action::Set { key, value, ttl, exist, previous } => {
+        KeyAction::Set { key, value, ttl, exist, previous } => {
             let mut query = Vec::new();
             let mut form = Vec::new();
             let index = previous.index.to_string();
@@ -27,41 +27,45 @@ pub(crate) fn request(action: &Action) -> Request {
             if let Some(exist) = exist {
                 query.push(("prevExist", if *exist { "true" } else { "false" }));
             }
-            let previous = Previous {
+            let previous = Precondition {
                 value: if value.is_some() { previous.value.clone() } else { String::new() },
                 ..*previous
             };
-            of_previous(&mut query, &previous, &index);
+            push_precondition(&mut query, &previous, &index);
             let mut request = with_form("PUT", url(key, &query), form, *ttl);
-            request.repeatable = *exist != Some(false);
+            request.retryable = *exist != Some(false);
             request
         }
-        Action::Add { directory, value, ttl } => {
+        KeyAction::CreateInOrder { directory, value, ttl } => {
             with_form("POST", url(directory, &[]), vec![("value", value)], *ttl)
         }
-        Action::Delete { key, directory, recursive, previous } => {
+        KeyAction::Delete { key, directory, recursive, previous } => {
             let mut query = Vec::new();
             let index = previous.index.to_string();
             if *directory {
                 query.push(("dir", "true"));
             }
-            of_previous(&mut query, previous, &index);
+            push_precondition(&mut query, previous, &index);
             if *recursive {
                 query.push(("recursive", "true"));
             }
-            Request { method: "DELETE", repeatable: false, ..Request::get(url(key, &query)) }
+            Request { method: "DELETE", retryable: false, ..Request::get(url(key, &query)) }
         }
     }
 }
 
-fn read_key(key: &str, (quorum, recursive, sorted): (bool, bool, bool)) -> Request {
+fn get_request(key: &str, (quorum, recursive, sorted): (bool, bool, bool)) -> Request {
     let word = |set| if set { "true" } else { "false" };
     let query =
         [("quorum", word(quorum)), ("recursive", word(recursive)), ("sorted", word(sorted))];
     Request::get(url(key, &query))
 }
 
-fn of_previous<'a>(query: &mut Vec<(&'a str, &'a str)>, previous: &'a Previous, index: &'a str) {
+fn push_precondition<'a>(
+    query: &mut Vec<(&'a str, &'a str)>,
+    previous: &'a Precondition,
+    index: &'a str,
+) {
     if previous.index != 0 {
         query.push(("prevIndex", index));
     }
@@ -71,11 +75,11 @@ fn of_previous<'a>(query: &mut Vec<(&'a str, &'a str)>, previous: &'a Previous, 
 }
 
 /// The request for the next event.
-pub(crate) fn wait(wait: &Wait) -> Request {
-    let since = wait.since.to_string();
-    let recursive = if wait.recursive { "true" } else { "false" };
+pub(crate) fn watch_request(options: &WatchOptions) -> Request {
+    let since = options.since.to_string();
+    let recursive = if options.recursive { "true" } else { "false" };
     let query = [("recursive", recursive), ("wait", "true"), ("waitIndex", &since)];
-    Request { waits: true, ..Request::get(url(&wait.key, &query)) }
+    Request { long_poll: true, ..Request::get(url(&options.key, &query)) }
 }
 
 fn with_form(method: &'static str, url: String, form: Vec<(&str, &[u8])>, ttl: u64) -> Request {
@@ -90,12 +94,12 @@ fn with_form(method: &'static str, url: String, form: Vec<(&str, &[u8])>, ttl: u
         text.push('=');
         text.extend(form_urlencoded::byte_serialize(value));
     }
-    let kind = Some("application/x-www-form-urlencoded");
-    Request { method, kind, body: text.into(), ..Request::get(url) }
+    let content_type = Some("application/x-www-form-urlencoded");
+    Request { method, content_type, body: text.into(), ..Request::get(url) }
 }
 
 fn url(key: &str, query: &[(&str, &str)]) -> String {
-    let path = clean(key);
+    let path = clean_path(key);
     let mut url = format!("/v2/keys{}", utf8_percent_encode(&path, &ESCAPED));
     let mut query = query.to_vec();
     query.sort_unstable();
@@ -109,7 +113,7 @@ fn url(key: &str, query: &[(&str, &str)]) -> String {
 }
 
 /// The key with a slash before it, and without empty parts, `.` and `..`. A slash at the end stays.
-pub(crate) fn clean(key: &str) -> String {
+pub(crate) fn clean_path(key: &str) -> String {
     let mut parts: Vec<&str> = Vec::new();
     for part in key.split('/') {
         match part {
@@ -125,7 +129,7 @@ pub(crate) fn clean(key: &str) -> String {
 /// An error in an answer.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-struct Refused {
+struct ErrorBody {
     error_code: i64,
     message: String,
     cause: String,
@@ -136,22 +140,23 @@ struct Refused {
 ///
 /// # Errors
 /// The server has refused the request, or is no member.
-pub(crate) fn read(answer: &Answer) -> Result<Option<Response>, Trouble> {
-    let foreign = || {
-        Trouble::new(
+pub(crate) fn parse_response(http: &CallResponse) -> Result<Option<KeysResponse>, RequestError> {
+    let invalid_json = || {
+        RequestError::new(
             "client: response is invalid json. The endpoint is probably not valid etcd cluster \
              endpoint",
         )
     };
-    if !matches!(answer.status, 200 | 201) {
-        let refused: Refused = serde_json::from_slice(&answer.body).map_err(|_| foreign())?;
-        let Refused { error_code, message, cause, index } = refused;
-        return Err(Trouble::new(format!("{error_code}: {message} ({cause}) [{index}]")));
+    if !matches!(http.status, 200 | 201) {
+        let body: ErrorBody = serde_json::from_slice(&http.body).map_err(|_| invalid_json())?;
+        let ErrorBody { error_code, message, cause, index } = body;
+        return Err(RequestError::new(format!("{error_code}: {message} ({cause}) [{index}]")));
     }
-    if answer.body.is_empty() {
+    if http.body.is_empty() {
         return Ok(None);
     }
-    let mut response: Response = serde_json::from_slice(&answer.body).map_err(|_| foreign())?;
-    response.index = answer.header("x-etcd-index").and_then(|it| it.parse().ok()).unwrap_or(0);
+    let mut response: KeysResponse =
+        serde_json::from_slice(&http.body).map_err(|_| invalid_json())?;
+    response.index = http.header("x-etcd-index").and_then(|it| it.parse().ok()).unwrap_or(0);
     Ok(Some(response))
 }

@@ -4,39 +4,39 @@
 //! directory. Otherwise all keys with that beginning do.
 
 mod events;
+mod messages;
 mod range;
-mod said;
 
-pub(crate) use events::events;
+pub(crate) use events::parse_events;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use quorate_core::base::http::Answer;
+use quorate_core::base::http::CallResponse;
 use quorate_shell::Platform;
 use serde_json::{Value, json};
 
-use super::{Action, Node, Previous, Response, Text, Wait};
-use crate::failure::Trouble;
-use crate::net::{Cluster, Incoming, Request};
-use range::Range;
-use said::{Number, Pair, Part, Said};
+use super::{ByteString, KeyAction, KeysResponse, Node, Precondition, WatchOptions};
+use crate::failure::RequestError;
+use crate::net::{ClusterClient, PendingResponse, Request};
+use messages::{GatewayResponse, JsonInt, KeyValue, ResponseOp};
+use range::KeyRange;
 
 /// The keys of the v3 API, and the token of a user.
-pub(crate) struct Keys<'a, P> {
-    cluster: &'a Cluster<P>,
+pub(crate) struct V3Client<'a, P> {
+    cluster: &'a ClusterClient<P>,
     token: Option<String>,
 }
 
-fn refused(code: u16, message: &str, cause: &str, revision: u64) -> Trouble {
-    Trouble::new(format!("{code}: {message} ({cause}) [{revision}]"))
+fn v2_error(code: u16, message: &str, cause: &str, revision: u64) -> RequestError {
+    RequestError::new(format!("{code}: {message} ({cause}) [{revision}]"))
 }
 
-impl<'a, P: Platform> Keys<'a, P> {
+impl<'a, P: Platform> V3Client<'a, P> {
     /// Logs in if there is a user.
     pub(crate) async fn new(
-        cluster: &'a Cluster<P>,
+        cluster: &'a ClusterClient<P>,
         user: Option<(&str, &str)>,
-    ) -> Result<Self, Trouble> {
+    ) -> Result<Self, RequestError> {
         let mut keys = Self { cluster, token: None };
         if let Some((name, password)) = user {
             let login = json!({ "name": name, "password": password });
@@ -50,65 +50,65 @@ impl<'a, P: Platform> Keys<'a, P> {
         Request { token: self.token.clone(), ..request }
     }
 
-    async fn call(&self, path: &str, body: &Value) -> Result<Said, Trouble> {
-        let changes = matches!(path, "kv/txn" | "kv/deleterange" | "lease/grant");
-        let request = Request { repeatable: !changes, ..self.request(path, body) };
-        read(&self.cluster.ask(&request).await?)
+    async fn call(&self, path: &str, body: &Value) -> Result<GatewayResponse, RequestError> {
+        let mutates = matches!(path, "kv/txn" | "kv/deleterange" | "lease/grant");
+        let request = Request { retryable: !mutates, ..self.request(path, body) };
+        parse_response(&self.cluster.send(&request).await?)
     }
 
     /// Carries out an action.
-    pub(crate) async fn act(&self, action: &Action) -> Result<Response, Trouble> {
+    pub(crate) async fn execute(&self, action: &KeyAction) -> Result<KeysResponse, RequestError> {
         match action {
-            Action::Get { key, .. } => {
-                let said = self.call("kv/range", &Range::one(key).json()).await?;
-                let revision = said.header.revision.0.cast_unsigned();
-                let Some(pair) = said.kvs.first() else {
-                    return Err(refused(100, "Key not found", key, revision));
+            KeyAction::Get { key, .. } => {
+                let response = self.call("kv/range", &KeyRange::single(key).json()).await?;
+                let revision = response.header.revision.0.cast_unsigned();
+                let Some(kv) = response.kvs.first() else {
+                    return Err(v2_error(100, "Key not found", key, revision));
                 };
-                let mut node = pair.node();
-                node.ttl = self.ttl(pair.lease).await?;
-                Ok(Response { action: "get".into(), node, prev_node: None, index: revision })
+                let mut node = kv.to_node();
+                node.ttl = self.ttl(kv.lease).await?;
+                Ok(KeysResponse { action: "get".into(), node, prev_node: None, index: revision })
             }
-            Action::List { directory, .. } => self.list(directory).await,
-            Action::Set { key, value, ttl, exist, previous } => {
+            KeyAction::List { directory, .. } => self.list(directory).await,
+            KeyAction::Set { key, value, ttl, exist, previous } => {
                 let Some(value) = value else { return Err(no_directories()) };
                 self.set(key, value, *ttl, *exist, previous).await
             }
-            Action::Add { .. } => Err(no_directories()),
-            Action::Delete { key, recursive, previous, .. } => {
+            KeyAction::CreateInOrder { .. } => Err(no_directories()),
+            KeyAction::Delete { key, recursive, previous, .. } => {
                 self.delete(key, *recursive, previous).await
             }
         }
     }
 
     /// The seconds that are left to a lease.
-    async fn ttl(&self, lease: Number) -> Result<i64, Trouble> {
-        if lease == Number(0) {
+    async fn ttl(&self, lease: JsonInt) -> Result<i64, RequestError> {
+        if lease == JsonInt(0) {
             return Ok(0);
         }
-        let said = self.call("lease/timetolive", &json!({ "ID": lease.0.to_string() })).await?;
-        Ok(said.ttl.0.max(0))
+        let response = self.call("lease/timetolive", &json!({ "ID": lease.0.to_string() })).await?;
+        Ok(response.ttl.0.max(0))
     }
 
-    async fn list(&self, directory: &str) -> Result<Response, Trouble> {
-        let range = Range::below(directory);
-        let said = self.call("kv/range", &range.json()).await?;
+    async fn list(&self, directory: &str) -> Result<KeysResponse, RequestError> {
+        let range = KeyRange::directory(directory);
+        let response = self.call("kv/range", &range.json()).await?;
         let mut leases = std::collections::BTreeMap::new();
         let mut nodes = Vec::new();
-        for pair in &said.kvs {
-            let mut node = pair.node();
-            if !range.has(&node.key.0) {
+        for kv in &response.kvs {
+            let mut node = kv.to_node();
+            if !range.contains(&node.key.0) {
                 continue;
             }
-            if let std::collections::btree_map::Entry::Vacant(entry) = leases.entry(pair.lease.0) {
-                entry.insert(self.ttl(pair.lease).await?);
+            if let std::collections::btree_map::Entry::Vacant(entry) = leases.entry(kv.lease.0) {
+                entry.insert(self.ttl(kv.lease).await?);
             }
-            node.ttl = leases.get(&pair.lease.0).copied().unwrap_or_default();
+            node.ttl = leases.get(&kv.lease.0).copied().unwrap_or_default();
             nodes.push(node);
         }
         let node = Node { key: directory.into(), dir: true, nodes: Some(nodes), ..Node::default() };
-        let index = said.header.revision.0.cast_unsigned();
-        Ok(Response { action: "get".into(), node, prev_node: None, index })
+        let index = response.header.revision.0.cast_unsigned();
+        Ok(KeysResponse { action: "get".into(), node, prev_node: None, index })
     }
 
     async fn set(
@@ -117,8 +117,8 @@ impl<'a, P: Platform> Keys<'a, P> {
         value: &[u8],
         ttl: u64,
         exist: Option<bool>,
-        previous: &Previous,
-    ) -> Result<Response, Trouble> {
+        previous: &Precondition,
+    ) -> Result<KeysResponse, RequestError> {
         let encoded = STANDARD.encode(key);
         let mut put = json!({ "key": encoded, "value": STANDARD.encode(value), "prev_kv": true });
         if ttl > 0 {
@@ -134,41 +134,41 @@ impl<'a, P: Platform> Keys<'a, P> {
                 json!({ "key": encoded, "target": "VERSION", "result": result, "version": "0" }),
             );
         }
-        let (previous_pair, revision) = if conditions.is_empty() {
-            let said = self.call("kv/put", &put).await?;
-            (said.prev_kv, said.header.revision)
+        let (prev_kv, revision) = if conditions.is_empty() {
+            let response = self.call("kv/put", &put).await?;
+            (response.prev_kv, response.header.revision)
         } else {
             let operation = json!({ "request_put": put });
-            let part = self.change_if(key, previous, &conditions, operation).await?;
-            (part.0.response_put.unwrap_or_default().prev_kv, part.1)
+            let op = self.change_if(key, previous, &conditions, operation).await?;
+            (op.0.response_put.unwrap_or_default().prev_kv, op.1)
         };
         let revision = revision.0.cast_unsigned();
-        let prev_node = previous_pair.map(|pair| pair.node());
+        let prev_node = prev_kv.map(|kv| kv.to_node());
         let node = Node {
             key: key.into(),
-            value: Text(value.to_vec()),
+            value: ByteString(value.to_vec()),
             created_index: prev_node.as_ref().map_or(revision, |node| node.created_index),
             modified_index: revision,
             ttl: i64::try_from(ttl).unwrap_or(i64::MAX),
             ..Node::default()
         };
-        Ok(Response { action: action.into(), node, prev_node, index: revision })
+        Ok(KeysResponse { action: action.into(), node, prev_node, index: revision })
     }
 
     async fn delete(
         &self,
         key: &str,
         recursive: bool,
-        previous: &Previous,
-    ) -> Result<Response, Trouble> {
-        let mut operations = vec![Range::one(key).json()];
+        previous: &Precondition,
+    ) -> Result<KeysResponse, RequestError> {
+        let mut operations = vec![KeyRange::single(key).json()];
         if recursive {
             let trimmed = key.trim_end_matches('/');
-            operations = match Range::below(key) {
-                Range { directory: Some(_), .. } => {
+            operations = match KeyRange::directory(key) {
+                KeyRange { directory: Some(_), .. } => {
                     vec![
-                        Range::one(trimmed).json(),
-                        Range::beginning(&format!("{trimmed}/")).json(),
+                        KeyRange::single(trimmed).json(),
+                        KeyRange::prefix(&format!("{trimmed}/")).json(),
                     ]
                 }
                 range => vec![range.json()],
@@ -181,19 +181,19 @@ impl<'a, P: Platform> Keys<'a, P> {
         let (deleted, revision) = if conditions.is_empty() {
             let success: Vec<Value> =
                 operations.iter().map(|range| json!({ "request_delete_range": range })).collect();
-            let said = self.call("kv/txn", &json!({ "success": success })).await?;
-            let parts = said.responses.into_iter().filter_map(|part| *part.response_delete_range);
-            (parts.flat_map(|part| part.prev_kvs).collect::<Vec<_>>(), said.header.revision)
+            let response = self.call("kv/txn", &json!({ "success": success })).await?;
+            let ops = response.responses.into_iter().filter_map(|op| *op.response_delete_range);
+            (ops.flat_map(|op| op.prev_kvs).collect::<Vec<_>>(), response.header.revision)
         } else {
             let operation = json!({ "request_delete_range": operations[0] });
-            let part = self.change_if(key, previous, &conditions, operation).await?;
-            (part.0.response_delete_range.unwrap_or_default().prev_kvs, part.1)
+            let op = self.change_if(key, previous, &conditions, operation).await?;
+            (op.0.response_delete_range.unwrap_or_default().prev_kvs, op.1)
         };
         let revision = revision.0.cast_unsigned();
-        let Some(pair) = deleted.first() else {
-            return Err(refused(100, "Key not found", key, revision));
+        let Some(kv) = deleted.first() else {
+            return Err(v2_error(100, "Key not found", key, revision));
         };
-        let prev_node = pair.node();
+        let prev_node = kv.to_node();
         let node = Node {
             key: key.into(),
             dir: recursive,
@@ -202,57 +202,69 @@ impl<'a, P: Platform> Keys<'a, P> {
             ..Node::default()
         };
         let action = if conditions.is_empty() { "delete" } else { "compareAndDelete" };
-        Ok(Response { action: action.into(), node, prev_node: Some(prev_node), index: revision })
+        Ok(KeysResponse {
+            action: action.into(),
+            node,
+            prev_node: Some(prev_node),
+            index: revision,
+        })
     }
 
     /// Changes a key if all conditions hold. Otherwise, the error says which one does not.
     async fn change_if(
         &self,
         key: &str,
-        previous: &Previous,
+        previous: &Precondition,
         conditions: &[Value],
         operation: Value,
-    ) -> Result<(Part, Number), Trouble> {
-        let read = json!({ "request_range": Range::one(key).json() });
+    ) -> Result<(ResponseOp, JsonInt), RequestError> {
+        let read = json!({ "request_range": KeyRange::single(key).json() });
         let txn = json!({ "compare": conditions, "success": [operation], "failure": [read] });
-        let mut said = self.call("kv/txn", &txn).await?;
-        let revision = said.header.revision;
-        let part = said.responses.pop().unwrap_or_default();
-        if said.succeeded {
-            return Ok((part, revision));
+        let mut response = self.call("kv/txn", &txn).await?;
+        let revision = response.header.revision;
+        let op = response.responses.pop().unwrap_or_default();
+        if response.succeeded {
+            return Ok((op, revision));
         }
         let number = revision.0.cast_unsigned();
-        let found = part.response_range.unwrap_or_default().kvs.first().map(Pair::node);
+        let found = op.response_range.unwrap_or_default().kvs.first().map(KeyValue::to_node);
         Err(match found {
-            None => refused(100, "Key not found", key, number),
-            Some(node) => match unequal(&node, previous) {
-                Some(cause) => refused(101, "Compare failed", &cause, number),
-                None => refused(105, "Key already exists", key, number),
+            None => v2_error(100, "Key not found", key, number),
+            Some(node) => match compare_failure(&node, previous) {
+                Some(cause) => v2_error(101, "Compare failed", &cause, number),
+                None => v2_error(105, "Key already exists", key, number),
             },
         })
     }
 
     /// Begins a watch.
-    pub(crate) async fn follow(&self, request: &Request) -> Result<Incoming, Trouble> {
-        self.cluster.follow(request).await
+    pub(crate) async fn open_stream(
+        &self,
+        request: &Request,
+    ) -> Result<PendingResponse, RequestError> {
+        self.cluster.open_stream(request).await
     }
 
     /// The request for all events from an index on.
-    pub(crate) fn wait(&self, wait: &Wait) -> (Request, Range) {
-        let range = if wait.recursive { Range::below(&wait.key) } else { Range::one(&wait.key) };
+    pub(crate) fn watch_request(&self, options: &WatchOptions) -> (Request, KeyRange) {
+        let range = if options.recursive {
+            KeyRange::directory(&options.key)
+        } else {
+            KeyRange::single(&options.key)
+        };
         let mut create = range.json();
-        create["start_revision"] = wait.since.to_string().into();
+        create["start_revision"] = options.since.to_string().into();
         create["prev_kv"] = true.into();
         let request = self.request("watch", &json!({ "create_request": create }));
-        (Request { waits: true, ..request }, range)
+        (Request { long_poll: true, ..request }, range)
     }
 }
 
-fn no_directories() -> Trouble {
-    Trouble::new("the v3 API has no directories: set the key itself, or leave out --api 3")
+fn no_directories() -> RequestError {
+    RequestError::new("the v3 API has no directories: set the key itself, or leave out --api 3")
 }
 
-fn conditions(key: &str, previous: &Previous) -> Vec<Value> {
+fn conditions(key: &str, previous: &Precondition) -> Vec<Value> {
     let mut conditions = Vec::new();
     if !previous.value.is_empty() {
         let value = STANDARD.encode(&previous.value);
@@ -269,24 +281,25 @@ fn conditions(key: &str, previous: &Previous) -> Vec<Value> {
 }
 
 /// What differs from the conditions, in the words of the v2 API.
-fn unequal(node: &Node, previous: &Previous) -> Option<String> {
+fn compare_failure(node: &Node, previous: &Precondition) -> Option<String> {
     let value = String::from_utf8_lossy(&node.value.0);
-    let (wanted, index) = (&previous.value, previous.index);
-    let values = (!wanted.is_empty() && *wanted != value).then(|| format!("[{wanted} != {value}]"));
+    let (expected, index) = (&previous.value, previous.index);
+    let values =
+        (!expected.is_empty() && *expected != value).then(|| format!("[{expected} != {value}]"));
     let modified = node.modified_index;
     let indexes = (index != 0 && index != modified).then(|| format!("[{index} != {modified}]"));
     let both: Vec<String> = values.into_iter().chain(indexes).collect();
     (!both.is_empty()).then(|| both.join(" "))
 }
 
-fn read(answer: &Answer) -> Result<Said, Trouble> {
-    if answer.status == 200 {
-        return crate::members::decode(&answer.body);
+fn parse_response(response: &CallResponse) -> Result<GatewayResponse, RequestError> {
+    if response.status == 200 {
+        return crate::members::decode(&response.body);
     }
-    let body: Value = serde_json::from_slice(&answer.body).unwrap_or_default();
-    let words = ["message", "error"].iter().find_map(|name| body[*name].as_str());
-    Err(Trouble::new(match words {
-        Some(words) => words.to_owned(),
-        None => format!("{}: the endpoint does not serve the v3 API", answer.outline()),
+    let body: Value = serde_json::from_slice(&response.body).unwrap_or_default();
+    let message = ["message", "error"].iter().find_map(|name| body[*name].as_str());
+    Err(RequestError::new(match message {
+        Some(message) => message.to_owned(),
+        None => format!("{}: the endpoint does not serve the v3 API", response.outline()),
     }))
 }

@@ -3,54 +3,54 @@
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use quorate_core::base::http::Answer;
-use quorate_core::client::{Endpoints, Failure as Lost};
+use quorate_core::base::http::CallResponse;
+use quorate_core::tools::client::{EndpointError as Lost, Endpoints};
 use quorate_shell::Platform;
 
-use super::connection::{Broken, Connections, Incoming, in_time};
+use super::connection::{ConnectionPool, PendingResponse, TransportError, with_timeout};
 use super::{Request, discovery};
-use crate::failure::{BAD_CONNECTION, Failure, SERVER_ERROR, Trouble};
+use crate::console::Console;
+use crate::failure::{BAD_CONNECTION, CliError, RequestError, SERVER_ERROR};
 use crate::members;
-use crate::screen::Screen;
 use crate::settings::Settings;
 
 /// A cluster.
-pub(crate) struct Cluster<P> {
-    connections: Connections<P>,
+pub(crate) struct ClusterClient<P> {
+    connections: ConnectionPool<P>,
     endpoints: Mutex<Endpoints>,
     credentials: Option<String>,
     timeout: Option<Duration>,
     total_timeout: Option<Duration>,
     debug: bool,
-    screen: Screen,
+    console: Console,
 }
 
-impl<P: Platform> Cluster<P> {
+impl<P: Platform> ClusterClient<P> {
     /// Finds the endpoints, and connects to none.
     pub(crate) async fn new(
         platform: P,
         settings: &Settings,
         credentials: Option<String>,
-        screen: Screen,
-    ) -> Result<Self, Failure> {
+        console: Console,
+    ) -> Result<Self, CliError> {
         let mut urls = Vec::new();
         if let Some(domain) = &settings.domain {
-            urls = discovery::endpoints(&platform, screen, (domain, settings)).await?;
+            urls = discovery::endpoints(&platform, console, (domain, settings)).await?;
         }
         if urls.is_empty() {
             urls.clone_from(&settings.endpoints);
         }
         // The certificates of a cluster that is found by its domain are for that domain.
         let name = settings.domain.clone().filter(|_| !settings.insecure_discovery);
-        let some = |time: Duration| (time > Duration::ZERO).then_some(time);
+        let nonzero = |time: Duration| (time > Duration::ZERO).then_some(time);
         Ok(Self {
-            connections: Connections::new(platform, name),
+            connections: ConnectionPool::new(platform, name),
             endpoints: Mutex::new(Endpoints::new(urls)),
             credentials,
-            timeout: some(settings.timeout),
-            total_timeout: some(settings.total_timeout),
+            timeout: nonzero(settings.timeout),
+            total_timeout: nonzero(settings.total_timeout),
             debug: settings.debug,
-            screen,
+            console,
         })
     }
 
@@ -68,37 +68,38 @@ impl<P: Platform> Cluster<P> {
     }
 
     /// Asks the members where they are, as `etcdctl` does before each command.
-    pub(crate) async fn sync(&self) -> Result<(), Failure> {
+    pub(crate) async fn sync(&self) -> Result<(), CliError> {
         let joined = || self.urls().join(",");
-        self.explain(|| format!("start to sync cluster using endpoints({})\n", joined()));
+        self.debug_print(|| format!("start to sync cluster using endpoints({})\n", joined()));
         match members::list(self).await {
             Ok(members) => {
                 let urls = members.into_iter().flat_map(|member| member.client_urls).collect();
                 if !self.endpoints().replace(urls) {
-                    self.screen.error(format!(
+                    self.console.eprint(format!(
                         "etcd cluster has no published client endpoints.\nTry '--no-sync' if you \
                          want to access non-published client endpoints({}).\n",
                         joined()
                     ));
-                    return Err(Trouble::new("client: no endpoints available").with(SERVER_ERROR));
+                    return Err(RequestError::new("client: no endpoints available")
+                        .with_status(SERVER_ERROR));
                 }
             }
-            Err(trouble) if trouble.unreachable => return Err(trouble.with(BAD_CONNECTION)),
+            Err(error) if error.unreachable => return Err(error.with_status(BAD_CONNECTION)),
             // The command itself will meet the same trouble, or none.
             Err(_) => {}
         }
-        self.explain(|| format!("got endpoints({}) after sync\n", joined()));
+        self.debug_print(|| format!("got endpoints({}) after sync\n", joined()));
         Ok(())
     }
 
     /// Says which endpoints are used, if that was asked for.
-    pub(crate) fn explain_endpoints(&self) {
-        self.explain(|| format!("Cluster-Endpoints: {}\n", self.urls().join(", ")));
+    pub(crate) fn debug_endpoints(&self) {
+        self.debug_print(|| format!("Cluster-Endpoints: {}\n", self.urls().join(", ")));
     }
 
-    fn explain(&self, text: impl FnOnce() -> String) {
+    fn debug_print(&self, text: impl FnOnce() -> String) {
         if self.debug {
-            self.screen.error(text());
+            self.console.eprint(text());
         }
     }
 
@@ -106,106 +107,120 @@ impl<P: Platform> Cluster<P> {
     ///
     /// # Errors
     /// No member has answered in time.
-    pub(crate) async fn ask(&self, request: &Request) -> Result<Answer, Trouble> {
-        self.ask_counting(request, |_| {}).await
+    pub(crate) async fn send(&self, request: &Request) -> Result<CallResponse, RequestError> {
+        self.send_with_progress(request, |_| {}).await
     }
 
-    /// The same. `each` is told of the length of each part of the answer, as it comes.
-    pub(crate) async fn ask_counting(
+    /// The same. `on_chunk` is told of the length of each part of the answer, as it comes.
+    pub(crate) async fn send_with_progress(
         &self,
         request: &Request,
-        mut each: impl FnMut(usize),
-    ) -> Result<Answer, Trouble> {
-        let asking = async {
-            let mut attempt = self.endpoints().begin(request.repeatable);
+        mut on_chunk: impl FnMut(usize),
+    ) -> Result<CallResponse, RequestError> {
+        let sending = async {
+            let mut attempt = self.endpoints().begin(request.retryable);
             let mut unreachable = true;
             loop {
                 let Some(url) = attempt.url(&self.endpoints()).map(str::to_owned) else {
-                    return Err(failed(attempt.causes(), request.repeatable, unreachable));
+                    return Err(all_failed(attempt.causes(), request.retryable, unreachable));
                 };
-                let answered = match self.begin(&url, request).await {
-                    Ok(incoming) => incoming.whole(&mut each).await,
-                    Err(broken) => Err(broken),
+                let result = match self.start_request(&url, request).await {
+                    Ok(incoming) => incoming.collect(&mut on_chunk).await,
+                    Err(error) => Err(error),
                 };
-                let lost = match answered {
-                    Ok(answer) if answer.status < 500 => {
+                let failure = match result {
+                    Ok(response) if response.status < 500 => {
                         self.endpoints().answered(&attempt);
-                        return Ok(answer);
+                        return Ok(response);
                     }
-                    Ok(answer) => {
+                    Ok(response) => {
                         unreachable = false;
-                        Lost::Status(answer.status)
+                        Lost::Status(response.status)
                     }
-                    Err(broken) => {
-                        unreachable &= broken.unreachable;
-                        if broken.unsent {
-                            Lost::Unsent(broken.cause)
+                    Err(error) => {
+                        unreachable &= error.unreachable;
+                        if error.unsent {
+                            Lost::Unsent(error.cause)
                         } else {
-                            Lost::Unanswered(broken.cause)
+                            Lost::Unanswered(error.cause)
                         }
                     }
                 };
                 let endpoints = self.endpoints().clone();
-                attempt.failed(&endpoints, &lost);
+                attempt.failed(&endpoints, &failure);
             }
         };
-        let limit = self.total_timeout.filter(|_| !request.waits);
-        in_time(limit, asking).await.unwrap_or_else(|| {
-            Err(Trouble { unreachable: true, ..Trouble::new("context deadline exceeded") })
+        let timeout = self.total_timeout.filter(|_| !request.long_poll);
+        with_timeout(timeout, sending).await.unwrap_or_else(|| {
+            Err(RequestError {
+                unreachable: true,
+                ..RequestError::new("context deadline exceeded")
+            })
         })
     }
 
     /// Begins a request that one member answers for as long as the client listens.
-    pub(crate) async fn follow(&self, request: &Request) -> Result<Incoming, Trouble> {
+    pub(crate) async fn open_stream(
+        &self,
+        request: &Request,
+    ) -> Result<PendingResponse, RequestError> {
         let mut attempt = self.endpoints().begin(true);
         loop {
             let Some(url) = attempt.url(&self.endpoints()).map(str::to_owned) else {
-                return Err(failed(attempt.causes(), true, true));
+                return Err(all_failed(attempt.causes(), true, true));
             };
-            let lost = match self.begin(&url, request).await {
+            let failure = match self.start_request(&url, request).await {
                 Ok(incoming) if incoming.head().status < 500 => {
                     self.endpoints().answered(&attempt);
                     return Ok(incoming);
                 }
                 Ok(incoming) => Lost::Status(incoming.head().status),
-                Err(broken) => Lost::Unanswered(broken.cause),
+                Err(error) => Lost::Unanswered(error.cause),
             };
             let endpoints = self.endpoints().clone();
-            attempt.failed(&endpoints, &lost);
+            attempt.failed(&endpoints, &failure);
         }
     }
 
     /// Sends a request to this URL alone.
-    pub(crate) async fn ask_at(&self, url: &str, request: &Request) -> Result<Answer, String> {
-        let asking = async { self.begin(url, request).await?.whole(|_| {}).await };
-        match in_time(self.total_timeout, asking).await {
-            Some(answered) => answered.map_err(|broken| broken.cause),
+    pub(crate) async fn send_to(
+        &self,
+        url: &str,
+        request: &Request,
+    ) -> Result<CallResponse, String> {
+        let sending = async { self.start_request(url, request).await?.collect(|_| {}).await };
+        match with_timeout(self.total_timeout, sending).await {
+            Some(result) => result.map_err(|error| error.cause),
             None => Err("context deadline exceeded".to_owned()),
         }
     }
 
-    async fn begin(&self, url: &str, request: &Request) -> Result<Incoming, Broken> {
-        self.explain(|| curl(url, request));
-        let limit = self.timeout.filter(|_| !request.waits);
+    async fn start_request(
+        &self,
+        url: &str,
+        request: &Request,
+    ) -> Result<PendingResponse, TransportError> {
+        self.debug_print(|| curl_command(url, request));
+        let timeout = self.timeout.filter(|_| !request.long_poll);
         let sending = self.connections.send(url, request, self.credentials.as_deref());
-        in_time(limit, sending).await.unwrap_or_else(|| {
+        with_timeout(timeout, sending).await.unwrap_or_else(|| {
             let cause = format!("client: endpoint {url} exceeded header timeout");
-            Err(Broken { cause, unsent: false, unreachable: false })
+            Err(TransportError { cause, unsent: false, unreachable: false })
         })
     }
 }
 
 /// A request that must not be repeated fails with the cause at the last member alone.
-fn failed(causes: &[String], repeatable: bool, unreachable: bool) -> Trouble {
+fn all_failed(causes: &[String], retryable: bool, unreachable: bool) -> RequestError {
     match causes {
-        [] => Trouble::new("client: no endpoints available"),
-        [.., last] if !repeatable => Trouble { unreachable, ..Trouble::new(last.clone()) },
-        causes => Trouble::everywhere(causes.to_vec(), unreachable),
+        [] => RequestError::new("client: no endpoints available"),
+        [.., last] if !retryable => RequestError { unreachable, ..RequestError::new(last.clone()) },
+        causes => RequestError::all_endpoints(causes.to_vec(), unreachable),
     }
 }
 
 /// The same request for curl, without the credentials.
-fn curl(url: &str, request: &Request) -> String {
+fn curl_command(url: &str, request: &Request) -> String {
     let mut line = format!("cURL Command: curl -X {} {url}{}", request.method, request.path);
     if !request.body.is_empty() {
         line.push_str(&format!(" -d {:?}", String::from_utf8_lossy(&request.body)));

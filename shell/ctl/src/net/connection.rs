@@ -9,9 +9,9 @@ use bytes::Bytes;
 use http_body_util::{BodyExt as _, Full};
 use hyper::client::conn::http1::{SendRequest, handshake};
 use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST, HeaderValue};
-use quorate_core::base::http::Answer;
-use quorate_core::base::place::Place;
-use quorate_core::base::tls::Role;
+use quorate_core::base::http::CallResponse;
+use quorate_core::base::server_url::ServerUrl;
+use quorate_core::base::tls::TlsRole;
 use quorate_core::base::url::Scheme;
 use quorate_shell::http::Io;
 use quorate_shell::{Endpoint, Platform};
@@ -20,11 +20,11 @@ use tokio::time::timeout;
 use super::Request;
 
 /// The longest time for a connection.
-const CONNECT: Duration = Duration::from_secs(30);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Why there is no answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Broken {
+pub(super) struct TransportError {
     pub(super) cause: String,
     /// Whether the server has seen nothing of the request.
     pub(super) unsent: bool,
@@ -35,35 +35,35 @@ pub(super) struct Broken {
 type Connection = SendRequest<Full<Bytes>>;
 
 /// An answer whose head has arrived.
-pub(crate) struct Incoming {
-    head: Answer,
+pub(crate) struct PendingResponse {
+    head: CallResponse,
     body: hyper::body::Incoming,
     connection: Connection,
     url: String,
-    idle: Idle,
+    idle: IdlePool,
 }
 
 /// Connections without a request, by URL.
 #[derive(Clone, Default)]
-struct Idle(Arc<Mutex<BTreeMap<String, Vec<Connection>>>>);
+struct IdlePool(Arc<Mutex<BTreeMap<String, Vec<Connection>>>>);
 
-impl Idle {
+impl IdlePool {
     fn lock(&self) -> MutexGuard<'_, BTreeMap<String, Vec<Connection>>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 /// Connections to servers. They are kept for further requests.
-pub(super) struct Connections<P> {
+pub(super) struct ConnectionPool<P> {
     platform: P,
     /// The name in the certificates, if it is not that of the host.
     server_name: Option<String>,
-    idle: Idle,
+    idle: IdlePool,
 }
 
-impl<P: Platform> Connections<P> {
+impl<P: Platform> ConnectionPool<P> {
     pub(super) fn new(platform: P, server_name: Option<String>) -> Self {
-        Self { platform, server_name, idle: Idle::default() }
+        Self { platform, server_name, idle: IdlePool::default() }
     }
 
     pub(super) const fn platform(&self) -> &P {
@@ -76,47 +76,48 @@ impl<P: Platform> Connections<P> {
         url: &str,
         request: &Request,
         credentials: Option<&str>,
-    ) -> Result<Incoming, Broken> {
-        let never = |cause: String| Broken { cause, unsent: true, unreachable: false };
-        let (place, base) = Place::parse(url).map_err(never)?;
+    ) -> Result<PendingResponse, TransportError> {
+        let invalid = |cause: String| TransportError { cause, unsent: true, unreachable: false };
+        let (address, base) = ServerUrl::parse(url).map_err(invalid)?;
         let path = format!("{}{}", base.trim_end_matches('/'), request.path);
-        let message = message(&place, &path, request, credentials).map_err(never)?;
-        let kept = self.idle.lock().get_mut(url).and_then(Vec::pop);
-        if let Some(mut kept) = kept
-            && kept.ready().await.is_ok()
+        let message = build_request(&address, &path, request, credentials).map_err(invalid)?;
+        let idle = self.idle.lock().get_mut(url).and_then(Vec::pop);
+        if let Some(mut idle) = idle
+            && idle.ready().await.is_ok()
         {
-            let sent = kept.try_send_request(message.clone()).await;
+            let sent = idle.try_send_request(message.clone()).await;
             match sent {
-                Ok(answer) => return Ok(self.incoming(url, kept, answer)),
+                Ok(response) => return Ok(self.incoming(url, idle, response)),
                 // The server has closed it meanwhile.
                 Err(error) if error.message().is_some() => {}
-                Err(error) => return Err(broken(&error.into_error())),
+                Err(error) => return Err(transport_error(&error.into_error())),
             }
         }
-        let mut connection = self.connect(&place).await?;
-        let answer = connection.send_request(message).await.map_err(|error| broken(&error))?;
-        Ok(self.incoming(url, connection, answer))
+        let mut connection = self.connect(&address).await?;
+        let response =
+            connection.send_request(message).await.map_err(|error| transport_error(&error))?;
+        Ok(self.incoming(url, connection, response))
     }
 
     fn incoming(
         &self,
         url: &str,
         connection: Connection,
-        answer: hyper::Response<hyper::body::Incoming>,
-    ) -> Incoming {
-        let (parts, body) = answer.into_parts();
+        response: hyper::Response<hyper::body::Incoming>,
+    ) -> PendingResponse {
+        let (parts, body) = response.into_parts();
         let headers = parts.headers.iter().map(|(name, value)| {
             (name.as_str().to_owned(), String::from_utf8_lossy(value.as_bytes()).into_owned())
         });
         let status = parts.status.as_u16();
-        let head = Answer { status, headers: headers.collect(), body: Bytes::new() };
-        Incoming { head, body, connection, url: url.to_owned(), idle: self.idle.clone() }
+        let head = CallResponse { status, headers: headers.collect(), body: Bytes::new() };
+        PendingResponse { head, body, connection, url: url.to_owned(), idle: self.idle.clone() }
     }
 
-    async fn connect(&self, place: &Place) -> Result<Connection, Broken> {
-        let Place { scheme, host, port, .. } = place;
+    async fn connect(&self, address: &ServerUrl) -> Result<Connection, TransportError> {
+        let ServerUrl { scheme, host, port, .. } = address;
         let endpoint = |scheme, host: &String| Endpoint {
-            role: Role::Client,
+            role: TlsRole::Client,
             scheme,
             host: host.clone(),
             port: *port,
@@ -134,22 +135,25 @@ impl<P: Platform> Connections<P> {
                 ErrorKind::TimedOut => format!("dial tcp {at}: i/o timeout"),
                 _ => format!("{at}: {error}"),
             };
-            Broken { cause, unsent: true, unreachable: true }
+            TransportError { cause, unsent: true, unreachable: true }
         };
-        let named = self.server_name.as_ref().filter(|_| *scheme == Scheme::Https);
-        let stream = match named {
-            None => self.platform.connect(&endpoint(*scheme, host), CONNECT).await,
-            Some(name) => match self.platform.connect(&endpoint(Scheme::Http, host), CONNECT).await
-            {
-                Ok(stream) => {
-                    self.platform.secure(stream, &endpoint(Scheme::Https, name), CONNECT).await
+        let server_name = self.server_name.as_ref().filter(|_| *scheme == Scheme::Https);
+        let stream = match server_name {
+            None => self.platform.connect(&endpoint(*scheme, host), CONNECT_TIMEOUT).await,
+            Some(name) => {
+                match self.platform.connect(&endpoint(Scheme::Http, host), CONNECT_TIMEOUT).await {
+                    Ok(stream) => {
+                        self.platform
+                            .secure(stream, &endpoint(Scheme::Https, name), CONNECT_TIMEOUT)
+                            .await
+                    }
+                    refused => refused,
                 }
-                refused => refused,
-            },
+            }
         };
         let stream = stream.map_err(failed)?;
         let (sender, connection) =
-            handshake(Io::new(stream)).await.map_err(|error| broken(&error))?;
+            handshake(Io::new(stream)).await.map_err(|error| transport_error(&error))?;
         self.platform.spawn(async move {
             // The request that was under way reports the failure.
             let _ = connection.await;
@@ -158,8 +162,8 @@ impl<P: Platform> Connections<P> {
     }
 }
 
-fn message(
-    place: &Place,
+fn build_request(
+    address: &ServerUrl,
     path: &str,
     request: &Request,
     credentials: Option<&str>,
@@ -170,21 +174,21 @@ fn message(
     let mut message = hyper::Request::new(Full::new(request.body.clone()));
     *message.method_mut() = request.method.parse().map_err(|_| "unknown method".to_owned())?;
     *message.uri_mut() = path.parse().map_err(|error| format!("{path}: {error}"))?;
-    let authority = place.to_string();
+    let authority = address.to_string();
     let authority = authority.split_once("://").map_or("", |(_, authority)| authority);
     let headers = message.headers_mut();
     headers.insert(HOST, value(authority)?);
-    if let Some(kind) = request.kind {
-        headers.insert(CONTENT_TYPE, HeaderValue::from_static(kind));
+    if let Some(content_type) = request.content_type {
+        headers.insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
     }
-    let credentials = request.token.as_deref().or(credentials).or(place.credentials.as_deref());
+    let credentials = request.token.as_deref().or(credentials).or(address.credentials.as_deref());
     if let Some(credentials) = credentials {
         headers.insert(AUTHORIZATION, value(credentials)?);
     }
     Ok(message)
 }
 
-fn broken(error: &hyper::Error) -> Broken {
+fn transport_error(error: &hyper::Error) -> TransportError {
     let source = std::error::Error::source(error);
     let cause = match source {
         Some(source) => format!("{error}: {source}"),
@@ -192,17 +196,17 @@ fn broken(error: &hyper::Error) -> Broken {
         None if error.is_incomplete_message() => "EOF".to_owned(),
         None => error.to_string(),
     };
-    Broken { cause, unsent: false, unreachable: source.is_some() }
+    TransportError { cause, unsent: false, unreachable: source.is_some() }
 }
 
-impl Incoming {
+impl PendingResponse {
     /// The status and the headers.
-    pub(crate) const fn head(&self) -> &Answer {
+    pub(crate) const fn head(&self) -> &CallResponse {
         &self.head
     }
 
     /// The next part of the body; `None` at its end.
-    pub(crate) async fn next(&mut self) -> Option<Result<Bytes, String>> {
+    pub(crate) async fn next_chunk(&mut self) -> Option<Result<Bytes, String>> {
         loop {
             match self.body.frame().await? {
                 Ok(frame) => match frame.into_data() {
@@ -215,26 +219,33 @@ impl Incoming {
         }
     }
 
-    /// The whole answer. `each` is told of the length of each part.
-    pub(super) async fn whole(mut self, mut each: impl FnMut(usize)) -> Result<Answer, Broken> {
+    /// The whole answer. `on_chunk` is told of the length of each part.
+    pub(super) async fn collect(
+        mut self,
+        mut on_chunk: impl FnMut(usize),
+    ) -> Result<CallResponse, TransportError> {
         let mut body = Vec::new();
-        while let Some(part) = self.next().await {
-            let part = part.map_err(|cause| Broken { cause, unsent: false, unreachable: true })?;
-            each(part.len());
-            body.extend_from_slice(&part);
+        while let Some(chunk) = self.next_chunk().await {
+            let chunk = chunk.map_err(|cause| TransportError {
+                cause,
+                unsent: false,
+                unreachable: true,
+            })?;
+            on_chunk(chunk.len());
+            body.extend_from_slice(&chunk);
         }
         self.idle.lock().entry(self.url).or_default().push(self.connection);
-        Ok(Answer { body: body.into(), ..self.head })
+        Ok(CallResponse { body: body.into(), ..self.head })
     }
 }
 
 /// Limits how long something may take.
-pub(super) async fn in_time<T>(
+pub(super) async fn with_timeout<T>(
     limit: Option<Duration>,
-    what: impl Future<Output = T>,
+    future: impl Future<Output = T>,
 ) -> Option<T> {
     match limit {
-        Some(limit) => timeout(limit, what).await.ok(),
-        None => Some(what.await),
+        Some(limit) => timeout(limit, future).await.ok(),
+        None => Some(future.await),
     }
 }

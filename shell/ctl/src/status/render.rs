@@ -2,35 +2,35 @@
 
 use std::fmt::Write as _;
 
-use quorate_core::base::time::Wall;
+use quorate_core::api::diagnosis::{ClusterReport, MemberReport, MemberRole, Severity};
+use quorate_core::base::time::WallTime;
 use quorate_core::base::time::rfc3339;
-use quorate_core::diagnosis::{MemberReport, Report, Role, Severity};
 
 /// The columns of the members.
-const HEAD: [&str; 8] =
+const COLUMNS: [&str; 8] =
     ["MEMBER", "ROLE", "RELEASE", "BEHIND", "DISK", "NETWORK", "FREE SPACE", "CERTIFICATE"];
 
-pub(super) fn report(report: &Report, now: Wall) -> String {
+pub(super) fn report(report: &ClusterReport, now: WallTime) -> String {
     let mut text = String::new();
-    let there = report.members.iter().filter(|member| member.answers()).count();
+    let responding = report.members.iter().filter(|member| member.answers()).count();
     let count = report.members.len();
     let state = match report.findings.first().map(|finding| finding.severity) {
         None | Some(Severity::Advice) => "The cluster is well",
         Some(Severity::Warning) => "The cluster works, but needs attention",
         Some(Severity::Error) => "The cluster does not work",
     };
-    let _ = writeln!(text, "{state}: {there} of {count} members answer.");
+    let _ = writeln!(text, "{state}: {responding} of {count} members answer.");
     if let Some(election) = &report.election {
         let leader = report.members.iter().find(|member| member.id == election.leader);
         let leader = leader.map_or(election.leader.as_str(), MemberReport::label);
-        let since = since(&election.at, now);
+        let since = format_age(&election.at, now);
         let _ = write!(text, "{leader} was elected {since} ago, in term {}", election.term);
         let reason = &election.reason;
         let _ = if reason.is_empty() { writeln!(text, ".") } else { writeln!(text, ": {reason}.") };
     }
     if !report.members.is_empty() {
         text.push('\n');
-        members(&mut text, report, now);
+        push_members(&mut text, report, now);
     }
     for finding in &report.findings {
         let what = one_line(&finding.what);
@@ -44,11 +44,11 @@ fn one_line(text: &str) -> String {
     text.replace(['\n', '\t'], " ")
 }
 
-fn members(text: &mut String, report: &Report, now: Wall) {
-    let mut rows = vec![HEAD.map(str::to_owned)];
+fn push_members(text: &mut String, report: &ClusterReport, now: WallTime) {
+    let mut rows = vec![COLUMNS.map(str::to_owned)];
     rows.extend(report.members.iter().map(|member| row(member, now)));
     let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max();
-    let widths: Vec<usize> = (0..HEAD.len()).map(|column| width(column).unwrap_or(0)).collect();
+    let widths: Vec<usize> = (0..COLUMNS.len()).map(|column| width(column).unwrap_or(0)).collect();
     for row in &rows {
         let cells = row.iter().zip(&widths).map(|(cell, width)| format!("{cell:width$}"));
         let line = cells.collect::<Vec<_>>().join("  ");
@@ -56,38 +56,39 @@ fn members(text: &mut String, report: &Report, now: Wall) {
     }
 }
 
-fn row(member: &MemberReport, now: Wall) -> [String; 8] {
-    let ms = |time: Option<f64>| time.map_or_else(none, |ms| format!("{ms:.1} ms"));
+fn row(member: &MemberReport, now: WallTime) -> [String; 8] {
+    let ms = |time: Option<f64>| time.map_or_else(placeholder, |ms| format!("{ms:.1} ms"));
     let condition = member.condition.as_ref();
     let disks = condition.iter().flat_map(|condition| &condition.disks);
-    let least = disks.min_by_key(|disk| disk.free);
-    let space =
-        least.map_or_else(none, |disk| format!("{:.1} GiB", disk.free as f64 / f64::from(1 << 30)));
+    let fullest = disks.min_by_key(|disk| disk.free);
+    let space = fullest.map_or_else(placeholder, |disk| {
+        format!("{:.1} GiB", disk.free as f64 / f64::from(1 << 30))
+    });
     let certificates = condition.iter().flat_map(|condition| &condition.certificates);
-    let ends = certificates.filter_map(|certificate| rfc3339::parse(&certificate.ends)).min();
-    let days = ends.map(|ends| (ends - now.unix_nanos()).div_euclid(86_400_000_000_000));
+    let expires = certificates.filter_map(|certificate| rfc3339::parse(&certificate.ends)).min();
+    let days = expires.map(|expires| (expires - now.unix_nanos()).div_euclid(86_400_000_000_000));
     let network = match member.role {
-        Role::Leader => none(),
+        MemberRole::Leader => placeholder(),
         _ => ms(member.network_ms),
     };
     [
         one_line(member.label()),
         member.role.as_str().to_owned(),
-        if member.release.is_empty() { none() } else { one_line(&member.release) },
-        member.behind.map_or_else(none, |behind| behind.to_string()),
+        if member.release.is_empty() { placeholder() } else { one_line(&member.release) },
+        member.behind.map_or_else(placeholder, |after| after.to_string()),
         ms(member.disk_ms),
         network,
         space,
-        days.map_or_else(none, |days| format!("{days} days")),
+        days.map_or_else(placeholder, |days| format!("{days} days")),
     ]
 }
 
-fn none() -> String {
+fn placeholder() -> String {
     "-".to_owned()
 }
 
 /// The time since a moment, in its largest unit.
-fn since(at: &str, now: Wall) -> String {
+fn format_age(at: &str, now: WallTime) -> String {
     let at = rfc3339::parse(at).unwrap_or_default();
     let seconds = ((now.unix_nanos() - at) / 1_000_000_000).max(0);
     let (count, unit) = match seconds {
@@ -106,8 +107,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_screen_tells_who_is_there_and_who_leads() {
-        let at = |text: &str| Wall::from_unix_nanos(rfc3339::parse(text).unwrap());
+    fn report_shows_members_and_the_leader() {
+        let at = |text: &str| WallTime::from_unix_nanos(rfc3339::parse(text).unwrap());
         let member = |name: &str, role| MemberReport {
             id: name.to_uppercase(),
             name: name.to_owned(),
@@ -124,17 +125,20 @@ mod tests {
             leader: "B".into(),
             reason: "the leader did not answer".into(),
         };
-        let shown = report(
-            &Report {
+        let rendered = report(
+            &ClusterReport {
                 well: true,
                 leader: "B".into(),
                 election: Some(election),
-                members: vec![member("a\nx", Role::Follower), member("b", Role::Leader)],
-                ..Report::default()
+                members: vec![
+                    member("a\nx", MemberRole::Follower),
+                    member("b", MemberRole::Leader),
+                ],
+                ..ClusterReport::default()
             },
             at("2026-01-01T01:30:00Z"),
         );
-        let wanted = "\
+        let expected = "\
 The cluster is well: 2 of 2 members answer.
 b was elected 90 minutes ago, in term 3: the leader did not answer.
 
@@ -142,6 +146,6 @@ MEMBER  ROLE      RELEASE  BEHIND  DISK    NETWORK  FREE SPACE  CERTIFICATE
 a x     follower  0.1.0    0       1.2 ms  0.5 ms   -           -
 b       leader    0.1.0    0       1.2 ms  -        -           -
 ";
-        assert_eq!(shown, wanted);
+        assert_eq!(rendered, expected);
     }
 }

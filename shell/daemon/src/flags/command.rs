@@ -8,15 +8,15 @@ use quorate_core::config::grammar::Grammar;
 use quorate_core::config::{Flag, Scope};
 
 /// The flags of a member that `quorate dev` takes too.
-pub(super) const DEV: [&str; 7] =
+pub(super) const DEV_MEMBER_FLAGS: [&str; 7] =
     ["log-level", "debug", "log-outputs", "log-output", "log-format", "logger", "help"];
 
 /// The flag that only `quorate dev` has.
-const DIR: Flag =
+const DIR_FLAG: Flag =
     Flag::new("dir", "DIR", Grammar::Text, "quorate-dev", "Directory for the members' data.");
 
 /// The flags of `quorate import`.
-pub(super) const IMPORT: [Flag; 5] = [
+pub(super) const IMPORT_FLAGS: [Flag; 5] = [
     Flag::new(
         "from",
         "DIR",
@@ -55,10 +55,11 @@ pub(super) const IMPORT: [Flag; 5] = [
 ];
 
 /// The flags of a member that `quorate backup` takes too.
-pub(super) const BACKUP: [&str; 4] = ["cert-file", "key-file", "trusted-ca-file", "help"];
+pub(super) const BACKUP_MEMBER_FLAGS: [&str; 4] =
+    ["cert-file", "key-file", "trusted-ca-file", "help"];
 
 /// The flags that only `quorate backup` has.
-static OF_BACKUP: [Flag; 3] = [
+static BACKUP_FLAGS: [Flag; 3] = [
     Flag::new(
         "endpoints",
         "URLS",
@@ -85,7 +86,7 @@ static OF_BACKUP: [Flag; 3] = [
 ];
 
 /// The flags of a member that `quorate restore` takes too.
-pub(super) const RESTORE: [&str; 7] = [
+pub(super) const RESTORE_MEMBER_FLAGS: [&str; 7] = [
     "name",
     "data-dir",
     "wal-dir",
@@ -96,7 +97,7 @@ pub(super) const RESTORE: [&str; 7] = [
 ];
 
 /// The flags that only `quorate restore` has.
-static OF_RESTORE: [Flag; 4] = [
+static RESTORE_FLAGS: [Flag; 4] = [
     Flag::new("from", "FILE", Grammar::Text, "", "Backup file, written by 'quorate backup'."),
     Flag::new(
         "bump-revision",
@@ -123,10 +124,10 @@ static OF_RESTORE: [Flag; 4] = [
 ];
 
 /// The flags of a member that `quorate reset-root` takes too.
-pub(super) const RESET_ROOT: [&str; 3] = ["name", "data-dir", "help"];
+pub(super) const RESET_ROOT_FLAGS: [&str; 3] = ["name", "data-dir", "help"];
 
 /// The flags of a member that `quorate discovery` takes too.
-pub(super) const DISCOVERY: [&str; 21] = [
+pub(super) const DISCOVERY_MEMBER_FLAGS: [&str; 21] = [
     "data-dir",
     "cert-file",
     "key-file",
@@ -151,7 +152,7 @@ pub(super) const DISCOVERY: [&str; 21] = [
 ];
 
 /// The flags that only `quorate discovery` has.
-static OF_DISCOVERY: [Flag; 5] = [
+static DISCOVERY_FLAGS: [Flag; 5] = [
     Flag::new(
         "listen",
         "URLS",
@@ -194,7 +195,7 @@ static OF_DISCOVERY: [Flag; 5] = [
 
 /// The flags of a member that `quorate join` does not take, mostly because it finds out by itself
 /// how to enter the cluster.
-pub(super) const NOT_OF_JOIN: [&str; 15] = [
+pub(super) const JOIN_EXCLUDED_FLAGS: [&str; 15] = [
     "initial-cluster",
     "initial-cluster-state",
     "initial-cluster-token",
@@ -213,7 +214,7 @@ pub(super) const NOT_OF_JOIN: [&str; 15] = [
 ];
 
 /// The flags that only `quorate join` has.
-static OF_JOIN: [Flag; 2] = [
+static JOIN_FLAGS: [Flag; 2] = [
     Flag::new(
         "endpoints",
         "URLS",
@@ -233,13 +234,13 @@ static OF_JOIN: [Flag; 2] = [
 ];
 
 /// The flags of a member that `quorate explain` does not take: they start nothing.
-const NOT_OF_EXPLAIN: [&str; 2] = ["print-config", "version"];
+const EXPLAIN_EXCLUDED_FLAGS: [&str; 2] = ["print-config", "version"];
 
 /// The flag that only `quorate explain` has.
-const JSON: Flag = Flag::new("json", "", Grammar::Bool, "false", "Print one JSON object.");
+const JSON_FLAG: Flag = Flag::new("json", "", Grammar::Bool, "false", "Print one JSON object.");
 
 /// The flags of `quorate replay`.
-pub(super) static REPLAY: [Flag; 3] = [
+pub(super) static REPLAY_FLAGS: [Flag; 3] = [
     Flag::new(
         "until",
         "WHERE",
@@ -262,64 +263,68 @@ pub(super) static REPLAY: [Flag; 3] = [
 pub(super) const SHELLS: [Shell; 5] =
     [Shell::Bash, Shell::Elvish, Shell::Fish, Shell::PowerShell, Shell::Zsh];
 
-const FOOTER: &str = "Without a command, quorate runs a member. Flags take one or two dashes. Each \
+const HELP_FOOTER: &str = "Without a command, quorate runs a member. Flags take one or two dashes. Each \
                       flag is also an environment variable, such as ETCD_INITIAL_CLUSTER for \
                       -initial-cluster. A flag overrides its variable. If a flag is repeated, the \
                       last one wins.";
 
 /// The flags of `quorate dev`.
-pub(super) fn of_dev() -> impl Iterator<Item = &'static Flag> {
-    [&DIR].into_iter().chain(flags::all().filter(|flag| DEV.contains(&flag.name)))
+pub(super) fn dev_flags() -> impl Iterator<Item = &'static Flag> {
+    [&DIR_FLAG].into_iter().chain(flags::all().filter(|flag| DEV_MEMBER_FLAGS.contains(&flag.name)))
 }
 
 /// The flags of `quorate backup`.
-pub(super) fn of_backup() -> impl Iterator<Item = &'static Flag> {
-    OF_BACKUP.iter().chain(flags::all().filter(|flag| BACKUP.contains(&flag.name)))
+pub(super) fn backup_flags() -> impl Iterator<Item = &'static Flag> {
+    BACKUP_FLAGS.iter().chain(flags::all().filter(|flag| BACKUP_MEMBER_FLAGS.contains(&flag.name)))
 }
 
 /// The flags of `quorate restore`.
-pub(super) fn of_restore() -> impl Iterator<Item = &'static Flag> {
-    OF_RESTORE.iter().chain(flags::all().filter(|flag| RESTORE.contains(&flag.name)))
+pub(super) fn restore_flags() -> impl Iterator<Item = &'static Flag> {
+    RESTORE_FLAGS
+        .iter()
+        .chain(flags::all().filter(|flag| RESTORE_MEMBER_FLAGS.contains(&flag.name)))
 }
 
 /// The flags of `quorate reset-root`.
-pub(super) fn of_reset_root() -> impl Iterator<Item = &'static Flag> {
-    flags::all().filter(|flag| RESET_ROOT.contains(&flag.name))
+pub(super) fn reset_root_flags() -> impl Iterator<Item = &'static Flag> {
+    flags::all().filter(|flag| RESET_ROOT_FLAGS.contains(&flag.name))
 }
 
 /// The flags of `quorate discovery`.
-pub(super) fn of_discovery() -> impl Iterator<Item = &'static Flag> {
-    OF_DISCOVERY.iter().chain(flags::all().filter(|flag| DISCOVERY.contains(&flag.name)))
+pub(super) fn discovery_flags() -> impl Iterator<Item = &'static Flag> {
+    DISCOVERY_FLAGS
+        .iter()
+        .chain(flags::all().filter(|flag| DISCOVERY_MEMBER_FLAGS.contains(&flag.name)))
 }
 
 /// The flags of `quorate join`.
-pub(super) fn of_join() -> impl Iterator<Item = &'static Flag> {
-    let taken = flags::all().filter(|flag| !NOT_OF_JOIN.contains(&flag.name));
-    OF_JOIN.iter().chain(taken)
+pub(super) fn join_flags() -> impl Iterator<Item = &'static Flag> {
+    let shared = flags::all().filter(|flag| !JOIN_EXCLUDED_FLAGS.contains(&flag.name));
+    JOIN_FLAGS.iter().chain(shared)
 }
 
 /// The flags of `quorate explain`.
-pub(super) fn of_explain() -> impl Iterator<Item = &'static Flag> {
-    let taken = flags::all().filter(|flag| !NOT_OF_EXPLAIN.contains(&flag.name));
-    [&JSON].into_iter().chain(taken)
+pub(super) fn explain_flags() -> impl Iterator<Item = &'static Flag> {
+    let shared = flags::all().filter(|flag| !EXPLAIN_EXCLUDED_FLAGS.contains(&flag.name));
+    [&JSON_FLAG].into_iter().chain(shared)
 }
 
 /// The whole program: the flags of a member, and the subcommands.
 pub(super) fn serve() -> Command {
-    program(|_| true)
+    root_command(|_| true)
 }
 
 /// The whole program, with these flags of a member, and of the commands that take all of them.
-fn program(taken: impl Fn(&Flag) -> bool) -> Command {
+fn root_command(accepts: impl Fn(&Flag) -> bool) -> Command {
     let mut command = base("quorate")
         .about(
             "A clustered key-value store that serves etcd's v2 API, and bootstraps as etcd's \
              Clustering Guide describes.",
         )
-        .after_help(FOOTER);
+        .after_help(HELP_FOOTER);
     for (group, flags) in FLAGS {
         let heading = group.heading();
-        let flags = flags.iter().filter(|flag| taken(flag));
+        let flags = flags.iter().filter(|flag| accepts(flag));
         command = command.args(flags.map(|flag| arg(flag).help_heading(heading)));
     }
     let shells = EnumValueParser::<Shell>::new();
@@ -332,9 +337,9 @@ fn program(taken: impl Fn(&Flag) -> bool) -> Command {
         .subcommand(restore())
         .subcommand(reset_root())
         .subcommand(discovery())
-        .subcommand(explain_with(&taken))
+        .subcommand(explain_with(&accepts))
         .subcommand(replay())
-        .subcommand(join_with(&taken))
+        .subcommand(join_with(&accepts))
         .subcommand(base("completions").about("Print the completions for a shell.").arg(shell))
         .subcommand(base("man").about("Print the manual page."))
         .subcommand(base("version").about("Print the version, like -version, or -v alone."))
@@ -374,7 +379,7 @@ pub(super) fn help(name: &str) -> Option<String> {
 pub(super) fn dev() -> Command {
     base("dev")
         .about("Run a cluster of three members on this machine, to try Quorate.")
-        .args(of_dev().map(arg))
+        .args(dev_flags().map(arg))
 }
 
 /// `quorate import`
@@ -383,12 +388,14 @@ pub(super) fn import() -> Command {
         .about(
             "Create a data directory from that of an etcd member, with the same IDs and indexes.",
         )
-        .args(IMPORT.iter().map(arg))
+        .args(IMPORT_FLAGS.iter().map(arg))
 }
 
 /// `quorate backup`
 pub(super) fn backup() -> Command {
-    base("backup").about("Save a backup of a running cluster to a file.").args(of_backup().map(arg))
+    base("backup")
+        .about("Save a backup of a running cluster to a file.")
+        .args(backup_flags().map(arg))
 }
 
 /// `quorate restore`
@@ -398,7 +405,7 @@ pub(super) fn restore() -> Command {
             "Create a member's data directory from a backup, for a new cluster. Restore each of \
              its members from the same file.",
         )
-        .args(of_restore().map(arg))
+        .args(restore_flags().map(arg))
 }
 
 /// `quorate reset-root`
@@ -408,14 +415,14 @@ pub(super) fn reset_root() -> Command {
             "Replace a lost root password, in the data directory of a member. The new one takes \
              effect in the whole cluster once that member is restarted.",
         )
-        .args(of_reset_root().map(arg))
+        .args(reset_root_flags().map(arg))
 }
 
 /// `quorate discovery`
 pub(super) fn discovery() -> Command {
     base("discovery")
         .about("Run a public discovery service, which creates tokens for new clusters.")
-        .args(of_discovery().map(arg))
+        .args(discovery_flags().map(arg))
 }
 
 /// `quorate explain`
@@ -424,14 +431,14 @@ pub(super) fn explain() -> Command {
 }
 
 /// `quorate explain`, with these of its flags.
-fn explain_with(taken: impl Fn(&Flag) -> bool) -> Command {
+fn explain_with(accepts: impl Fn(&Flag) -> bool) -> Command {
     base("explain")
         .about(
             "Say what a member with these flags would do if it was started now, and why. Takes the \
              flags and variables of a member. Opens no port, writes no file, and registers nothing. \
              The exit status is 0 if the member would start, and 1 if it would refuse.",
         )
-        .args(of_explain().filter(|flag| taken(flag)).map(arg))
+        .args(explain_flags().filter(|flag| accepts(flag)).map(arg))
 }
 
 /// `quorate replay`
@@ -443,7 +450,7 @@ pub(super) fn replay() -> Command {
              timeline. The exit status is 0 if the replay did the same as the member.",
         )
         .override_usage("quorate replay DIR... [OPTIONS]")
-        .args(REPLAY.iter().map(arg))
+        .args(REPLAY_FLAGS.iter().map(arg))
 }
 
 /// `quorate join`
@@ -452,21 +459,21 @@ pub(super) fn join() -> Command {
 }
 
 /// `quorate join`, with these of its flags.
-fn join_with(taken: impl Fn(&Flag) -> bool) -> Command {
+fn join_with(accepts: impl Fn(&Flag) -> bool) -> Command {
     base("join")
         .about(
             "Add this member to a running cluster, and start it. If it already has data, only \
              start it.",
         )
-        .args(of_join().filter(|flag| taken(flag)).map(arg))
+        .args(join_flags().filter(|flag| accepts(flag)).map(arg))
 }
 
 /// The completion script for a shell.
 pub(super) fn completions(shell: Shell) -> String {
     let mut text = Vec::new();
     // fish accepts no flag with a dot, and would then complete nothing.
-    let mut program = program(|flag| shell != Shell::Fish || !flag.name.contains('.'));
-    clap_complete::generate(shell, &mut program, "quorate", &mut text);
+    let mut root = root_command(|flag| shell != Shell::Fish || !flag.name.contains('.'));
+    clap_complete::generate(shell, &mut root, "quorate", &mut text);
     String::from_utf8_lossy(&text).into_owned() + quorate_ctl::script(&shell.to_string())
 }
 

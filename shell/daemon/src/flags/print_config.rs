@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use quorate_core::base::secret::REDACTED;
 use quorate_core::config::flags::{FLAGS, find};
-use quorate_core::config::{Flag, Group, Origin, Settings, Source, variable};
+use quorate_core::config::{Flag, FlagGroup, Origin, Settings, ValueSource, variable_name};
 use serde_json::{Map, Value, json};
 
 /// Returns each effective value with its origin, as text or as a JSON object. Passwords in URLs are
@@ -15,27 +15,27 @@ pub(crate) fn print_config(settings: &Settings, json: bool) -> String {
 
 /// The flags that were given on the command line, without secrets.
 pub(crate) fn command_line(settings: &Settings) -> Vec<String> {
-    let flags = settings.iter().filter(|(_, given)| given.source == Source::Flag);
-    let shown = flags.filter_map(|(name, _)| {
+    let flags = settings.iter().filter(|(_, given)| given.source == ValueSource::Flag);
+    let args = flags.filter_map(|(name, _)| {
         let (value, _) = effective(settings, find(name)?);
         Some(format!("-{name}={value}"))
     });
-    std::iter::once("quorate".to_owned()).chain(shown).collect()
+    std::iter::once("quorate".to_owned()).chain(args).collect()
 }
 
 fn as_text(settings: &Settings) -> String {
     let mut text = String::new();
     for (group, flags) in FLAGS {
-        let shown: Vec<&Flag> = shown(settings, group, flags).collect();
-        if shown.is_empty() {
+        let visible: Vec<&Flag> = visible_flags(settings, group, flags).collect();
+        if visible.is_empty() {
             continue;
         }
         let _ = writeln!(text, "{}:", group.heading());
-        for flag in shown {
+        for flag in visible {
             let (value, origin) = effective(settings, flag);
             let origin = match origin {
                 Origin::Flag => "flag".to_owned(),
-                Origin::Environment => variable(flag.name),
+                Origin::Environment => variable_name(flag.name),
                 Origin::File { line } => format!("line {line} of the configuration file"),
                 Origin::Default => "default".to_owned(),
                 Origin::Derived(from) => format!("derived from -{from}"),
@@ -48,12 +48,12 @@ fn as_text(settings: &Settings) -> String {
 
 fn as_json(settings: &Settings) -> String {
     let mut object = Map::new();
-    for flag in FLAGS.into_iter().flat_map(|(group, flags)| shown(settings, group, flags)) {
+    for flag in FLAGS.into_iter().flat_map(|(group, flags)| visible_flags(settings, group, flags)) {
         let (value, origin) = effective(settings, flag);
         let entry = match origin {
             Origin::Flag => json!({ "value": value, "origin": "flag" }),
             Origin::Environment => json!({
-                "value": value, "origin": "environment", "variable": variable(flag.name)
+                "value": value, "origin": "environment", "variable": variable_name(flag.name)
             }),
             Origin::File { line } => json!({ "value": value, "origin": "file", "line": line }),
             Origin::Default => json!({ "value": value, "origin": "default" }),
@@ -65,14 +65,14 @@ fn as_json(settings: &Settings) -> String {
 }
 
 /// Leaves out flags of etcd 0.4 unless they were given, so that nobody starts to use them.
-fn shown(
+fn visible_flags(
     settings: &Settings,
-    group: Group,
+    group: FlagGroup,
     flags: &'static [Flag],
 ) -> impl Iterator<Item = &'static Flag> {
     flags.iter().filter(move |flag| match group {
-        Group::Program => false,
-        Group::Deprecated => settings.given(flag.name).is_some(),
+        FlagGroup::Program => false,
+        FlagGroup::Deprecated => settings.given(flag.name).is_some(),
         _ => true,
     })
 }
@@ -80,17 +80,17 @@ fn shown(
 fn effective(settings: &Settings, flag: &Flag) -> (String, Origin) {
     let (value, origin) = settings.effective(flag.name);
     match flag.name {
-        "discovery" => (hide_token(&value), origin),
+        "discovery" => (redact_token(&value), origin),
         _ => (value, origin),
     }
 }
 
 /// Hides all but the beginning of the token, which is enough to tell two tokens apart.
-fn hide_token(url: &str) -> String {
+fn redact_token(url: &str) -> String {
     let Some((scheme, rest)) = url.split_once("://") else { return url.to_owned() };
     let Some((before, token)) = rest.trim_end_matches('/').rsplit_once('/') else {
         return url.to_owned();
     };
-    let shown: String = token.chars().take(4).collect();
-    format!("{scheme}://{before}/{shown}{REDACTED}")
+    let prefix: String = token.chars().take(4).collect();
+    format!("{scheme}://{before}/{prefix}{REDACTED}")
 }

@@ -5,14 +5,14 @@ use std::path::{Path, PathBuf};
 
 use quorate_core::base::disk::DirEntry;
 use quorate_core::base::error::Refusal;
-use quorate_core::import::{Folder, Imported, LAYOUTS, Source};
-use quorate_core::storage::dump::Dump;
-use quorate_shell::Files as _;
+use quorate_core::storage::dump::StateSnapshot;
+use quorate_core::tools::import::{EtcdDirReader, EtcdSubdir, ImportedMember, LAYOUTS};
+use quorate_shell::FileOps as _;
 use rustix::fs::{FlockOperation, fcntl_lock, flock};
 use rustix::io::Errno;
 
-use crate::mapping::map;
-use crate::new_dir::bar;
+use crate::mmap::map;
+use crate::new_dir::progress_bar;
 use crate::platform::DataDir;
 
 /// The data directory of a member of etcd, and its log.
@@ -37,30 +37,30 @@ impl EtcdDir {
         }
         let mut layout = LAYOUTS[0];
         for other in LAYOUTS.into_iter().rev() {
-            let marked_by = if wal_dir.is_some() { other.snap } else { other.wal };
-            if !list(&path.join(marked_by))?.is_empty() {
+            let marker = if wal_dir.is_some() { other.snap } else { other.wal };
+            if !list(&path.join(marker))?.is_empty() {
                 layout = other;
             }
         }
         let wal = wal_dir.map_or_else(|| path.join(layout.wal), PathBuf::from);
         let etcd = Self { dir: dir.into(), wal, snap: path.join(layout.snap) };
-        etcd.refuse_running()?;
+        etcd.ensure_stopped()?;
         Ok(etcd)
     }
 
     /// The member, and its state if it has v3 data. The files are mapped, so they may be of any size.
-    pub(super) fn read(&self) -> Result<(Imported, Option<Dump>), Refusal> {
-        let mut source = Source::new(&list(&self.wal)?, &list(&self.snap)?)?;
-        let bar = bar("reading", source.len());
+    pub(super) fn read(&self) -> Result<(ImportedMember, Option<StateSnapshot>), Refusal> {
+        let mut source = EtcdDirReader::new(&list(&self.wal)?, &list(&self.snap)?)?;
+        let bar = progress_bar("reading", source.len());
         while let Some(file) = source.next_file() {
             let folder = match file.folder {
-                Folder::Wal => &self.wal,
-                Folder::Snap => &self.snap,
+                EtcdSubdir::Wal => &self.wal,
+                EtcdSubdir::Snap => &self.snap,
             };
             let path = folder.join(&file.name);
             let bytes = File::open(&path).and_then(|file| map(&file));
             let bytes =
-                bytes.map_err(|error| unreadable(&format!("{}: {error}", path.display())))?;
+                bytes.map_err(|error| read_error(&format!("{}: {error}", path.display())))?;
             source.feed(&bytes)?;
             bar.inc(bytes.len() as u64);
         }
@@ -75,15 +75,15 @@ impl EtcdDir {
 
     /// etcd locks each segment that it may write to: with `flock` in 2.x, with an open file
     /// description lock since 3.0.
-    fn refuse_running(&self) -> Result<(), Refusal> {
+    fn ensure_stopped(&self) -> Result<(), Refusal> {
         for entry in list(&self.wal)? {
             let path = self.wal.join(&entry.name);
             let Ok(file) = File::open(&path) else { continue };
             let shared = FlockOperation::NonBlockingLockShared;
-            let held = [flock(&file, shared), fcntl_lock(&file, shared)]
+            let is_locked = [flock(&file, shared), fcntl_lock(&file, shared)]
                 .into_iter()
                 .any(|lock| matches!(lock, Err(Errno::WOULDBLOCK | Errno::ACCESS)));
-            if held {
+            if is_locked {
                 return Err(Refusal::new(format!("etcd is still running on {}", self.dir))
                     .hint(format!("another process has locked {}", path.display()))
                     .hint("stop that member first; nothing was imported"));
@@ -94,9 +94,9 @@ impl EtcdDir {
 }
 
 fn list(dir: &Path) -> Result<Vec<DirEntry>, Refusal> {
-    DataDir::new(dir.into()).list("").map_err(|error| unreadable(&error.message))
+    DataDir::new(dir.into()).list("").map_err(|error| read_error(&error.message))
 }
 
-fn unreadable(cause: &str) -> Refusal {
+fn read_error(cause: &str) -> Refusal {
     Refusal::new(format!("cannot read etcd's data directory: {cause}")).hint("nothing was imported")
 }

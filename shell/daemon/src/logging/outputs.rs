@@ -14,51 +14,51 @@ use tracing::{Level, Metadata};
 use tracing_subscriber::fmt::MakeWriter;
 
 /// The socket of systemd's journal.
-const JOURNAL: &str = "/run/systemd/journal/socket";
+const JOURNAL_SOCKET: &str = "/run/systemd/journal/socket";
 /// The longest line in bytes, because the size of a datagram is limited. Longer lines are cut.
-const JOURNAL_LINE: usize = 64 << 10;
+const MAX_JOURNAL_BYTES: usize = 64 << 10;
 const FILE_MODE: u32 = 0o640;
 
 /// All outputs. Each gets every line.
-pub(super) struct Outputs(Vec<Output>);
+pub(super) struct LogSinks(Vec<LogSink>);
 
-enum Output {
+enum LogSink {
     Stderr,
     Stdout,
     File(File),
     Journal(UnixDatagram),
 }
 
-impl Outputs {
+impl LogSinks {
     /// Opens all outputs. Without a journal, its lines go to standard error.
     ///
     /// # Errors
     /// A file cannot be written.
     pub(super) fn open(outputs: &[LogOutput]) -> Result<Self, Refusal> {
-        outputs.iter().map(Output::open).collect::<Result<_, _>>().map(Self)
+        outputs.iter().map(LogSink::open).collect::<Result<_, _>>().map(Self)
     }
 
     /// Whether a terminal is the only output.
     pub(super) fn is_terminal(&self) -> bool {
         match &self.0[..] {
-            [Output::Stderr] => stderr().is_terminal(),
-            [Output::Stdout] => stdout().is_terminal(),
+            [LogSink::Stderr] => stderr().is_terminal(),
+            [LogSink::Stdout] => stdout().is_terminal(),
             _ => false,
         }
     }
 
     /// Whether lines go to standard error.
-    pub(super) fn have_stderr(&self) -> bool {
-        self.0.iter().any(|output| matches!(output, Output::Stderr))
+    pub(super) fn has_stderr(&self) -> bool {
+        self.0.iter().any(|output| matches!(output, LogSink::Stderr))
     }
 }
 
-impl Output {
+impl LogSink {
     fn open(output: &LogOutput) -> Result<Self, Refusal> {
         Ok(match output {
             LogOutput::Stderr => Self::Stderr,
             LogOutput::Stdout => Self::Stdout,
-            LogOutput::Journal => journal().map_or(Self::Stderr, Self::Journal),
+            LogOutput::Journal => connect_journal().map_or(Self::Stderr, Self::Journal),
             LogOutput::File(path) => {
                 let mut options = OpenOptions::new();
                 let file = options.append(true).create(true).mode(FILE_MODE).open(path);
@@ -77,19 +77,19 @@ impl Output {
             Self::Stderr => stderr().write_all(line.as_bytes()),
             Self::Stdout => stdout().write_all(line.as_bytes()),
             Self::File(file) => (&*file).write_all(line.as_bytes()),
-            Self::Journal(socket) => socket.send(&entry(line, level)).map(drop),
+            Self::Journal(socket) => socket.send(&journal_entry(line, level)).map(drop),
         }
     }
 }
 
-fn journal() -> Option<UnixDatagram> {
+fn connect_journal() -> Option<UnixDatagram> {
     let socket = UnixDatagram::unbound().ok()?;
-    socket.connect(JOURNAL).ok()?;
+    socket.connect(JOURNAL_SOCKET).ok()?;
     Some(socket)
 }
 
 /// An entry in the journal's own format. Text that may contain line breaks follows its length.
-fn entry(line: &str, level: Level) -> Vec<u8> {
+fn journal_entry(line: &str, level: Level) -> Vec<u8> {
     let priority = match level {
         Level::ERROR => 3,
         Level::WARN => 4,
@@ -97,7 +97,7 @@ fn entry(line: &str, level: Level) -> Vec<u8> {
         _ => 7,
     };
     let text = line.trim_end();
-    let text = &text[..text.floor_char_boundary(JOURNAL_LINE)];
+    let text = &text[..text.floor_char_boundary(MAX_JOURNAL_BYTES)];
     let mut entry =
         format!("PRIORITY={priority}\nSYSLOG_IDENTIFIER=quorate\nMESSAGE\n").into_bytes();
     entry.extend((text.len() as u64).to_le_bytes());
@@ -107,24 +107,24 @@ fn entry(line: &str, level: Level) -> Vec<u8> {
 }
 
 /// Writes one line to all outputs.
-pub(super) struct Line<'a> {
-    outputs: &'a Outputs,
+pub(super) struct LogLineWriter<'a> {
+    outputs: &'a LogSinks,
     level: Level,
 }
 
-impl<'a> MakeWriter<'a> for Outputs {
-    type Writer = Line<'a>;
+impl<'a> MakeWriter<'a> for LogSinks {
+    type Writer = LogLineWriter<'a>;
 
     fn make_writer(&'a self) -> Self::Writer {
-        Line { outputs: self, level: Level::INFO }
+        LogLineWriter { outputs: self, level: Level::INFO }
     }
 
     fn make_writer_for(&'a self, meta: &Metadata<'_>) -> Self::Writer {
-        Line { outputs: self, level: *meta.level() }
+        LogLineWriter { outputs: self, level: *meta.level() }
     }
 }
 
-impl Write for Line<'_> {
+impl Write for LogLineWriter<'_> {
     /// Each call brings a whole line.
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let line = String::from_utf8_lossy(bytes);
@@ -144,24 +144,24 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_entry_of_the_journal_has_its_length_before_the_text() {
+    fn journal_entry_is_length_prefixed_and_bounded() {
         let expected = b"PRIORITY=4\nSYSLOG_IDENTIFIER=quorate\nMESSAGE\n\x03\0\0\0\0\0\0\0a\nb\n";
-        assert_eq!(entry("a\nb\n", Level::WARN), expected);
-        let long = "ü".repeat(JOURNAL_LINE);
-        assert!(entry(&long, Level::INFO).len() <= JOURNAL_LINE + 64);
+        assert_eq!(journal_entry("a\nb\n", Level::WARN), expected);
+        let long = "ü".repeat(MAX_JOURNAL_BYTES);
+        assert!(journal_entry(&long, Level::INFO).len() <= MAX_JOURNAL_BYTES + 64);
     }
 
     #[test]
-    fn lines_are_added_to_files() {
+    fn file_output_appends_lines() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("log");
         std::fs::write(&path, "before\n").unwrap();
         let file = LogOutput::File(path.display().to_string());
-        let outputs = Outputs::open(&[file]).unwrap();
+        let outputs = LogSinks::open(&[file]).unwrap();
         outputs.make_writer().write_all(b"after\n").unwrap();
         assert_eq!(std::fs::read_to_string(&path).unwrap(), "before\nafter\n");
-        assert!(!outputs.have_stderr());
-        let refusal = Outputs::open(&[LogOutput::File(format!("{}/x", path.display()))]);
+        assert!(!outputs.has_stderr());
+        let refusal = LogSinks::open(&[LogOutput::File(format!("{}/x", path.display()))]);
         assert!(refusal.is_err_and(|refusal| refusal.message.starts_with("cannot write the log")));
     }
 }

@@ -5,7 +5,7 @@ use std::sync::mpsc;
 use std::thread;
 
 use quorate_core::base::disk::Op;
-use quorate_shell::{Disk, Executor, Reports};
+use quorate_shell::{Disk, DiskExecutor, DiskReporter};
 use tokio::sync::oneshot;
 use tracing::Span;
 
@@ -16,22 +16,22 @@ use crate::EXIT_FAULT;
 #[derive(Debug)]
 pub(crate) struct DiskThread {
     batches: mpsc::Sender<Vec<Op>>,
-    ended: oneshot::Receiver<()>,
+    exited: oneshot::Receiver<()>,
 }
 
 impl DiskThread {
     /// Starts the thread. It touches nothing before the first operation.
-    pub(super) fn start(data_dir: DataDir, reports: Reports, span: Option<Span>) -> Self {
-        let (batches, waiting) = mpsc::channel();
-        let (end, ended) = oneshot::channel();
+    pub(super) fn start(data_dir: DataDir, reports: DiskReporter, span: Option<Span>) -> Self {
+        let (batches, queue) = mpsc::channel();
+        let (exit_sender, exited) = oneshot::channel();
         thread::spawn(move || {
             let _entered = span.as_ref().map(Span::enter);
-            let _bomb = Bomb;
-            work(data_dir, &waiting, &reports);
+            let _guard = ExitOnPanic;
+            run(data_dir, &queue, &reports);
             // By now, dropping the files has released the lock of the data directory.
-            let _ = end.send(());
+            let _ = exit_sender.send(());
         });
-        Self { batches, ended }
+        Self { batches, exited }
     }
 }
 
@@ -43,23 +43,23 @@ impl Disk for DiskThread {
 
     async fn close(self) {
         drop(self.batches);
-        let _ = self.ended.await;
+        let _ = self.exited.await;
     }
 }
 
 /// Runs all waiting batches together, so that their syncs can become one.
-fn work(data_dir: DataDir, waiting: &mpsc::Receiver<Vec<Op>>, reports: &Reports) {
-    let mut executor = Executor::new(data_dir);
-    while let Ok(first) = waiting.recv() {
-        let ops = first.into_iter().chain(waiting.try_iter().flatten());
+fn run(data_dir: DataDir, queue: &mpsc::Receiver<Vec<Op>>, reports: &DiskReporter) {
+    let mut executor = DiskExecutor::new(data_dir);
+    while let Ok(first) = queue.recv() {
+        let ops = first.into_iter().chain(queue.try_iter().flatten());
         executor.run(ops, &mut |done| reports.done(done));
     }
 }
 
 /// Ends the process if the thread panics. Otherwise the node would wait forever for the disk.
-struct Bomb;
+struct ExitOnPanic;
 
-impl Drop for Bomb {
+impl Drop for ExitOnPanic {
     fn drop(&mut self) {
         if thread::panicking() {
             exit(i32::from(EXIT_FAULT));

@@ -5,8 +5,8 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
-use quorate_core::base::listen::{Availability, Place};
-use quorate_core::base::tls::Role;
+use quorate_core::base::listen::{Availability, ListenAddr};
+use quorate_core::base::tls::TlsRole;
 use quorate_core::base::url::{Scheme, Url};
 use quorate_core::interface::ListenError;
 use quorate_shell::Listener;
@@ -14,49 +14,56 @@ use rustix::io::Errno;
 use rustix::net::sockopt;
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 
-use super::looking;
-use super::tls::{Incoming, Tls};
+use super::probe;
+use super::tls::{IncomingConnection, TlsManager};
 
 /// A bound address.
 #[derive(Debug)]
-pub(crate) struct Bound {
+pub(crate) struct BoundListener {
     listener: TcpListener,
-    tls: Option<(Arc<Tls>, Role)>,
+    tls: Option<(Arc<TlsManager>, TlsRole)>,
     /// Marks the address as taken while this listener exists.
-    _place: Option<Arc<Place>>,
+    _claim: Option<Arc<ListenAddr>>,
 }
 
-impl Bound {
+impl BoundListener {
     /// `tls` is set if the port uses TLS.
-    pub(super) const fn new(listener: TcpListener, tls: Option<(Arc<Tls>, Role)>) -> Self {
-        Self { listener, tls, _place: None }
+    pub(super) const fn new(
+        listener: TcpListener,
+        tls: Option<(Arc<TlsManager>, TlsRole)>,
+    ) -> Self {
+        Self { listener, tls, _claim: None }
     }
 }
 
 /// Idle time before the system probes whether the other end is still there, and between probes.
-const KEEPALIVE: Duration = Duration::from_secs(30);
+const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Connections that may wait to be accepted: as many as the system allows (`net.core.somaxconn`),
 /// as in Go. With a shorter queue, most of a thousand clients that connect at once wait for
 /// seconds.
 const BACKLOG: u32 = i32::MAX as u32;
 
-impl Listener for Bound {
-    type Pending = Incoming;
+impl Listener for BoundListener {
+    type Pending = IncomingConnection;
 
     fn address(&self) -> Option<IpAddr> {
         self.listener.local_addr().ok().map(|address| address.ip())
     }
 
-    async fn accept(&mut self) -> io::Result<Incoming> {
+    async fn accept(&mut self) -> io::Result<IncomingConnection> {
         loop {
             let (stream, from) = match self.listener.accept().await {
-                Err(error) if is_of_connection(&error) => continue,
+                Err(error) if is_connection_error(&error) => continue,
                 accepted => accepted?,
             };
             // It fails only if the other end is gone.
             if let Ok(stream) = configure(stream) {
-                return Ok(Incoming::new(stream, canonical(from).to_string(), self.tls.clone()));
+                return Ok(IncomingConnection::new(
+                    stream,
+                    canonical(from).to_string(),
+                    self.tls.clone(),
+                ));
             }
         }
     }
@@ -64,82 +71,82 @@ impl Listener for Bound {
 
 /// The addresses on which one member listens now.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Places {
-    taken: Arc<Mutex<Vec<Weak<Place>>>>,
+pub(super) struct ListenerSet {
+    claims: Arc<Mutex<Vec<Weak<ListenAddr>>>>,
     /// Those that were only looked at, if nothing is to be bound.
-    looked_at: Option<Arc<Mutex<Vec<Arc<Place>>>>>,
+    probed: Option<Arc<Mutex<Vec<Arc<ListenAddr>>>>>,
 }
 
-impl Places {
+impl ListenerSet {
     /// Binds nothing, and only finds out whether that would work.
-    pub(super) fn only_looking() -> Self {
-        Self { looked_at: Some(Arc::default()), ..Self::default() }
+    pub(super) fn dry_run() -> Self {
+        Self { probed: Some(Arc::default()), ..Self::default() }
     }
 
     /// Binds each of `addresses`, the addresses of `url`, that belongs to this machine and is not
     /// bound yet. Fails if none belongs to this machine.
     pub(super) fn bind(
         &self,
-        (url, role): (&Url, Role),
+        (url, role): (&Url, TlsRole),
         addresses: &[SocketAddr],
-        tls: &Arc<Tls>,
-    ) -> Result<Vec<Bound>, ListenError> {
+        tls: &Arc<TlsManager>,
+    ) -> Result<Vec<BoundListener>, ListenError> {
         let tls = (url.scheme() == Scheme::Https).then(|| (Arc::clone(tls), role));
-        let (mut bound, mut is_here) = (Vec::new(), false);
-        let mut places = self.places();
+        let (mut bound, mut is_local) = (Vec::new(), false);
+        let mut claims = self.lock_claims();
         for at in addresses {
-            let place = Place { url: url.clone(), role, at: *at };
-            let own: Vec<Arc<Place>> = places.iter().filter_map(Weak::upgrade).collect();
-            match place.standing(own.iter().map(Arc::as_ref)) {
+            let claim = ListenAddr { url: url.clone(), role, at: *at };
+            let existing: Vec<Arc<ListenAddr>> = claims.iter().filter_map(Weak::upgrade).collect();
+            match claim.availability(existing.iter().map(Arc::as_ref)) {
                 Availability::Free => {}
                 Availability::Covered => {
-                    is_here = true;
+                    is_local = true;
                     continue;
                 }
-                Availability::Taken(words) => return Err(ListenError::Overlap(words)),
+                Availability::Taken(message) => return Err(ListenError::Overlap(message)),
             }
-            let opened = match self.looked_at {
-                Some(_) => looking::port(*at).map(|()| None),
+            let opened = match self.probed {
+                Some(_) => probe::check_port(*at).map(|()| None),
                 None => open(*at).map(Some),
             };
             match opened {
                 Ok(listener) => {
-                    let place = Arc::new(place);
-                    places.push(Arc::downgrade(&place));
-                    is_here = true;
+                    let claim = Arc::new(claim);
+                    claims.push(Arc::downgrade(&claim));
+                    is_local = true;
                     if let Some(listener) = listener {
-                        let listening = Bound::new(listener, tls.clone());
-                        bound.push(Bound { _place: Some(place), ..listening });
-                    } else if let Some(looked_at) = &self.looked_at {
-                        looked_at.lock().unwrap_or_else(PoisonError::into_inner).push(place);
+                        let listening = BoundListener::new(listener, tls.clone());
+                        bound.push(BoundListener { _claim: Some(claim), ..listening });
+                    } else if let Some(probed) = &self.probed {
+                        probed.lock().unwrap_or_else(PoisonError::into_inner).push(claim);
                     }
                 }
-                Err(error) if is_foreign(&error) => {}
-                Err(error) => return Err(refused(*at, &error)),
+                Err(error) if is_unavailable(&error) => {}
+                Err(error) => return Err(bind_error(*at, &error)),
             }
         }
-        if is_here {
+        if is_local {
             return Ok(bound);
         }
-        let answers: Vec<String> = addresses.iter().map(|at| at.ip().to_string()).collect();
+        let ips: Vec<String> = addresses.iter().map(|at| at.ip().to_string()).collect();
         Err(ListenError::Address(format!(
             "listen {url}: not an address of this machine: {} is {}",
             url.host(),
-            answers.join(", ")
+            ips.join(", ")
         )))
     }
 
-    fn places(&self) -> MutexGuard<'_, Vec<Weak<Place>>> {
-        self.taken.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock_claims(&self) -> MutexGuard<'_, Vec<Weak<ListenAddr>>> {
+        self.claims.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-fn refused(at: SocketAddr, error: &io::Error) -> ListenError {
-    ListenError::Address(format!("listen tcp {at}: bind: {}", words(error)))
+fn bind_error(at: SocketAddr, error: &io::Error) -> ListenError {
+    ListenError::Address(format!("listen tcp {at}: bind: {}", describe_error(error)))
 }
 
 /// The wildcard address for `url`, in the family that it names.
-pub(super) fn everywhere(url: &Url) -> SocketAddr {
+pub(super) fn wildcard_address(url: &Url) -> SocketAddr {
     SocketAddr::new(url.ip().unwrap_or_else(|| Ipv4Addr::UNSPECIFIED.into()), url.port())
 }
 
@@ -151,7 +158,7 @@ fn open(at: SocketAddr) -> io::Result<TcpListener> {
     }
     match listen((Ipv6Addr::UNSPECIFIED, at.port()).into()) {
         // This machine has no IPv6.
-        Err(error) if is_foreign(&error) => listen((Ipv4Addr::UNSPECIFIED, at.port()).into()),
+        Err(error) if is_unavailable(&error) => listen((Ipv4Addr::UNSPECIFIED, at.port()).into()),
         listening => listening,
     }
 }
@@ -170,8 +177,8 @@ fn listen(at: SocketAddr) -> io::Result<TcpListener> {
 pub(super) fn configure(stream: TcpStream) -> io::Result<TcpStream> {
     stream.set_nodelay(true)?;
     sockopt::set_socket_keepalive(&stream, true)?;
-    sockopt::set_tcp_keepidle(&stream, KEEPALIVE)?;
-    sockopt::set_tcp_keepintvl(&stream, KEEPALIVE)?;
+    sockopt::set_tcp_keepidle(&stream, KEEPALIVE_INTERVAL)?;
+    sockopt::set_tcp_keepintvl(&stream, KEEPALIVE_INTERVAL)?;
     Ok(stream)
 }
 
@@ -184,13 +191,13 @@ fn canonical(from: SocketAddr) -> SocketAddr {
 }
 
 /// Whether the address does not belong to this machine, or the machine lacks its family.
-fn is_foreign(error: &io::Error) -> bool {
+fn is_unavailable(error: &io::Error) -> bool {
     matches!(Errno::from_io_error(error), Some(Errno::ADDRNOTAVAIL | Errno::AFNOSUPPORT))
 }
 
 /// Whether the error belongs to the pending connection and not to the listener. Then others may
 /// wait behind it (accept(2), "Error handling").
-fn is_of_connection(error: &io::Error) -> bool {
+fn is_connection_error(error: &io::Error) -> bool {
     matches!(
         Errno::from_io_error(error),
         Some(
@@ -207,7 +214,7 @@ fn is_of_connection(error: &io::Error) -> bool {
     )
 }
 
-fn words(error: &io::Error) -> String {
+fn describe_error(error: &io::Error) -> String {
     match error.kind() {
         io::ErrorKind::AddrInUse => "address already in use".to_owned(),
         io::ErrorKind::PermissionDenied => "permission denied".to_owned(),

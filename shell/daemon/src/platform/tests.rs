@@ -4,17 +4,17 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 
 use bytes::Bytes;
-use quorate_core::base::disk::{DiskError, DiskErrorKind, FileId, Found, Op, Ticket};
+use quorate_core::base::disk::{DiskError, DiskErrorKind, FileId, Op, OpOutput, Ticket};
 use quorate_core::storage::disk_state::LOCK;
-use quorate_shell::{Executor, Files as _};
+use quorate_shell::{DiskExecutor, FileOps as _};
 
 use super::files::DataDir;
 
-fn run(dir: &Path, ops: Vec<Op>) -> Vec<(u64, Result<Found, DiskError>)> {
-    let mut told = Vec::new();
-    let mut executor = Executor::new(DataDir::new(dir.to_owned()));
-    executor.run(ops, &mut |done| told.push((done.ticket.0, done.result)));
-    told
+fn run(dir: &Path, ops: Vec<Op>) -> Vec<(u64, Result<OpOutput, DiskError>)> {
+    let mut results = Vec::new();
+    let mut executor = DiskExecutor::new(DataDir::new(dir.to_owned()));
+    executor.run(ops, &mut |done| results.push((done.ticket.0, done.result)));
+    results
 }
 
 fn write(file: u64, at: u64, text: &'static str) -> Op {
@@ -25,15 +25,15 @@ fn sync(file: u64, ticket: u64) -> Op {
     Op::Sync { file: FileId(file), ticket: Ticket(ticket) }
 }
 
-fn kind(result: &Result<Found, DiskError>) -> Option<DiskErrorKind> {
+fn kind(result: &Result<OpOutput, DiskError>) -> Option<DiskErrorKind> {
     result.as_ref().err().map(|error| error.kind)
 }
 
 #[test]
-fn a_file_goes_through_its_life() {
+fn file_is_created_written_renamed_read_and_removed() {
     let dir = tempfile::tempdir().unwrap();
     let root = dir.path().join("a/b");
-    let told = run(
+    let results = run(
         &root,
         vec![
             Op::Lock { ticket: Ticket(1) },
@@ -56,15 +56,15 @@ fn a_file_goes_through_its_life() {
             Op::Read { path: "absent".into(), ticket: Ticket(9) },
         ],
     );
-    let tickets: Vec<u64> = told.iter().map(|(ticket, _)| *ticket).collect();
+    let tickets: Vec<u64> = results.iter().map(|(ticket, _)| *ticket).collect();
     assert_eq!(tickets, [1, 2, 3, 4, 5, 6, 7, 8, 9]);
-    assert_eq!(told[4].1, Ok(Found::Bytes(Bytes::from_static(b"hello world"))));
-    let Ok(Found::Entries(entries)) = &told[5].1 else { panic!("{:?}", told[5]) };
+    assert_eq!(results[4].1, Ok(OpOutput::Bytes(Bytes::from_static(b"hello world"))));
+    let Ok(OpOutput::Entries(entries)) = &results[5].1 else { panic!("{:?}", results[5]) };
     let entries: Vec<_> = entries.iter().map(|e| (e.name.as_str(), e.is_dir, e.len)).collect();
     assert_eq!(entries, [("x", false, 11)]);
-    assert_eq!(told[6].1, Ok(Found::Entries(Vec::new())));
-    assert_eq!(told[7].1, Ok(Found::Entries(Vec::new())));
-    assert_eq!(kind(&told[8].1), Some(DiskErrorKind::NotFound));
+    assert_eq!(results[6].1, Ok(OpOutput::Entries(Vec::new())));
+    assert_eq!(results[7].1, Ok(OpOutput::Entries(Vec::new())));
+    assert_eq!(kind(&results[8].1), Some(DiskErrorKind::NotFound));
     let mode = |path: &Path| path.metadata().unwrap().permissions().mode() & 0o777;
     assert_eq!(mode(&root), 0o700);
     assert_eq!(mode(&root.join("snap")), 0o700);
@@ -72,21 +72,21 @@ fn a_file_goes_through_its_life() {
 }
 
 #[test]
-fn the_lock_is_held_until_its_holder_is_gone() {
+fn lock_is_held_until_data_dir_is_dropped() {
     let dir = tempfile::tempdir().unwrap();
     let mut first = DataDir::new(dir.path().to_owned());
     first.lock().unwrap();
     let lock = vec![Op::Lock { ticket: Ticket(1) }];
     assert_eq!(kind(&run(dir.path(), lock.clone())[0].1), Some(DiskErrorKind::Locked));
     drop(first);
-    assert_eq!(run(dir.path(), lock)[0].1, Ok(Found::Nothing));
+    assert_eq!(run(dir.path(), lock)[0].1, Ok(OpOutput::Nothing));
 }
 
 #[test]
-fn a_file_that_exists_is_not_made_again() {
+fn create_fails_if_file_exists() {
     let dir = tempfile::tempdir().unwrap();
     std::fs::write(dir.path().join("x"), "kept").unwrap();
-    let told = run(
+    let results = run(
         dir.path(),
         vec![
             Op::Create { file: FileId(1), path: "x".into() },
@@ -95,7 +95,7 @@ fn a_file_that_exists_is_not_made_again() {
             sync(1, 2),
         ],
     );
-    assert_eq!(kind(&told[0].1), Some(DiskErrorKind::Other));
-    assert_eq!(told[0].1, told[1].1);
+    assert_eq!(kind(&results[0].1), Some(DiskErrorKind::Other));
+    assert_eq!(results[0].1, results[1].1);
     assert_eq!(std::fs::read(dir.path().join("x")).unwrap(), b"kept");
 }

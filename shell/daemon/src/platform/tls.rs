@@ -6,25 +6,25 @@
 //! certificates.
 
 mod accept;
-mod authorities;
 mod certificate;
 mod context;
+mod crl;
 mod explain;
 mod files;
 mod key;
-mod outline;
-mod own;
+mod key_usage;
 mod pem;
-mod purpose;
+mod raw_certificate;
+mod rejection;
 mod reload;
-mod revoked;
+mod revalidate;
+mod self_check;
 mod self_signed;
 mod signatures;
-mod standing;
 mod stream;
 #[cfg(test)]
 mod tests;
-mod verdict;
+mod trust_store;
 mod verifier;
 
 use std::io;
@@ -33,62 +33,62 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use arc_swap::ArcSwapOption;
 use quorate_core::Config;
-use quorate_core::base::tls::{Failure, Role, Suites};
-use quorate_core::config::security::Own;
+use quorate_core::base::tls::{CipherSuites, HandshakeError, TlsRole};
+use quorate_core::config::security::CertSource;
 use quorate_core::config::{Exposure, Security};
-use quorate_core::interface::condition::Certificate;
+use quorate_core::interface::condition::CertificateSummary;
 use rustls::pki_types::ServerName;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
-pub(crate) use accept::Incoming;
-pub(crate) use files::{private_key, public_key};
-pub(crate) use stream::Stream;
+pub(crate) use accept::IncomingConnection;
+pub(crate) use files::{read_private_key, read_public_key};
+pub(crate) use stream::MaybeTlsStream;
 
-use authorities::Authorities;
-use certificate::Facts;
-use context::{Context, Shared};
-use standing::CheckedConnection;
+use certificate::CertInfo;
+use context::{SharedTlsConfig, TlsContext};
+use revalidate::RevocationCheck;
+use trust_store::TrustStore;
 
 /// TLS of one member in all roles.
 #[derive(Debug)]
-pub(crate) struct Tls {
+pub(crate) struct TlsManager {
     security: Security,
     exposure: Exposure,
-    shared: Arc<Shared>,
-    loaded: ArcSwapOption<Loaded>,
+    shared: Arc<SharedTlsConfig>,
+    loaded: ArcSwapOption<RoleContexts>,
     /// How often the files were read.
-    readings: AtomicU64,
+    generation: AtomicU64,
     /// Held while the files are read for the first time, so that this happens once.
-    preparing: Mutex<()>,
-    public: Context,
+    init_lock: Mutex<()>,
+    public: TlsContext,
 }
 
 /// What the files held when they were last read.
 #[derive(Debug)]
-struct Loaded {
-    peer: Context,
-    client: Context,
+struct RoleContexts {
+    peer: TlsContext,
+    client: TlsContext,
 }
 
 /// The authorities of the system, read on first use.
 #[derive(Debug, Default)]
-struct System(OnceLock<Result<Arc<Authorities>, String>>);
+struct SystemRoots(OnceLock<Result<Arc<TrustStore>, String>>);
 
-impl Tls {
+impl TlsManager {
     /// Takes the settings from the flags. Reads no file yet.
     pub(crate) fn new(config: &Config) -> Self {
         let security = config.security.clone();
-        let system = Arc::<System>::default();
-        let public = Shared::new(&Suites::default(), &system, Vec::new());
+        let system = Arc::<SystemRoots>::default();
+        let public = SharedTlsConfig::new(&CipherSuites::default(), &system, Vec::new());
         Self {
-            shared: Shared::new(&security.suites, &system, self_signed::hosts(config)),
-            public: Context::public(&security.public, &public),
+            shared: SharedTlsConfig::new(&security.suites, &system, self_signed::hosts(config)),
+            public: TlsContext::public(&security.public, &public),
             security,
             exposure: config.exposure(),
             loaded: ArcSwapOption::empty(),
-            readings: AtomicU64::new(0),
-            preparing: Mutex::new(()),
+            generation: AtomicU64::new(0),
+            init_lock: Mutex::new(()),
         }
     }
 
@@ -96,46 +96,47 @@ impl Tls {
     ///
     /// # Errors
     /// The first file that cannot be used, and why.
-    pub(crate) fn prepare(self: &Arc<Self>) -> Result<(), String> {
-        let _alone = self.preparing.lock().unwrap_or_else(PoisonError::into_inner);
+    pub(crate) fn ensure_loaded(self: &Arc<Self>) -> Result<(), String> {
+        let _guard = self.init_lock.lock().unwrap_or_else(PoisonError::into_inner);
         if self.loaded.load().is_none() {
-            let stamps = reload::Stamps::of(&self.security);
+            let stamps = reload::FileStamps::of(&self.security);
             self.load()?;
-            own::warn_of_flags(&self.security, &self.exposure);
-            reload::keep_fresh(self, stamps);
+            self_check::warn_of_flags(&self.security, &self.exposure);
+            reload::spawn_watcher(self, stamps);
         }
         Ok(())
     }
 
     /// Reads all files. If one cannot be used, the previous contents stay in use.
     fn load(&self) -> Result<(), String> {
-        let context = |role| Context::load(role, &self.security.of(role), &self.shared);
-        let loaded = Loaded { peer: context(Role::Peer)?, client: context(Role::Client)? };
+        let context = |role| TlsContext::load(role, &self.security.of(role), &self.shared);
+        let loaded =
+            RoleContexts { peer: context(TlsRole::Peer)?, client: context(TlsRole::Client)? };
         self.loaded.store(Some(Arc::new(loaded)));
-        self.readings.fetch_add(1, Ordering::Release);
+        self.generation.fetch_add(1, Ordering::Release);
         Ok(())
     }
 
     /// The certificates that this member shows to others, without those of the authorities.
-    pub(super) fn certificates(&self) -> Vec<Certificate> {
-        let flags = [(Role::Client, "cert-file"), (Role::Peer, "peer-cert-file")];
+    pub(super) fn certificates(&self) -> Vec<CertificateSummary> {
+        let flags = [(TlsRole::Client, "cert-file"), (TlsRole::Peer, "peer-cert-file")];
         let certificates = flags.into_iter().filter_map(|(role, flag)| {
             // A member makes a new one at each start if none is in a file.
-            matches!(self.security.of(role).own, Own::Files { .. }).then_some(())?;
-            let facts: Facts = self.with(role, Context::own_facts)??;
-            let ends = facts.ends();
-            Some(Certificate { flag: flag.to_owned(), subject: facts.subject, ends })
+            matches!(self.security.of(role).own, CertSource::Files { .. }).then_some(())?;
+            let info: CertInfo = self.with_context(role, TlsContext::local_cert_info)??;
+            let ends = info.expiry();
+            Some(CertificateSummary { flag: flag.to_owned(), subject: info.subject, ends })
         });
         certificates.collect()
     }
 
-    fn with<T>(&self, role: Role, use_it: impl FnOnce(&Context) -> T) -> Option<T> {
+    fn with_context<T>(&self, role: TlsRole, f: impl FnOnce(&TlsContext) -> T) -> Option<T> {
         let loaded = self.loaded.load();
         match (role, &*loaded) {
-            (Role::Public, _) => Some(use_it(&self.public)),
+            (TlsRole::Public, _) => Some(f(&self.public)),
             (_, None) => None,
-            (Role::Peer, Some(loaded)) => Some(use_it(&loaded.peer)),
-            (Role::Client, Some(loaded)) => Some(use_it(&loaded.client)),
+            (TlsRole::Peer, Some(loaded)) => Some(f(&loaded.peer)),
+            (TlsRole::Client, Some(loaded)) => Some(f(&loaded.client)),
         }
     }
 
@@ -145,15 +146,15 @@ impl Tls {
     /// here.
     pub(super) async fn connect(
         self: &Arc<Self>,
-        role: Role,
+        role: TlsRole,
         host: &str,
         stream: TcpStream,
-    ) -> io::Result<Stream> {
-        if role != Role::Public {
-            self.prepare().map_err(io::Error::other)?;
+    ) -> io::Result<MaybeTlsStream> {
+        if role != TlsRole::Public {
+            self.ensure_loaded().map_err(io::Error::other)?;
         }
-        let standing = CheckedConnection::new(self, role);
-        let config = self.with(role, Context::dialler);
+        let revocation = RevocationCheck::new(self, role);
+        let config = self.with_context(role, TlsContext::client_config);
         let config = config.unwrap_or_else(|| Err("the TLS files were not read".to_owned()));
         let config = config.map_err(io::Error::other)?;
         // The zone of an IPv6 address is part of the route, not of the server's name.
@@ -161,27 +162,27 @@ impl Tls {
         let name = ServerName::try_from(name.to_owned())
             .map_err(|_| io::Error::other(format!("{host:?} is not a valid host name for TLS")))?;
         let connecting = TlsConnector::from(config).connect(name, stream);
-        match verdict::with_reason(connecting).await {
-            (Ok(stream), _) => Ok(Stream::tls(stream.into(), standing)),
-            (Err(error), Some(refused)) => {
-                Err(io::Error::new(error.kind(), Failure::Theirs(refused).to_string()))
+        match rejection::with_reason(connecting).await {
+            (Ok(stream), _) => Ok(MaybeTlsStream::tls(stream.into(), revocation)),
+            (Err(error), Some(reason)) => {
+                Err(io::Error::new(error.kind(), HandshakeError::Theirs(reason).to_string()))
             }
-            (Err(error), None) => Err(explain::in_words(error)),
+            (Err(error), None) => Err(explain::describe(error)),
         }
     }
 }
 
-impl System {
-    fn authorities(&self) -> Result<Arc<Authorities>, String> {
+impl SystemRoots {
+    fn roots(&self) -> Result<Arc<TrustStore>, String> {
         let read = || {
             let found = rustls_native_certs::load_native_certs();
-            let mut authorities = Authorities::default();
+            let mut roots = TrustStore::default();
             for certificate in found.certs {
                 // Some systems have certificates that cannot be parsed. They are skipped.
-                authorities.add(certificate);
+                roots.add(certificate);
             }
-            match (authorities.is_empty(), found.errors.first()) {
-                (false, _) => Ok(Arc::new(authorities)),
+            match (roots.is_empty(), found.errors.first()) {
+                (false, _) => Ok(Arc::new(roots)),
                 (true, Some(error)) => {
                     Err(format!("cannot read the system's certificate authorities: {error}"))
                 }

@@ -10,76 +10,76 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::mpsc::{self, Receiver, Sender};
 use std::thread::{self, JoinHandle};
 
-use quorate_core::recording::{Piece, Veil};
+use quorate_core::tools::recording::{RecordingChunk, Redactor};
 use tracing::warn;
 
 /// What the names of all files of recordings end with. Before it comes their number.
 pub(crate) const SUFFIX: &str = ".recording";
 
 /// The most bytes that may wait to be written.
-const WAITING: usize = 64 << 20;
+const MAX_PENDING_BYTES: usize = 64 << 20;
 
 /// Writes the files on a thread of its own, which ends with this.
 #[derive(Debug)]
-pub(super) struct Files {
-    pieces: Option<Sender<Vec<Piece>>>,
-    state: Arc<State>,
+pub(super) struct RecordingWriter {
+    sender: Option<Sender<Vec<RecordingChunk>>>,
+    state: Arc<WriterState>,
     thread: Option<JoinHandle<()>>,
 }
 
 #[derive(Debug, Default)]
-struct State {
+struct WriterState {
     /// How many bytes wait.
-    waiting: AtomicUsize,
+    pending_bytes: AtomicUsize,
     /// How many times pieces were sent and not written yet.
-    parts: AtomicUsize,
+    pending_batches: AtomicUsize,
     failed: AtomicBool,
 }
 
-impl Files {
+impl RecordingWriter {
     /// Creates the directory, if it is absent, and starts the thread.
-    pub(super) fn open(dir: &Path, limit: u64, veil: Veil) -> io::Result<Self> {
-        let mut ring = Ring::open(dir, limit)?;
-        let (pieces, received) = mpsc::channel();
-        let state = Arc::<State>::default();
+    pub(super) fn open(dir: &Path, limit: u64, redactor: Redactor) -> io::Result<Self> {
+        let mut ring = FileRing::open(dir, limit)?;
+        let (sender, receiver) = mpsc::channel();
+        let state = Arc::<WriterState>::default();
         let shared = Arc::clone(&state);
         let thread = thread::Builder::new().name("recording".to_owned()).spawn(move || {
-            if let Err(cause) = write_all(&received, &veil, &mut ring, &shared) {
+            if let Err(cause) = write_all(&receiver, &redactor, &mut ring, &shared) {
                 warn!("the recording in {} has ended: {cause}", ring.dir.display());
                 shared.failed.store(true, Ordering::Relaxed);
             }
         })?;
-        Ok(Self { pieces: Some(pieces), state, thread: Some(thread) })
+        Ok(Self { sender: Some(sender), state, thread: Some(thread) })
     }
 
     /// Passes on pieces. Returns false if too much waits already: they are dropped then.
-    pub(super) fn write(&self, pieces: Vec<Piece>) -> bool {
-        let Some(sender) = &self.pieces else { return false };
-        let len = pieces.iter().map(Piece::len).sum();
-        if self.state.waiting.load(Ordering::Relaxed) + len > WAITING {
+    pub(super) fn write(&self, chunks: Vec<RecordingChunk>) -> bool {
+        let Some(sender) = &self.sender else { return false };
+        let len = chunks.iter().map(RecordingChunk::len).sum();
+        if self.state.pending_bytes.load(Ordering::Relaxed) + len > MAX_PENDING_BYTES {
             return false;
         }
-        self.state.waiting.fetch_add(len, Ordering::Relaxed);
-        self.state.parts.fetch_add(1, Ordering::Relaxed);
+        self.state.pending_bytes.fetch_add(len, Ordering::Relaxed);
+        self.state.pending_batches.fetch_add(1, Ordering::Relaxed);
         // It fails only if the thread has failed, which is noticed elsewhere.
-        let _ = sender.send(pieces);
+        let _ = sender.send(chunks);
         true
     }
 
     /// Whether everything is written.
-    pub(super) fn are_idle(&self) -> bool {
-        self.state.parts.load(Ordering::Relaxed) == 0
+    pub(super) fn is_idle(&self) -> bool {
+        self.state.pending_batches.load(Ordering::Relaxed) == 0
     }
 
     /// Whether the thread has ended because of an error, which it has logged.
-    pub(super) fn have_failed(&self) -> bool {
+    pub(super) fn has_failed(&self) -> bool {
         self.state.failed.load(Ordering::Relaxed)
     }
 }
 
-impl Drop for Files {
+impl Drop for RecordingWriter {
     fn drop(&mut self) {
-        self.pieces = None;
+        self.sender = None;
         if let Some(thread) = self.thread.take() {
             let _ = thread.join();
         }
@@ -87,26 +87,26 @@ impl Drop for Files {
 }
 
 fn write_all(
-    received: &Receiver<Vec<Piece>>,
-    veil: &Veil,
-    ring: &mut Ring,
-    state: &State,
+    receiver: &Receiver<Vec<RecordingChunk>>,
+    redactor: &Redactor,
+    ring: &mut FileRing,
+    state: &WriterState,
 ) -> io::Result<()> {
     let mut content = Vec::new();
-    for pieces in received {
-        for piece in pieces {
-            let (len, begins) = (piece.len(), matches!(piece, Piece::Start(_)));
+    for chunks in receiver {
+        for chunk in chunks {
+            let (len, is_start) = (chunk.len(), matches!(chunk, RecordingChunk::Start(_)));
             content.clear();
-            piece.write(veil, &mut content);
-            if begins {
+            chunk.write(redactor, &mut content);
+            if is_start {
                 ring.next_file(content.len() as u64)?;
             }
             ring.write(&content)?;
             // The state of a member can be large, and the next one comes late.
             content.shrink_to(1 << 20);
-            state.waiting.fetch_sub(len, Ordering::Relaxed);
+            state.pending_bytes.fetch_sub(len, Ordering::Relaxed);
         }
-        state.parts.fetch_sub(1, Ordering::Relaxed);
+        state.pending_batches.fetch_sub(1, Ordering::Relaxed);
     }
     Ok(())
 }
@@ -128,7 +128,7 @@ pub(crate) fn list(dir: &Path) -> io::Result<Vec<(u64, PathBuf, u64)>> {
 
 /// Files that together never take more than a limit. The oldest are deleted first.
 #[derive(Debug)]
-struct Ring {
+struct FileRing {
     dir: PathBuf,
     limit: u64,
     /// The complete files and their sizes.
@@ -138,7 +138,7 @@ struct Ring {
     current: Option<(PathBuf, File, u64)>,
 }
 
-impl Ring {
+impl FileRing {
     fn open(dir: &Path, limit: u64) -> io::Result<Self> {
         DirBuilder::new().recursive(true).mode(0o700).create(dir)?;
         let found = list(dir)?;
@@ -150,7 +150,7 @@ impl Ring {
     /// Begins a file, for at least `len` bytes.
     fn next_file(&mut self, len: u64) -> io::Result<()> {
         self.old.extend(self.current.take().map(|(path, _, len)| (path, len)));
-        self.make_room(len)?;
+        self.evict(len)?;
         let path = self.dir.join(format!("{:010}{SUFFIX}", self.next));
         self.next += 1;
         let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&path)?;
@@ -159,7 +159,7 @@ impl Ring {
     }
 
     fn write(&mut self, content: &[u8]) -> io::Result<()> {
-        self.make_room(content.len() as u64)?;
+        self.evict(content.len() as u64)?;
         if let Some((_, file, len)) = &mut self.current {
             file.write_all(content)?;
             *len += content.len() as u64;
@@ -168,7 +168,7 @@ impl Ring {
     }
 
     /// Deletes old files until there is room.
-    fn make_room(&mut self, len: u64) -> io::Result<()> {
+    fn evict(&mut self, len: u64) -> io::Result<()> {
         let current = self.current.as_ref().map_or(0, |(_, _, len)| *len);
         let mut total = current + len + self.old.iter().map(|(_, len)| len).sum::<u64>();
         while total > self.limit {
@@ -190,10 +190,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_ring_never_takes_more_than_its_limit() {
+    fn ring_never_exceeds_its_limit() {
         let dir = tempfile::tempdir().unwrap();
         let total = || list(dir.path()).unwrap().iter().map(|(.., len)| len).sum::<u64>();
-        let mut ring = Ring::open(dir.path(), 1000).unwrap();
+        let mut ring = FileRing::open(dir.path(), 1000).unwrap();
         for _ in 0..20 {
             ring.next_file(10).unwrap();
             for _ in 0..7 {
@@ -204,7 +204,7 @@ mod tests {
         assert!(total() > 700, "{}", total());
         // Another start goes on with the numbers.
         let last = list(dir.path()).unwrap().last().unwrap().0;
-        let mut ring = Ring::open(dir.path(), 1000).unwrap();
+        let mut ring = FileRing::open(dir.path(), 1000).unwrap();
         ring.next_file(999).unwrap();
         ring.write(&[7; 999]).unwrap();
         let files = list(dir.path()).unwrap();

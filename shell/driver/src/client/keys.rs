@@ -5,133 +5,135 @@ use quorate_core::api::exposure::v2_keys_closed;
 use quorate_core::api::v2::keys;
 use quorate_core::api::v2::members::change;
 use quorate_core::api::v2::read::admit;
-use quorate_core::api::{Parsed, Read, Target};
-use quorate_core::auth::Access;
-use quorate_core::base::http::{Head, Reply};
+use quorate_core::api::{KeyAction, KeyTarget, LocalRead};
+use quorate_core::base::http::{Reply, RequestHead};
 use quorate_core::base::time::Instant;
 use quorate_core::interface::{Request, View};
-use quorate_core::store::Verb;
+use quorate_core::state::v2::auth::Access;
+use quorate_core::state::v2::store::Verb;
 
-use super::port::{Port, Unread};
-use super::watch::watch;
-use crate::http::{Answer, Incoming};
-use crate::platform::{Caller, Platform};
+use super::port::{ClientPort, ReadBodyError};
+use super::watch::start_watch;
+use crate::http::{Incoming, ServerResponse};
+use crate::platform::{ConnectInfo, Platform};
 
-impl<P: Platform> Port<P> {
+impl<P: Platform> ClientPort<P> {
     /// `/v2/keys`
-    pub(super) async fn keys(
+    pub(super) async fn handle_keys(
         &self,
-        head: &Head,
-        caller: &Caller,
-        target: &Target,
+        head: &RequestHead,
+        caller: &ConnectInfo,
+        target: &KeyTarget,
         body: &mut Incoming<'_>,
-    ) -> Answer {
-        let began = self.platform.mono();
-        let answered = self.carry_out(began, head, caller, target, body).await;
-        let answer = answered.unwrap_or_else(Answer::from);
-        let took = self.platform.mono().since(began).as_secs_f64();
-        let metrics = &self.shared.counted.metrics;
-        metrics.answered(head.method, answer.reply.status, took);
-        answer
+    ) -> ServerResponse {
+        let started = self.platform.mono();
+        let result = self.execute_keys(started, head, caller, target, body).await;
+        let response = result.unwrap_or_else(ServerResponse::from);
+        let seconds = self.platform.mono().since(started).as_secs_f64();
+        let metrics = &self.shared.metrics.registry;
+        metrics.record_http(head.method, response.reply.status, seconds);
+        response
     }
 
-    async fn carry_out(
+    async fn execute_keys(
         &self,
-        began: Instant,
-        head: &Head,
-        caller: &Caller,
-        target: &Target,
+        started: Instant,
+        head: &RequestHead,
+        caller: &ConnectInfo,
+        target: &KeyTarget,
         body: &mut Incoming<'_>,
-    ) -> Result<Answer, Reply> {
-        let parse = |body: &[u8]| keys::parse(head, target, body, self.cluster());
+    ) -> Result<ServerResponse, Reply> {
+        let parse = |body: &[u8]| keys::parse(head, target, body, self.cluster_id());
         let limit = self.shared.options.limits.body_bytes;
         let parsed = if !target.reads_body {
             if !head.method.is_safe() {
-                self.skip(body).await.map_err(|unread| self.not_read(unread))?;
+                self.discard_body(body).await.map_err(|error| self.body_error_reply(error))?;
             }
             parse(&[])?
-        } else if let Some(whole) = body.whole().filter(|whole| whole.len() <= limit) {
-            parse(whole)?
+        } else if let Some(buffered) = body.buffered().filter(|buffered| buffered.len() <= limit) {
+            parse(buffered)?
         } else {
-            Box::pin(self.confine_anonymous(head, caller, body)).await;
-            let read = self.try_read(body, limit).await;
-            parse(&read.map_err(|unread| self.not_read(unread))?)?
+            Box::pin(self.limit_anonymous(head, caller, body)).await;
+            let read = self.try_read_body(body, limit).await;
+            parse(&read.map_err(|error| self.body_error_reply(error))?)?
         };
         body.release();
         let access = target.access(head.method, &parsed);
         // As long as nobody needs a password, the shared view need not be held.
-        if !self.is_open(head, caller, access) {
-            let view = self.view(admit).await?;
+        if !self.is_allowed_without_password(head, caller, access) {
+            let view = self.wait_for_view(admit).await?;
             let needed = self.shared.exposure.needed(&view, access);
-            if !self.may(head, caller, &view, needed).await? {
+            if !self.has_access(head, caller, &view, needed).await? {
                 return Err(match needed {
                     Access::Root => v2_keys_closed(&view),
-                    Access::Keys { .. } => keys::refused(view.cluster_id),
+                    Access::Keys { .. } => keys::unauthorized(view.cluster_id),
                 });
             }
         }
         match parsed {
-            Parsed::Read(read) => {
-                let mut answer = |view: &View| {
+            KeyAction::Read(read) => {
+                let mut read_from = |view: &View| {
                     reserve_listing(&read, view, body)
                         .map(|()| (read.answer(view), view.cluster_id))
                 };
-                let found = self.shared.published.look(|view| admit(view).then(|| answer(view)));
+                let found =
+                    self.shared.published.with_view(|view| admit(view).then(|| read_from(view)));
                 let (found, cluster) = match found.flatten() {
                     Some(found) => found,
-                    None => answer(&*self.view(admit).await?),
+                    None => read_from(&*self.wait_for_view(admit).await?),
                 }?;
-                Ok(self.about_keys(&found, cluster, false))
+                Ok(self.keys_response(&found, cluster, false))
             }
-            Parsed::Command { command, no_value_on_success } => {
+            KeyAction::Command { command, no_value_on_success } => {
                 if command.verb == Verb::Get {
-                    let read = Read { path: command.path.clone(), recursive: command.recursive };
+                    let read =
+                        LocalRead { path: command.path.clone(), recursive: command.recursive };
                     let reserved =
-                        self.shared.published.look(|view| reserve_listing(&read, view, body));
+                        self.shared.published.with_view(|view| reserve_listing(&read, view, body));
                     reserved.transpose()?;
                 }
-                let answered = self.ask_since(began, Request::Keys(command)).await;
-                Ok(self.about_keys(&answered, self.cluster(), no_value_on_success))
+                let response = self.send_to_node_since(started, Request::Keys(command)).await;
+                Ok(self.keys_response(&response, self.cluster_id(), no_value_on_success))
             }
-            Parsed::Watch(asked) => {
-                self.shared.counted.metrics.watch_requests.inc();
-                Ok(watch(self, asked, body.reservation.account()).await)
+            KeyAction::Watch(options) => {
+                self.shared.metrics.registry.watch_requests.inc();
+                Ok(start_watch(self, options, body.reservation.account()).await)
             }
         }
     }
 
     /// The answer to a request whose body was not read.
-    fn not_read(&self, unread: Unread) -> Reply {
-        match unread {
-            Unread::TooLong(_) => keys::body_too_long(self.cluster()),
-            Unread::CutOff => keys::body_is_cut_off(self.cluster()),
-            Unread::Late | Unread::NoMemory(_) => unread.into(),
+    fn body_error_reply(&self, error: ReadBodyError) -> Reply {
+        match error {
+            ReadBodyError::TooLong(_) => keys::body_too_long(self.cluster_id()),
+            ReadBodyError::Truncated => keys::body_truncated(self.cluster_id()),
+            ReadBodyError::TimedOut | ReadBodyError::NoMemory(_) => error.into(),
         }
     }
 
     /// Changes the membership.
-    pub(super) async fn members(
+    pub(super) async fn handle_members(
         &self,
-        head: &Head,
-        caller: &Caller,
-        target: &change::Target,
+        head: &RequestHead,
+        caller: &ConnectInfo,
+        target: &change::MemberTarget,
         body: &mut Incoming<'_>,
     ) -> Result<Reply, Reply> {
-        self.only_root(head, caller, admit).await?;
+        self.require_root(head, caller, admit).await?;
         let body = if target.reads_body() {
-            self.read(body, change::BODY_LIMIT).await?
+            self.read_body(body, change::BODY_LIMIT).await?
         } else {
-            self.skip(body).await?;
+            self.discard_body(body).await?;
             Bytes::new()
         };
-        let request = change::parse(head, target, &body, self.cluster())?;
-        let answered = self.ask(Request::Members(request.clone())).await;
-        Ok(change::render(&request, &answered, self.cluster()))
+        let request = change::parse(head, target, &body, self.cluster_id())?;
+        let response = self.send_to_node(Request::Members(request.clone())).await;
+        Ok(change::render(&request, &response, self.cluster_id()))
     }
 }
 
 /// Reserves the memory for the response to a read, before it is built.
-fn reserve_listing(read: &Read, view: &View, request: &mut Incoming<'_>) -> Result<(), Reply> {
+fn reserve_listing(read: &LocalRead, view: &View, request: &mut Incoming<'_>) -> Result<(), Reply> {
     let cost = read.cost(view, request.reservation.account().share());
     request.reservation.grow(cost).map_err(|exhausted| exhausted.reply())
 }

@@ -2,62 +2,62 @@
 
 use std::sync::Arc;
 
-use quorate_core::api::page::{self, FRESH, PATIENCE, Part, URLS};
-use quorate_core::api::{Route, route, tokens};
-use quorate_core::auth::Access;
-use quorate_core::base::http::{Answer, Head, Method, Reply};
+use quorate_core::api::diagnosis::{SURVEY_PATHS, Survey};
+use quorate_core::api::page::{self, MAX_SURVEY_URLS, PageResource, REPORT_TTL, SURVEY_TIMEOUT};
+use quorate_core::api::{Route, discovery_service, route};
+use quorate_core::base::http::{CallResponse, Method, Reply, RequestHead};
 use quorate_core::base::time::Instant;
-use quorate_core::base::tls::Role;
-use quorate_core::diagnosis::{PATHS, Survey};
+use quorate_core::base::tls::TlsRole;
 use quorate_core::interface::View;
+use quorate_core::state::v2::auth::Access;
 use tokio::sync::Mutex;
 
-use super::port::Port;
-use crate::outcall::ask_all;
-use crate::platform::{Caller, Platform};
-use crate::together;
+use super::port::ClientPort;
+use crate::join;
+use crate::outbound::get_all;
+use crate::platform::{ConnectInfo, Platform};
 
 /// The last report, and when it was made. It is locked during a survey, so that all pages wait for
 /// the same one.
 #[derive(Clone, Default)]
-pub(super) struct Surveys(Arc<Mutex<Option<(Instant, Reply)>>>);
+pub(super) struct ReportCache(Arc<Mutex<Option<(Instant, Reply)>>>);
 
-impl<P: Platform> Port<P> {
+impl<P: Platform> ClientPort<P> {
     /// `/` for browsers, and `/quorate/status`
-    pub(super) async fn page(
+    pub(super) async fn handle_status_page(
         &self,
-        part: Part,
-        head: &Head,
-        caller: &Caller,
+        part: PageResource,
+        head: &RequestHead,
+        caller: &ConnectInfo,
     ) -> Result<Reply, Reply> {
         if !self.shared.options.limits.status_page {
-            return Err(page::off());
+            return Err(page::disabled());
         }
-        let view = self.view(View::knows_users).await?;
+        let view = self.wait_for_view(View::knows_users).await?;
         // The page is about what both APIs share, so the root of either may see it.
         if page::needs_root(&view)
             && !self.is_v3_root(head, caller, &view).await?
-            && !self.may(head, caller, &view, Access::Root).await?
+            && !self.has_access(head, caller, &view, Access::Root).await?
         {
-            return Err(page::refused());
+            return Err(page::unauthorized());
         }
         match part {
-            Part::Page => Ok(page::page()),
-            Part::Report => Ok(self.report().await),
+            PageResource::Page => Ok(page::page()),
+            PageResource::Report => Ok(self.status_report().await),
         }
     }
 
     /// The last report, or a new one if that is too old.
-    async fn report(&self) -> Reply {
+    async fn status_report(&self) -> Reply {
         loop {
-            let mut last = Arc::clone(&self.surveys.0).lock_owned().await;
+            let mut last = Arc::clone(&self.report_cache.0).lock_owned().await;
             let now = self.platform.mono();
-            if let Some((_, reply)) = last.as_ref().filter(|(at, _)| now.since(*at) < FRESH) {
+            if let Some((_, reply)) = last.as_ref().filter(|(at, _)| now.since(*at) < REPORT_TTL) {
                 return reply.clone();
             }
             // The survey goes on if this client gives up, since others may wait for it.
             let port = self.clone();
-            self.life.spawn(&self.platform, async move {
+            self.tasks.spawn(&self.platform, async move {
                 let reply = port.survey().await;
                 *last = Some((port.platform.mono(), reply));
             });
@@ -67,56 +67,65 @@ impl<P: Platform> Port<P> {
     /// Asks all members, at the same time. This member answers without a connection.
     async fn survey(&self) -> Reply {
         let view = self.shared.published.view();
-        let own = view.as_deref().map(own_urls).unwrap_or_default();
-        let mut survey = Survey::new(&own);
-        let mut asked = 0;
+        let self_urls = view.as_deref().map(local_urls).unwrap_or_default();
+        let mut survey = Survey::new(&self_urls);
+        let mut queried = 0;
         loop {
             let mut urls = survey.next_urls();
-            urls.truncate(URLS.saturating_sub(asked));
-            asked += urls.len();
+            urls.truncate(MAX_SURVEY_URLS.saturating_sub(queried));
+            queried += urls.len();
             let now = self.platform.wall();
             if urls.is_empty() {
                 return page::report(&survey.report(now), view.and_then(|view| view.member), now);
             }
-            let visits = urls.iter().map(|url| async {
-                if own.contains(url) {
-                    return self.own_answers().await;
+            let queries = urls.iter().map(|url| async {
+                if self_urls.contains(url) {
+                    return self.local_responses().await;
                 }
-                ask_all(&self.platform, &self.life, url, &PATHS, (Role::Client, PATIENCE)).await
+                get_all(
+                    &self.platform,
+                    &self.tasks,
+                    url,
+                    &SURVEY_PATHS,
+                    (TlsRole::Client, SURVEY_TIMEOUT),
+                )
+                .await
             });
-            let answers = together::all(visits).await;
-            for (url, answer) in urls.iter().zip(answers) {
-                survey.answered(url, answer);
+            let responses = join::join_all(queries).await;
+            for (url, response) in urls.iter().zip(responses) {
+                survey.answered(url, response);
             }
         }
     }
 
     /// What this member answers itself.
-    async fn own_answers(&self) -> Vec<Result<Answer, String>> {
-        let mut answers = Vec::new();
-        for path in PATHS {
+    async fn local_responses(&self) -> Vec<Result<CallResponse, String>> {
+        let mut responses = Vec::new();
+        for path in SURVEY_PATHS {
             let (path, query) = (path.to_owned(), String::new());
-            let head = Head { method: Method::Get, path, query, headers: Vec::new() };
-            let answering = async {
+            let head = RequestHead { method: Method::Get, path, query, headers: Vec::new() };
+            let responding = async {
                 match route(&head) {
-                    Route::Resource(resource) => Ok(resource.reply(&*self.view(|_| true).await?)),
-                    Route::Variables => self.variables().await,
-                    Route::Metrics => self.metrics().await,
-                    Route::Progress => self.progress().await,
-                    _ => Err(page::off()),
+                    Route::Resource(resource) => {
+                        Ok(resource.reply(&*self.wait_for_view(|_| true).await?))
+                    }
+                    Route::Variables => self.handle_debug_vars().await,
+                    Route::Metrics => self.handle_metrics().await,
+                    Route::Progress => self.handle_progress().await,
+                    _ => Err(page::disabled()),
                 }
             };
-            let (Ok(reply) | Err(reply)) = answering.await;
-            answers.push(Ok(tokens::answer(reply)));
+            let (Ok(reply) | Err(reply)) = responding.await;
+            responses.push(Ok(discovery_service::to_response(reply)));
         }
-        answers
+        responses
     }
 }
 
 /// The URLs that this member advertises to clients. Before it has done so, any name will do.
-fn own_urls(view: &View) -> Vec<String> {
-    let own = view.member.and_then(|id| view.cluster.members.get(&id));
-    let advertised = own.iter().flat_map(|own| &own.client_urls);
+fn local_urls(view: &View) -> Vec<String> {
+    let member = view.member.and_then(|id| view.cluster.members.get(&id));
+    let advertised = member.iter().flat_map(|member| &member.client_urls);
     let mut urls: Vec<String> =
         advertised.map(|url| url.trim_end_matches('/').to_owned()).collect();
     if urls.is_empty() {

@@ -2,21 +2,21 @@
 
 use std::sync::Arc;
 
-use quorate_core::api::budget::{Account, Exhausted, Reservation};
+use quorate_core::api::budget::{Account, BudgetExhausted, Reservation};
 use quorate_core::api::v3::cost::PinnedHistory;
 
-use crate::published::Published;
+use crate::published::PublishedView;
 
 /// The claim of one reader.
-pub(super) struct Pinned {
-    published: Arc<Published>,
+pub(super) struct HistoryPin {
+    published: Arc<PublishedView>,
     history: PinnedHistory,
     reservation: Reservation,
 }
 
-impl Pinned {
+impl HistoryPin {
     pub(super) fn new(
-        published: &Arc<Published>,
+        published: &Arc<PublishedView>,
         history: PinnedHistory,
         account: &Account,
     ) -> Self {
@@ -27,8 +27,8 @@ impl Pinned {
     ///
     /// # Errors
     /// It does not fit. The reader must be dropped.
-    pub(super) fn review(&mut self) -> Result<(), Exhausted> {
-        let bytes = self.published.look(|view| self.history.bytes(&view.keys));
+    pub(super) fn check_budget(&mut self) -> Result<(), BudgetExhausted> {
+        let bytes = self.published.with_view(|view| self.history.bytes(&view.keys));
         self.reservation.resize(bytes.unwrap_or(0))
     }
 }

@@ -9,129 +9,139 @@ use std::task::Poll;
 use bytes::Bytes;
 use hyper::Response;
 use hyper::body::Body as _;
-use quorate_core::api::budget::Exhausted;
-use quorate_core::api::front::{self, Resource};
+use quorate_core::api::budget::BudgetExhausted;
+use quorate_core::api::router::{self, ViewResource};
 use quorate_core::api::v2::read::not_ready;
 use quorate_core::api::v2::render;
-use quorate_core::api::{Context, Rendered, Route, limits, route};
-use quorate_core::base::gate::Readable;
-use quorate_core::base::http::{Head, Reply};
+use quorate_core::api::{RenderContext, Rendered, Route, limits, route};
+use quorate_core::base::http::gate::CorsGrant;
+use quorate_core::base::http::{Reply, RequestHead};
 use quorate_core::base::id::ClusterId;
-use quorate_core::base::time::{Instant, Wall};
-use quorate_core::interface::{self, Computed, Request as Asked, Task, View};
+use quorate_core::base::time::{Instant, WallTime};
+use quorate_core::interface::{self, Request as Asked, Task, TaskResult, View};
 use tokio::sync::{Semaphore, oneshot};
 
-use super::auth::Passwords;
-use super::backup::AT_A_TIME;
-use super::page::Surveys;
-use super::v3::{Chance, SNAPSHOTS, Sessions, SignedTokens};
-use crate::ask::Asker;
-use crate::http::{Answer, Call, Incoming, Outgoing, Request, Service, buffers};
-use crate::life::Life;
-use crate::platform::{Caller, Platform};
+use super::auth::PasswordVerifier;
+use super::backup::MAX_BACKUPS;
+use super::page::ReportCache;
+use super::v3::{ActiveSessions, IdRng, SNAPSHOTS, TokenCache};
+use crate::http::{
+    Http2Request, Incoming, ResponseBody, ServerRequest, ServerResponse, Service, buffers,
+};
+use crate::node_client::NodeClient;
+use crate::platform::{ConnectInfo, Platform};
 use crate::proxy::Forwarder;
-use crate::shared::{Options, Shared};
+use crate::shared::{DriverOptions, Shared};
+use crate::shutdown::TaskGroup;
 
 /// A body is in memory so many times: as it came, decoded, and as a log entry.
-const BODY_COPIES: usize = 3;
+const BODY_COPY_FACTOR: usize = 3;
 
 /// Computations over the whole store that clients may cause at a time. Each takes a thread.
-const COMPUTATIONS: usize = 2;
+const MAX_COMPUTATIONS: usize = 2;
 
 /// Answers clients.
-pub(crate) struct Port<P: Platform> {
-    common: Arc<Common<P>>,
+pub(crate) struct ClientPort<P: Platform> {
+    state: Arc<PortState<P>>,
     audience: Audience,
 }
 
 /// What all ports for clients share.
-pub(crate) struct Common<P: Platform> {
+pub(crate) struct PortState<P: Platform> {
     pub(crate) platform: P,
     pub(super) shared: Shared,
-    pub(crate) asker: Asker,
-    pub(crate) watchers: Arc<Semaphore>,
+    pub(crate) node: NodeClient,
+    pub(crate) v2_watches: Arc<Semaphore>,
     pub(super) v3_watches: Arc<Semaphore>,
-    pub(super) passwords: Arc<Passwords>,
+    pub(super) passwords: Arc<PasswordVerifier>,
     pub(super) backups: Arc<Semaphore>,
     pub(super) snapshots: Arc<Semaphore>,
     computations: Arc<Semaphore>,
-    pub(super) life: Life,
-    pub(super) chance: Chance,
-    pub(super) sessions: Sessions,
-    pub(super) signed_tokens: SignedTokens,
-    pub(super) surveys: Surveys,
+    pub(super) tasks: TaskGroup,
+    pub(super) rng: IdRng,
+    pub(super) sessions: ActiveSessions,
+    pub(super) signed_tokens: TokenCache,
+    pub(super) report_cache: ReportCache,
     forwarder: Forwarder<P>,
 }
 
 /// The answer to a request, or why there is none, as it is being found.
-type Answering<'a> = Pin<Box<dyn Future<Output = Result<Reply, Reply>> + Send + 'a>>;
+type ReplyFuture<'a> = Pin<Box<dyn Future<Output = Result<Reply, Reply>> + Send + 'a>>;
 
-impl<P: Platform> Clone for Port<P> {
+impl<P: Platform> Clone for ClientPort<P> {
     fn clone(&self) -> Self {
-        Self { common: Arc::clone(&self.common), audience: self.audience }
+        Self { state: Arc::clone(&self.state), audience: self.audience }
     }
 }
 
-impl<P: Platform> Deref for Port<P> {
-    type Target = Common<P>;
+impl<P: Platform> Deref for ClientPort<P> {
+    type Target = PortState<P>;
 
-    fn deref(&self) -> &Common<P> {
-        &self.common
+    fn deref(&self) -> &PortState<P> {
+        &self.state
     }
 }
 
-impl<P: Platform> Service for Port<P> {
-    async fn answer(&self, mut request: Request<'_>, caller: &Caller) -> Option<Answer> {
-        let Request { head, body } = &mut request;
-        let readable = match let_in(&self.shared.options, self.audience, head, caller) {
-            Ok(readable) => readable,
+impl<P: Platform> Service for ClientPort<P> {
+    async fn handle(
+        &self,
+        mut request: ServerRequest<'_>,
+        caller: &ConnectInfo,
+    ) -> Option<ServerResponse> {
+        let ServerRequest { head, body } = &mut request;
+        let cors = match admit_request(&self.shared.options, self.audience, head, caller) {
+            Ok(cors) => cors,
             Err(refusal) => return Some(refusal.into()),
         };
-        let mut answer = match self.shared.published.routes() {
+        let mut response = match self.shared.published.routes() {
             Some(routes) => Box::pin(self.forwarder.forward(&routes, request, caller)).await,
             None => self.route(head, caller, body).await?,
         };
-        answer.reply.headers.extend(readable.headers());
-        Some(answer)
+        response.reply.headers.extend(cors.headers());
+        Some(response)
     }
 
-    async fn call(&self, call: Call, caller: &Caller) -> Response<Outgoing> {
-        self.grpc(call, caller, self.audience).await
+    async fn handle_grpc(
+        &self,
+        call: Http2Request,
+        caller: &ConnectInfo,
+    ) -> Response<ResponseBody> {
+        self.handle_grpc(call, caller, self.audience).await
     }
 }
 
-impl<P: Platform> Port<P> {
-    pub(crate) fn new(platform: P, life: Life, shared: Shared) -> Self {
-        let asker = shared.asker.clone();
-        let [watchers, v3_watches] = watch_limits(&shared).map(Semaphore::new).map(Arc::new);
-        let passwords = Arc::new(Passwords::new(platform.entropy(), life.clone()));
-        let backups = Arc::new(Semaphore::new(AT_A_TIME));
+impl<P: Platform> ClientPort<P> {
+    pub(crate) fn new(platform: P, tasks: TaskGroup, shared: Shared) -> Self {
+        let node = shared.node.clone();
+        let [v2_watches, v3_watches] = watch_limits(&shared).map(Semaphore::new).map(Arc::new);
+        let passwords = Arc::new(PasswordVerifier::new(platform.entropy(), tasks.clone()));
+        let backups = Arc::new(Semaphore::new(MAX_BACKUPS));
         let snapshots = Arc::new(Semaphore::new(SNAPSHOTS));
         let mailbox = shared.mailbox.clone();
-        let chance = Chance::new(&platform.entropy());
-        let forwarder = Forwarder { platform: platform.clone(), life: life.clone(), mailbox };
-        let common = Common {
+        let rng = IdRng::new(&platform.entropy());
+        let forwarder = Forwarder { platform: platform.clone(), tasks: tasks.clone(), mailbox };
+        let state = PortState {
             platform,
             shared,
-            asker,
-            watchers,
+            node,
+            v2_watches,
             v3_watches,
             passwords,
             backups,
             snapshots,
-            computations: Arc::new(Semaphore::new(COMPUTATIONS)),
-            life,
-            chance,
-            sessions: Sessions::default(),
-            signed_tokens: SignedTokens::default(),
-            surveys: Surveys::default(),
+            computations: Arc::new(Semaphore::new(MAX_COMPUTATIONS)),
+            tasks,
+            rng,
+            sessions: ActiveSessions::default(),
+            signed_tokens: TokenCache::default(),
+            report_cache: ReportCache::default(),
             forwarder,
         };
-        Self { common: Arc::new(common), audience: Audience::Clients }
+        Self { state: Arc::new(state), audience: Audience::Clients }
     }
 
     /// The same port for another audience.
-    pub(crate) fn serving(mut self, audience: Audience) -> Self {
+    pub(crate) fn with_audience(mut self, audience: Audience) -> Self {
         self.audience = audience;
         self
     }
@@ -139,68 +149,81 @@ impl<P: Platform> Port<P> {
     /// Answers a request by its resource. A connection has room for the largest of the futures that
     /// it may run, so only those for keys have no box of their own. Returns nothing if the client is
     /// gone.
-    async fn route(&self, head: &Head, caller: &Caller, body: &mut Incoming<'_>) -> Option<Answer> {
-        let answering: Answering<'_> = match self.shared.exposure.filter(route(head)) {
-            Route::Keys(target) => return Some(self.keys(head, caller, &target, body).await),
-            Route::V3(method) => return Box::pin(self.gateway(method, head, caller, body)).await,
+    async fn route(
+        &self,
+        head: &RequestHead,
+        caller: &ConnectInfo,
+        body: &mut Incoming<'_>,
+    ) -> Option<ServerResponse> {
+        let responding: ReplyFuture<'_> = match self.shared.exposure.filter(route(head)) {
+            Route::Keys(target) => {
+                return Some(self.handle_keys(head, caller, &target, body).await);
+            }
+            Route::V3(method) => {
+                return Box::pin(self.handle_gateway(method, head, caller, body)).await;
+            }
             Route::Backup => {
-                let backup = Box::pin(self.backup(head, caller, body.reservation.account()));
-                return Some(backup.await.unwrap_or_else(Answer::from));
+                let backup = Box::pin(self.handle_backup(head, caller, body.reservation.account()));
+                return Some(backup.await.unwrap_or_else(ServerResponse::from));
             }
             Route::Members(target) => {
-                Box::pin(async move { self.members(head, caller, &target, body).await })
+                Box::pin(async move { self.handle_members(head, caller, &target, body).await })
             }
             Route::Auth(target) => {
-                Box::pin(async move { self.auth(head, caller, &target, body).await })
+                Box::pin(async move { self.handle_auth(head, caller, &target, body).await })
             }
-            Route::Page(part) => Box::pin(self.page(part, head, caller)),
-            Route::Resource(resource) => Box::pin(self.resource(resource)),
-            Route::Stats(resource) => Box::pin(self.stats(resource)),
-            Route::Progress => Box::pin(self.progress()),
-            Route::Metrics => Box::pin(self.metrics()),
-            Route::Variables => Box::pin(self.variables()),
-            Route::LogLevel => Box::pin(self.log_level(head, caller, body)),
+            Route::Page(part) => Box::pin(self.handle_status_page(part, head, caller)),
+            Route::Resource(resource) => Box::pin(self.handle_resource(resource)),
+            Route::Stats(resource) => Box::pin(self.handle_stats(resource)),
+            Route::Progress => Box::pin(self.handle_progress()),
+            Route::Metrics => Box::pin(self.handle_metrics()),
+            Route::Variables => Box::pin(self.handle_debug_vars()),
+            Route::LogLevel => Box::pin(self.handle_log_level(head, caller, body)),
             Route::Reply(reply) => return Some(reply.into()),
         };
-        let (Ok(reply) | Err(reply)) = answering.await;
+        let (Ok(reply) | Err(reply)) = responding.await;
         Some(reply.into())
     }
 
-    async fn resource(&self, resource: Resource) -> Result<Reply, Reply> {
+    async fn handle_resource(&self, resource: ViewResource) -> Result<Reply, Reply> {
         // This list has no way to say that the member is still starting.
-        let holds =
-            if resource == Resource::Machines { View::knows_users } else { |_: &View| true };
-        let reply = resource.reply(&*self.view(holds).await?);
-        if matches!(resource, Resource::Health(_)) {
-            self.shared.counted.metrics.health(reply.status);
+        let predicate =
+            if resource == ViewResource::Machines { View::knows_users } else { |_: &View| true };
+        let reply = resource.reply(&*self.wait_for_view(predicate).await?);
+        if matches!(resource, ViewResource::Health(_)) {
+            self.shared.metrics.registry.record_health(reply.status);
         }
         Ok(reply)
     }
 
     /// Sends a request to the node, and returns its answer.
-    pub(crate) async fn ask(&self, request: Asked) -> interface::Response {
-        self.ask_since(self.platform.mono(), request).await
+    pub(crate) async fn send_to_node(&self, request: Asked) -> interface::Response {
+        self.send_to_node_since(self.platform.mono(), request).await
     }
 
-    /// As [`ask`](Self::ask), for a client that has waited since `began`.
-    pub(super) async fn ask_since(&self, began: Instant, request: Asked) -> interface::Response {
+    /// As [`ask`](Self::ask), for a client that has waited since `started`.
+    pub(super) async fn send_to_node_since(
+        &self,
+        started: Instant,
+        request: Asked,
+    ) -> interface::Response {
         // Progress is known without the cluster.
-        let began = (request != Asked::Progress).then_some(began);
-        let answered = self.asker.once(began, request).await;
-        if matches!(answered, interface::Response::Failed(_)) {
-            self.shared.counted.metrics.failed();
+        let started = (request != Asked::Progress).then_some(started);
+        let response = self.node.request(started, request).await;
+        if matches!(response, interface::Response::Failed(_)) {
+            self.shared.metrics.registry.record_failed_proposal();
         }
-        answered
+        response
     }
 
     /// Computes over the whole store, in turn with other clients. `None` if this member stops.
-    pub(super) async fn compute_in_turn(&self, task: Task) -> Option<Computed> {
-        let turn = Arc::clone(&self.computations).acquire_owned().await.ok()?;
+    pub(super) async fn compute_limited(&self, task: Task) -> Option<TaskResult> {
+        let permit = Arc::clone(&self.computations).acquire_owned().await.ok()?;
         let (platform, (sender, result)) = (self.platform.clone(), oneshot::channel());
         // A computation cannot be cancelled, so it keeps its turn even if the client gives up.
-        self.life.spawn(&self.platform, async move {
+        self.tasks.spawn(&self.platform, async move {
             drop(sender.send(platform.compute(task).await));
-            drop(turn);
+            drop(permit);
         });
         result.await.ok()
     }
@@ -208,41 +231,49 @@ impl<P: Platform> Port<P> {
     /// How many watches are open.
     pub(super) fn open_watches(&self) -> u64 {
         let [v2, v3] = watch_limits(&self.shared);
-        (v2 - self.watchers.available_permits() + (v3 - self.v3_watches.available_permits())) as u64
+        (v2 - self.v2_watches.available_permits() + (v3 - self.v3_watches.available_permits()))
+            as u64
     }
 
     /// Reads a body of at most `limit` bytes.
-    pub(super) async fn read(&self, body: &mut Incoming<'_>, limit: usize) -> Result<Bytes, Reply> {
-        read(&self.platform, &self.shared.options, body, limit).await
-    }
-
-    /// Reads a body of at most `limit` bytes, or returns why that failed.
-    pub(super) async fn try_read(
+    pub(super) async fn read_body(
         &self,
         body: &mut Incoming<'_>,
         limit: usize,
-    ) -> Result<Bytes, Unread> {
-        try_read(&self.platform, &self.shared.options, body, limit).await
+    ) -> Result<Bytes, Reply> {
+        read_request(&self.platform, &self.shared.options, body, limit).await
+    }
+
+    /// Reads a body of at most `limit` bytes, or returns why that failed.
+    pub(super) async fn try_read_body(
+        &self,
+        body: &mut Incoming<'_>,
+        limit: usize,
+    ) -> Result<Bytes, ReadBodyError> {
+        try_read_request(&self.platform, &self.shared.options, body, limit).await
     }
 
     /// Reads a body to its end and ignores it. If the body is cut off, the client may have failed
     /// in the middle of its request, which must then not be carried out.
-    pub(super) async fn skip(&self, body: &mut Incoming<'_>) -> Result<(), Unread> {
+    pub(super) async fn discard_body(&self, body: &mut Incoming<'_>) -> Result<(), ReadBodyError> {
         if body.is_end_stream() {
             return Ok(());
         }
-        in_time(&self.platform, &self.shared.options, skip_body(body)).await?
+        with_body_timeout(&self.platform, &self.shared.options, drain_body(body)).await?
     }
 
-    /// Returns the first view for which `holds` is true, if there is one in time.
-    pub(crate) async fn view(&self, holds: fn(&View) -> bool) -> Result<Arc<View>, Reply> {
+    /// Returns the first view for which `predicate` is true, if there is one in time.
+    pub(crate) async fn wait_for_view(
+        &self,
+        predicate: fn(&View) -> bool,
+    ) -> Result<Arc<View>, Reply> {
         let published = &self.shared.published;
-        if let Some(view) = published.view().filter(|view| holds(view)) {
+        if let Some(view) = published.view().filter(|view| predicate(view)) {
             return Ok(view);
         }
         tokio::select! {
             biased;
-            view = published.once(holds) => Ok(view),
+            view = published.wait_for(predicate) => Ok(view),
             () = self.platform.sleep(self.shared.options.request_timeout) => {
                 Err(not_ready(published.view().as_deref()))
             }
@@ -250,8 +281,8 @@ impl<P: Platform> Port<P> {
     }
 
     /// The cluster, once it is known.
-    pub(crate) fn cluster(&self) -> Option<ClusterId> {
-        self.shared.published.look(|view| view.cluster_id).flatten()
+    pub(crate) fn cluster_id(&self) -> Option<ClusterId> {
+        self.shared.published.with_view(|view| view.cluster_id).flatten()
     }
 
     pub(crate) fn render(
@@ -260,31 +291,34 @@ impl<P: Platform> Port<P> {
         cluster: Option<ClusterId>,
         no_value_on_success: bool,
     ) -> Rendered {
-        render::render(response, Context { cluster, now: self.cluster_time(), no_value_on_success })
+        render::render(
+            response,
+            RenderContext { cluster, now: self.cluster_time(), no_value_on_success },
+        )
     }
 
     /// The answer to a request for keys that was carried out.
-    pub(super) fn about_keys(
+    pub(super) fn keys_response(
         &self,
         response: &interface::Response,
         cluster: Option<ClusterId>,
         no_value_on_success: bool,
-    ) -> Answer {
+    ) -> ServerResponse {
         let now = || self.cluster_time();
-        match render::success(response, cluster, no_value_on_success, now, buffers::take) {
+        match render::success(response, cluster, no_value_on_success, now, buffers::acquire) {
             Some(success) => success.into(),
-            None => self.whole(response, cluster, no_value_on_success).into(),
+            None => self.render_reply(response, cluster, no_value_on_success).into(),
         }
     }
 
     /// The time by which times to live are counted.
-    fn cluster_time(&self) -> Wall {
+    fn cluster_time(&self) -> WallTime {
         let now = self.platform.now();
-        self.shared.published.look(|view| view.clock.read(now)).unwrap_or(now.wall)
+        self.shared.published.with_view(|view| view.clock.read(now)).unwrap_or(now.wall)
     }
 
     /// An answer in one piece.
-    pub(crate) fn whole(
+    pub(crate) fn render_reply(
         &self,
         response: &interface::Response,
         cluster: Option<ClusterId>,
@@ -312,7 +346,7 @@ pub(crate) enum Audience {
     /// All requests of clients.
     Clients,
     /// Only those for metrics and health.
-    Observers,
+    Metrics,
 }
 
 /// Checks a request by its head. Returns which headers its answer needs so that browsers may read
@@ -320,44 +354,44 @@ pub(crate) enum Audience {
 ///
 /// # Errors
 /// The answer to a request that is refused.
-pub(crate) fn let_in(
-    options: &Options,
+pub(crate) fn admit_request(
+    options: &DriverOptions,
     audience: Audience,
-    head: &Head,
-    caller: &Caller,
-) -> Result<Readable, Reply> {
-    let readable = options.gate.admit(head, caller.secure)?;
+    head: &RequestHead,
+    caller: &ConnectInfo,
+) -> Result<CorsGrant, Reply> {
+    let cors = options.gate.admit(head, caller.secure)?;
     let url = head.path.len() + head.query.len();
     let limit = options.limits.url_bytes;
     if url > limit {
         return Err(limits::url_too_long(limit));
     }
-    if audience == Audience::Observers {
-        front::admit_observer(head)?;
+    if audience == Audience::Metrics {
+        router::admit_on_metrics_port(head)?;
     }
-    Ok(readable)
+    Ok(cors)
 }
 
 /// Why the body of a request was not read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Unread {
+pub(super) enum ReadBodyError {
     /// It has more bytes than this.
     TooLong(usize),
     /// It did not come in time.
-    Late,
+    TimedOut,
     /// It ended early.
-    CutOff,
+    Truncated,
     /// The client's budget has no room for it.
-    NoMemory(Exhausted),
+    NoMemory(BudgetExhausted),
 }
 
-impl From<Unread> for Reply {
-    fn from(unread: Unread) -> Self {
-        match unread {
-            Unread::TooLong(limit) => limits::body_too_long(limit),
-            Unread::Late => limits::body_is_late(),
-            Unread::CutOff => limits::body_is_cut_off(),
-            Unread::NoMemory(exhausted) => exhausted.reply(),
+impl From<ReadBodyError> for Reply {
+    fn from(error: ReadBodyError) -> Self {
+        match error {
+            ReadBodyError::TooLong(limit) => limits::body_too_long(limit),
+            ReadBodyError::TimedOut => limits::body_timeout(),
+            ReadBodyError::Truncated => limits::body_truncated(),
+            ReadBodyError::NoMemory(exhausted) => exhausted.reply(),
         }
     }
 }
@@ -366,54 +400,54 @@ impl From<Unread> for Reply {
 ///
 /// # Errors
 /// The answer to a body that is too long, late or cut off.
-pub(crate) async fn read<P: Platform>(
+pub(crate) async fn read_request<P: Platform>(
     platform: &P,
-    options: &Options,
+    options: &DriverOptions,
     body: &mut Incoming<'_>,
     limit: usize,
 ) -> Result<Bytes, Reply> {
-    try_read(platform, options, body, limit).await.map_err(Reply::from)
+    try_read_request(platform, options, body, limit).await.map_err(Reply::from)
 }
 
-async fn try_read<P: Platform>(
+async fn try_read_request<P: Platform>(
     platform: &P,
-    options: &Options,
+    options: &DriverOptions,
     body: &mut Incoming<'_>,
     limit: usize,
-) -> Result<Bytes, Unread> {
-    in_time(platform, options, read_reserved(body, limit)).await?
+) -> Result<Bytes, ReadBodyError> {
+    with_body_timeout(platform, options, read_reserved(body, limit)).await?
 }
 
 /// Reads a body, and reserves memory as it arrives.
-async fn read_reserved(body: &mut Incoming<'_>, limit: usize) -> Result<Bytes, Unread> {
-    let mut whole = Vec::new();
+async fn read_reserved(body: &mut Incoming<'_>, limit: usize) -> Result<Bytes, ReadBodyError> {
+    let mut buffer = Vec::new();
     while let Some(frame) = poll_fn(|cx| Pin::new(&mut *body).poll_frame(cx)).await {
-        let data = frame.map_err(|_| Unread::CutOff)?.into_data().unwrap_or_default();
-        if data.len() > limit - whole.len() {
-            return Err(Unread::TooLong(limit));
+        let data = frame.map_err(|_| ReadBodyError::Truncated)?.into_data().unwrap_or_default();
+        if data.len() > limit - buffer.len() {
+            return Err(ReadBodyError::TooLong(limit));
         }
-        body.reservation.grow(BODY_COPIES * data.len()).map_err(Unread::NoMemory)?;
-        if whole.is_empty() && body.is_end_stream() {
+        body.reservation.grow(BODY_COPY_FACTOR * data.len()).map_err(ReadBodyError::NoMemory)?;
+        if buffer.is_empty() && body.is_end_stream() {
             return Ok(data);
         }
-        whole.extend_from_slice(&data);
+        buffer.extend_from_slice(&data);
     }
-    Ok(whole.into())
+    Ok(buffer.into())
 }
 
-async fn skip_body(body: &mut Incoming<'_>) -> Result<(), Unread> {
+async fn drain_body(body: &mut Incoming<'_>) -> Result<(), ReadBodyError> {
     while let Some(frame) = poll_fn(|cx| Pin::new(&mut *body).poll_frame(cx)).await {
-        frame.map_err(|_| Unread::CutOff)?;
+        frame.map_err(|_| ReadBodyError::Truncated)?;
     }
     Ok(())
 }
 
 /// Limits the time for reading a body.
-pub(super) async fn in_time<P: Platform, T>(
+pub(super) async fn with_body_timeout<P: Platform, T>(
     platform: &P,
-    options: &Options,
+    options: &DriverOptions,
     reading: impl Future<Output = T>,
-) -> Result<T, Unread> {
+) -> Result<T, ReadBodyError> {
     let mut reading = pin!(reading);
     // Nearly every body has arrived with its head, and needs no clock.
     if let Poll::Ready(read) = poll_fn(|cx| Poll::Ready(reading.as_mut().poll(cx))).await {
@@ -422,6 +456,6 @@ pub(super) async fn in_time<P: Platform, T>(
     tokio::select! {
         biased;
         read = reading => Ok(read),
-        () = platform.sleep(options.limits.body_timeout) => Err(Unread::Late),
+        () = platform.sleep(options.limits.body_timeout) => Err(ReadBodyError::TimedOut),
     }
 }

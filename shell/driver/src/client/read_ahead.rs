@@ -10,16 +10,16 @@ use std::vec;
 use crate::platform::Platform;
 
 /// Chunks in a batch. With chunks of 32 or 64 KiB, the change of threads costs little beside the work.
-const BATCH: usize = 16;
+const BATCH_CHUNKS: usize = 16;
 
 /// A batch that is being produced, and the iterator after it.
-type Batch<I> = Pin<Box<dyn Future<Output = (Vec<<I as Iterator>::Item>, Option<I>)> + Send>>;
+type BatchFuture<I> = Pin<Box<dyn Future<Output = (Vec<<I as Iterator>::Item>, Option<I>)> + Send>>;
 
 /// The items of an iterator, of which at most two batches are in memory.
 pub(super) struct ReadAhead<P, I: Iterator> {
     platform: P,
     ready: vec::IntoIter<I::Item>,
-    next: Option<Batch<I>>,
+    next: Option<BatchFuture<I>>,
 }
 
 impl<P: Platform, I: Iterator<Item: Send> + Send + 'static> ReadAhead<P, I> {
@@ -45,10 +45,10 @@ impl<P: Platform, I: Iterator<Item: Send> + Send + 'static> ReadAhead<P, I> {
 fn produce<I: Iterator<Item: Send> + Send + 'static>(
     platform: &impl Platform,
     mut chunks: I,
-) -> Batch<I> {
+) -> BatchFuture<I> {
     platform.run_blocking(move || {
-        let batch: Vec<_> = chunks.by_ref().take(BATCH).collect();
-        let rest = (batch.len() == BATCH).then_some(chunks);
+        let batch: Vec<_> = chunks.by_ref().take(BATCH_CHUNKS).collect();
+        let rest = (batch.len() == BATCH_CHUNKS).then_some(chunks);
         (batch, rest)
     })
 }

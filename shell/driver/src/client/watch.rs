@@ -9,65 +9,67 @@ use quorate_core::api::Rendered;
 use quorate_core::api::budget::{Account, Reservation};
 use quorate_core::api::v2::keys;
 use quorate_core::interface::Request;
-use quorate_core::store::Watch;
+use quorate_core::state::v2::store::Watch;
 use tokio::sync::OwnedSemaphorePermit;
 
-use super::WATCH_QUEUE;
-use super::port::Port;
-use crate::ask::Answering;
-use crate::http::{Answer, Broken, Parts};
-use crate::mailbox::Told;
+use super::WATCH_QUEUE_LEN;
+use super::port::ClientPort;
+use crate::http::{BodyError, BodyStream, ServerResponse};
+use crate::mailbox::StreamItem;
+use crate::node_client::ResponseReceiver;
 use crate::platform::Platform;
 
 /// The events of a watch as parts of a body.
 struct WatchBody<P: Platform> {
-    events: Answering,
-    port: Port<P>,
+    events: ResponseReceiver,
+    port: ClientPort<P>,
     /// Events that were taken from the queue while the client did not read, and their memory.
-    unread: VecDeque<Told>,
+    backlog: VecDeque<StreamItem>,
     reservation: Reservation,
-    breaks: Option<Breaks>,
-    _room: OwnedSemaphorePermit,
+    abort_reason: Option<AbortReason>,
+    _permit: OwnedSemaphorePermit,
 }
 
 /// Why an answer is broken off. The client then asks the next member. If the answer simply ended,
 /// libraries would take it for an event, or for all that has happened.
 #[derive(Clone, Copy)]
-enum Breaks {
+enum AbortReason {
     TooSlow,
     Stopping,
 }
 
-impl<P: Platform> Parts for WatchBody<P> {
-    fn poll_part(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Bytes, Broken>>> {
+impl<P: Platform> BodyStream for WatchBody<P> {
+    fn poll_chunk(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Bytes, BodyError>>> {
         loop {
-            match self.breaks {
-                Some(Breaks::TooSlow) => return Poll::Ready(Some(Err(Broken::too_slow()))),
-                Some(Breaks::Stopping) => return Poll::Ready(Some(Err(Broken::stopping()))),
+            match self.abort_reason {
+                Some(AbortReason::TooSlow) => return Poll::Ready(Some(Err(BodyError::too_slow()))),
+                Some(AbortReason::Stopping) => {
+                    return Poll::Ready(Some(Err(BodyError::stopping())));
+                }
                 None => {}
             }
-            let next = match self.unread.pop_front() {
-                Some(unread) => {
-                    self.reservation.release(text_bytes(&unread));
-                    Some(unread)
+            let next = match self.backlog.pop_front() {
+                Some(event) => {
+                    self.reservation.release(text_bytes(&event));
+                    Some(event)
                 }
                 None => ready!(self.events.poll_next(cx)),
             };
             let Some(event) = next else {
-                if !self.events.is_cut_off() {
+                if !self.events.is_truncated() {
                     return Poll::Ready(None);
                 }
-                return self.break_off(Breaks::TooSlow, cx);
+                return self.abort(AbortReason::TooSlow, cx);
             };
             let other = match event {
-                Told::Event(text) => return Poll::Ready(Some(Ok(Bytes::clone(&text)))),
-                Told::Other(other) => other,
+                StreamItem::Event(text) => return Poll::Ready(Some(Ok(Bytes::clone(&text)))),
+                StreamItem::Other(other) => other,
             };
-            match self.port.render(&other, self.port.cluster(), false) {
+            match self.port.render(&other, self.port.cluster_id(), false) {
                 Rendered::Part(bytes) => return Poll::Ready(Some(Ok(bytes))),
                 // An error after the head has gone out. Its body says what is wrong.
                 Rendered::Whole(reply) => return Poll::Ready(Some(Ok(reply.body))),
-                Rendered::End => return self.break_off(Breaks::Stopping, cx),
+                Rendered::End => return self.abort(AbortReason::Stopping, cx),
                 // Only the first answer has a head, which has gone out already.
                 Rendered::Head(_) => {}
             }
@@ -75,14 +77,14 @@ impl<P: Platform> Parts for WatchBody<P> {
     }
 
     /// The queue is short, but its events can be large.
-    fn review(&mut self) -> Result<(), Broken> {
+    fn check_budget(&mut self) -> Result<(), BodyError> {
         // The task polls the queue again before it waits for it.
         let mut cx = Context::from_waker(Waker::noop());
         while let Poll::Ready(Some(event)) = self.events.poll_next(&mut cx) {
             self.reservation.grow(text_bytes(&event))?;
-            self.unread.push_back(event);
+            self.backlog.push_back(event);
         }
-        if self.unread.len() > WATCH_QUEUE { Err(Broken::too_slow()) } else { Ok(()) }
+        if self.backlog.len() > WATCH_QUEUE_LEN { Err(BodyError::too_slow()) } else { Ok(()) }
     }
 
     fn is_shared(&self) -> bool {
@@ -92,37 +94,48 @@ impl<P: Platform> Parts for WatchBody<P> {
 
 impl<P: Platform> WatchBody<P> {
     /// Breaks the answer off at the next turn, so that the parts before are sent first.
-    fn break_off<T>(&mut self, breaks: Breaks, cx: &Context<'_>) -> Poll<T> {
-        self.breaks = Some(breaks);
+    fn abort<T>(&mut self, abort_reason: AbortReason, cx: &Context<'_>) -> Poll<T> {
+        self.abort_reason = Some(abort_reason);
         cx.waker().wake_by_ref();
         Poll::Pending
     }
 }
 
-fn text_bytes(event: &Told) -> usize {
+fn text_bytes(event: &StreamItem) -> usize {
     match event {
-        Told::Event(text) => text.len(),
-        Told::Other(_) => 0,
+        StreamItem::Event(text) => text.len(),
+        StreamItem::Other(_) => 0,
     }
 }
 
 /// Starts a watch. The head goes out as soon as the node has accepted it.
-pub(super) async fn watch<P: Platform>(port: &Port<P>, watch: Watch, account: &Account) -> Answer {
-    let Ok(room) = Arc::clone(&port.watchers).try_acquire_owned() else {
+pub(super) async fn start_watch<P: Platform>(
+    port: &ClientPort<P>,
+    watch: Watch,
+    account: &Account,
+) -> ServerResponse {
+    let Ok(permit) = Arc::clone(&port.v2_watches).try_acquire_owned() else {
         let limit = port.shared.options.limits.watchers;
-        return keys::too_many_watches(limit, port.cluster()).into();
+        return keys::too_many_watches(limit, port.cluster_id()).into();
     };
-    let mut events = port.asker.parts(Request::Watch(watch), WATCH_QUEUE).await;
+    let mut events = port.node.request_stream(Request::Watch(watch), WATCH_QUEUE_LEN).await;
     let first = events.first().await;
-    match port.render(&first, port.cluster(), false) {
+    match port.render(&first, port.cluster_id(), false) {
         Rendered::Head(head) => {
-            let (port, unread, reservation) =
+            let (port, backlog, reservation) =
                 (port.clone(), VecDeque::new(), account.responses().charge(0));
-            Answer::waiting(
+            ServerResponse::long_poll(
                 head,
-                WatchBody { events, port, unread, reservation, breaks: None, _room: room },
+                WatchBody {
+                    events,
+                    port,
+                    backlog,
+                    reservation,
+                    abort_reason: None,
+                    _permit: permit,
+                },
             )
         }
-        _ => port.whole(&first, port.cluster(), false).into(),
+        _ => port.render_reply(&first, port.cluster_id(), false).into(),
     }
 }

@@ -6,32 +6,32 @@ use quorate_core::base::disk::{DiskError, FileId};
 
 /// The failures that were not reported yet.
 #[derive(Debug)]
-pub(super) struct Poison {
+pub(super) struct DeferredErrors {
     files: BTreeMap<FileId, DiskError>,
     paths: BTreeMap<String, DiskError>,
 }
 
-impl Poison {
+impl DeferredErrors {
     pub(super) const fn new() -> Self {
         Self { files: BTreeMap::new(), paths: BTreeMap::new() }
     }
 
     /// Poisons a file until it is closed. Its first failure is the one that is reported.
-    pub(super) fn note_file(&mut self, file: FileId, error: DiskError) {
+    pub(super) fn record_file(&mut self, file: FileId, error: DiskError) {
         self.files.entry(file).or_insert(error);
     }
 
-    pub(super) fn of_file(&self, file: FileId) -> Option<&DiskError> {
+    pub(super) fn file_error(&self, file: FileId) -> Option<&DiskError> {
         self.files.get(&file)
     }
 
-    pub(super) fn forget_file(&mut self, file: FileId) {
+    pub(super) fn clear_file(&mut self, file: FileId) {
         self.files.remove(&file);
     }
 
     /// A failed change of directory entries poisons the paths and their parent directories, because
     /// the next operation with a ticket is usually the sync of such a directory.
-    pub(super) fn note_path(&mut self, paths: &[&str], result: Result<(), DiskError>) {
+    pub(super) fn record_paths(&mut self, paths: &[&str], result: Result<(), DiskError>) {
         let Err(error) = result else { return };
         for path in paths {
             for poisoned in [path, parent(path)] {
@@ -41,7 +41,7 @@ impl Poison {
     }
 
     /// Reports a failure of `path` once. Then the path may be tried again.
-    pub(super) fn take_path(&mut self, path: &str) -> Result<(), DiskError> {
+    pub(super) fn take_path_error(&mut self, path: &str) -> Result<(), DiskError> {
         self.paths.remove(path).map_or(Ok(()), Err)
     }
 }

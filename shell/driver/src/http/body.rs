@@ -7,39 +7,39 @@ use std::task::{Context, Poll};
 use bytes::{Bytes, BytesMut};
 use http_body_util::BodyExt as _;
 use hyper::body::{Frame, SizeHint};
-use quorate_core::api::budget::Exhausted;
+use quorate_core::api::budget::BudgetExhausted;
 use tokio::sync::mpsc;
 
 /// The body of a request that this program sends.
-pub(crate) enum Body {
+pub(crate) enum ClientBody {
     /// All of it is known.
-    Whole(Bytes),
+    Full(Bytes),
     /// It is passed on as it comes.
-    Fed(mpsc::Receiver<Piece>),
+    Channel(mpsc::Receiver<BodyChunk>),
 }
 
 /// A piece of a body that is passed on.
-pub(crate) enum Piece {
+pub(crate) enum BodyChunk {
     Data(Bytes),
     /// The body is complete. Without this piece, it counts as broken off.
     End,
 }
 
-/// Feeds a [`Body`].
-pub(crate) struct Feed(mpsc::Sender<Piece>);
+/// Feeds a [`ClientBody`].
+pub(crate) struct BodySender(mpsc::Sender<BodyChunk>);
 
 /// Why a body breaks off.
 #[derive(Debug)]
-pub(crate) struct Broken(String);
+pub(crate) struct BodyError(String);
 
-impl Broken {
+impl BodyError {
     /// Nothing came for too long.
-    pub(crate) fn late() -> Self {
+    pub(crate) fn timed_out() -> Self {
         Self("no data arrived in time".to_owned())
     }
 
     /// The other end has not sent all of it.
-    pub(crate) fn cut_off() -> Self {
+    pub(crate) fn truncated() -> Self {
         Self("the connection was closed before the end of the body".to_owned())
     }
 
@@ -54,106 +54,106 @@ impl Broken {
     }
 }
 
-impl From<h2::Error> for Broken {
+impl From<h2::Error> for BodyError {
     fn from(error: h2::Error) -> Self {
         Self(error.to_string())
     }
 }
 
-impl From<Exhausted> for Broken {
-    fn from(exhausted: Exhausted) -> Self {
+impl From<BudgetExhausted> for BodyError {
+    fn from(exhausted: BudgetExhausted) -> Self {
         Self(exhausted.to_string())
     }
 }
 
-impl From<hyper::Error> for Broken {
+impl From<hyper::Error> for BodyError {
     fn from(error: hyper::Error) -> Self {
         Self(error.to_string())
     }
 }
 
-impl fmt::Display for Broken {
+impl fmt::Display for BodyError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.0)
     }
 }
 
-impl std::error::Error for Broken {}
+impl std::error::Error for BodyError {}
 
-impl Body {
+impl ClientBody {
     pub(crate) const fn empty() -> Self {
-        Self::Whole(Bytes::new())
+        Self::Full(Bytes::new())
     }
 
     /// A body that is passed on, and its source.
-    pub(crate) fn fed() -> (Feed, Self) {
-        let (feed, pieces) = mpsc::channel(1);
-        (Feed(feed), Self::Fed(pieces))
+    pub(crate) fn channel() -> (BodySender, Self) {
+        let (sender, chunks) = mpsc::channel(1);
+        (BodySender(sender), Self::Channel(chunks))
     }
 }
 
-impl Feed {
+impl BodySender {
     /// Passes data on, once the last piece is taken. Returns false if no more is wanted.
-    pub(crate) async fn data(&self, data: Bytes) -> bool {
-        self.0.send(Piece::Data(data)).await.is_ok()
+    pub(crate) async fn send(&self, data: Bytes) -> bool {
+        self.0.send(BodyChunk::Data(data)).await.is_ok()
     }
 
     /// Completes the body.
-    pub(crate) async fn end(&self) {
+    pub(crate) async fn finish(&self) {
         // If no more is wanted, the end is not missed either.
-        let _ = self.0.send(Piece::End).await;
+        let _ = self.0.send(BodyChunk::End).await;
     }
 }
 
-impl hyper::body::Body for Body {
+impl hyper::body::Body for ClientBody {
     type Data = Bytes;
-    type Error = Broken;
+    type Error = BodyError;
 
     fn poll_frame(
         self: Pin<&mut Self>,
         cx: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, Broken>>> {
+    ) -> Poll<Option<Result<Frame<Bytes>, BodyError>>> {
         match self.get_mut() {
-            Self::Whole(bytes) if bytes.is_empty() => Poll::Ready(None),
-            Self::Whole(bytes) => Poll::Ready(Some(Ok(Frame::data(std::mem::take(bytes))))),
-            Self::Fed(pieces) => pieces.poll_recv(cx).map(|piece| match piece {
-                Some(Piece::Data(data)) => Some(Ok(Frame::data(data))),
-                Some(Piece::End) => None,
-                None => Some(Err(Broken::cut_off())),
+            Self::Full(bytes) if bytes.is_empty() => Poll::Ready(None),
+            Self::Full(bytes) => Poll::Ready(Some(Ok(Frame::data(std::mem::take(bytes))))),
+            Self::Channel(chunks) => chunks.poll_recv(cx).map(|chunk| match chunk {
+                Some(BodyChunk::Data(data)) => Some(Ok(Frame::data(data))),
+                Some(BodyChunk::End) => None,
+                None => Some(Err(BodyError::truncated())),
             }),
         }
     }
 
     fn is_end_stream(&self) -> bool {
-        matches!(self, Self::Whole(bytes) if bytes.is_empty())
+        matches!(self, Self::Full(bytes) if bytes.is_empty())
     }
 
     fn size_hint(&self) -> SizeHint {
         match self {
-            Self::Whole(bytes) => SizeHint::with_exact(bytes.len() as u64),
-            Self::Fed(_) => SizeHint::default(),
+            Self::Full(bytes) => SizeHint::with_exact(bytes.len() as u64),
+            Self::Channel(_) => SizeHint::default(),
         }
     }
 }
 
 /// The result of reading a whole body.
-pub(crate) enum Whole {
+pub(crate) enum CollectedBody {
     /// All of it.
     Bytes(Bytes),
     /// It is longer than allowed. This is the allowed part.
     TooLong(Bytes),
     /// The connection failed before its end.
-    Broken(String),
+    Failed(String),
 }
 
 /// Reads a body of at most `limit` bytes.
-pub(crate) async fn read_body<B>(mut body: B, limit: usize) -> Whole
+pub(crate) async fn collect_body<B>(mut body: B, limit: usize) -> CollectedBody
 where
     B: hyper::body::Body<Data = Bytes> + Unpin,
     B::Error: fmt::Display,
 {
     if body.is_end_stream() {
-        return Whole::Bytes(Bytes::new());
+        return CollectedBody::Bytes(Bytes::new());
     }
     // Most bodies come in one piece, which is then passed on as it is.
     let mut first: Option<Bytes> = None;
@@ -163,11 +163,11 @@ where
             Ok(Ok(data)) => data,
             // Nothing here needs trailers.
             Ok(Err(_)) => continue,
-            Err(error) => return Whole::Broken(error.to_string()),
+            Err(error) => return CollectedBody::Failed(error.to_string()),
         };
-        let room = limit.saturating_sub(first.as_ref().map_or(rest.len(), Bytes::len));
-        let too_long = data.len() > room;
-        data.truncate(room);
+        let remaining = limit.saturating_sub(first.as_ref().map_or(rest.len(), Bytes::len));
+        let too_long = data.len() > remaining;
+        data.truncate(remaining);
         match first.take() {
             None if rest.is_empty() => first = Some(data),
             None => rest.extend_from_slice(&data),
@@ -177,8 +177,8 @@ where
             }
         }
         if too_long {
-            return Whole::TooLong(first.unwrap_or_else(|| rest.freeze()));
+            return CollectedBody::TooLong(first.unwrap_or_else(|| rest.freeze()));
         }
     }
-    Whole::Bytes(first.unwrap_or_else(|| rest.freeze()))
+    CollectedBody::Bytes(first.unwrap_or_else(|| rest.freeze()))
 }

@@ -7,38 +7,38 @@ use hyper::client::conn::http1;
 use hyper::header::{HOST, HeaderValue, PROXY_AUTHORIZATION};
 use hyper::{Method, Request, Response};
 
-use super::{Body, Io};
-use crate::life::Life;
+use super::{ClientBody, Io};
 use crate::platform::{Endpoint, Platform};
+use crate::shutdown::TaskGroup;
 
 /// Why there is no answer, in words.
-pub(crate) type Failure = String;
+pub(crate) type HttpError = String;
 
 /// A connection over which requests go one after the other.
-pub(crate) struct Connection {
-    sender: http1::SendRequest<Body>,
+pub(crate) struct ClientConnection {
+    sender: http1::SendRequest<ClientBody>,
 }
 
-impl Connection {
+impl ClientConnection {
     /// Connects within `timeout`. A task of its own drives the connection until it is dropped.
     pub(crate) async fn open<P: Platform>(
         platform: &P,
-        life: &Life,
+        tasks: &TaskGroup,
         to: &Endpoint,
         timeout: Duration,
-    ) -> Result<Self, Failure> {
-        let stream = platform.connect(to, timeout).await.map_err(words)?;
-        Self::over(platform, life, stream).await
+    ) -> Result<Self, HttpError> {
+        let stream = platform.connect(to, timeout).await.map_err(describe)?;
+        Self::handshake(platform, tasks, stream).await
     }
 
     /// Starts HTTP on an existing connection.
-    pub(crate) async fn over<P: Platform>(
+    pub(crate) async fn handshake<P: Platform>(
         platform: &P,
-        life: &Life,
+        tasks: &TaskGroup,
         stream: P::Stream,
-    ) -> Result<Self, Failure> {
-        let (sender, connection) = http1::handshake(Io::new(stream)).await.map_err(words)?;
-        life.spawn(platform, async move {
+    ) -> Result<Self, HttpError> {
+        let (sender, connection) = http1::handshake(Io::new(stream)).await.map_err(describe)?;
+        tasks.spawn(platform, async move {
             // The request that was under way reports the failure.
             let _ = connection.with_upgrades().await;
         });
@@ -48,37 +48,38 @@ impl Connection {
     /// Sends a request and waits for the head of the answer.
     pub(crate) async fn send(
         &mut self,
-        request: Request<Body>,
-    ) -> Result<Response<Incoming>, Failure> {
-        self.sender.ready().await.map_err(words)?;
-        self.sender.send_request(request).await.map_err(words)
+        request: Request<ClientBody>,
+    ) -> Result<Response<Incoming>, HttpError> {
+        self.sender.ready().await.map_err(describe)?;
+        self.sender.send_request(request).await.map_err(describe)
     }
 
-    /// Asks the HTTP proxy at the other end to connect to `place`, which is `HOST:PORT`, and to
+    /// Asks the HTTP proxy at the other end to connect to `target`, which is `HOST:PORT`, and to
     /// forward everything from then on (RFC 9110, 9.3.6).
     pub(crate) async fn tunnel<P: Platform>(
         mut self,
-        place: &str,
+        target: &str,
         credentials: Option<&str>,
-    ) -> Result<P::Stream, Failure> {
-        let mut request = Request::new(Body::empty());
+    ) -> Result<P::Stream, HttpError> {
+        let mut request = Request::new(ClientBody::empty());
         *request.method_mut() = Method::CONNECT;
-        *request.uri_mut() = place.parse().map_err(words)?;
+        *request.uri_mut() = target.parse().map_err(describe)?;
         let headers = request.headers_mut();
-        headers.insert(HOST, HeaderValue::try_from(place).map_err(words)?);
+        headers.insert(HOST, HeaderValue::try_from(target).map_err(describe)?);
         if let Some(credentials) = credentials {
-            headers.insert(PROXY_AUTHORIZATION, HeaderValue::try_from(credentials).map_err(words)?);
+            headers
+                .insert(PROXY_AUTHORIZATION, HeaderValue::try_from(credentials).map_err(describe)?);
         }
-        let answer = self.send(request).await?;
-        if !answer.status().is_success() {
-            let status = answer.status().as_u16();
-            return Err(format!("it refused to connect to {place}: status {status}"));
+        let response = self.send(request).await?;
+        if !response.status().is_success() {
+            let status = response.status().as_u16();
+            return Err(format!("it refused to connect to {target}: status {status}"));
         }
-        let upgraded = hyper::upgrade::on(answer).await.map_err(words)?;
+        let upgraded = hyper::upgrade::on(response).await.map_err(describe)?;
         let parts = upgraded.downcast::<Io<P::Stream>>();
         let parts = parts.map_err(|_| "the connection has another type".to_owned())?;
         if !parts.read_buf.is_empty() {
-            return Err(format!("{place} sent data before the TLS handshake"));
+            return Err(format!("{target} sent data before the TLS handshake"));
         }
         Ok(parts.io.into_inner())
     }
@@ -96,7 +97,7 @@ pub(crate) fn authority(host: &str, port: u16) -> String {
     if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
 }
 
-fn words(error: impl std::error::Error) -> Failure {
+fn describe(error: impl std::error::Error) -> HttpError {
     // hyper keeps the interesting part in the source.
     match error.source() {
         Some(source) => format!("{error}: {source}"),

@@ -4,18 +4,18 @@ use hyper::header::{CONTENT_LENGTH, HOST, HeaderMap, HeaderName, HeaderValue};
 use hyper::http::request::Parts;
 use hyper::http::uri::PathAndQuery;
 use hyper::{Method, Request, Uri};
-use quorate_core::base::http::extent::Extent;
-use quorate_core::base::http::received::{Received, escape};
+use quorate_core::base::http::framing::BodyFraming;
+use quorate_core::base::http::head::{RawHead, escape};
 
 /// The longest path and query that a [`Uri`] can hold.
-pub(crate) const URI_BYTES: usize = u16::MAX as usize - 1;
+pub(crate) const MAX_URI_BYTES: usize = u16::MAX as usize - 1;
 
 /// The head that was read from `text`. `None` if path and query are too long for a [`Uri`].
-pub(super) fn parts(text: &[u8]) -> Option<Parts> {
-    let received = Received::parse(text).ok()?;
+pub(super) fn parse_parts(text: &[u8]) -> Option<Parts> {
+    let received = RawHead::parse(text).ok()?;
     let (mut parts, ()) = Request::new(()).into_parts();
     parts.method = Method::from_bytes(received.method.as_bytes()).ok()?;
-    let target = escape(received.target, is_plain);
+    let target = escape(received.target, is_url_safe);
     // An absolute URL may end with its host.
     let root = if target.is_empty() || target.starts_with('?') { "/" } else { "" };
     parts.uri = PathAndQuery::try_from(format!("{root}{target}")).ok().map(Uri::from)?;
@@ -23,9 +23,9 @@ pub(super) fn parts(text: &[u8]) -> Option<Parts> {
     Some(parts)
 }
 
-fn headers(received: &Received<'_>) -> HeaderMap {
+fn headers(received: &RawHead<'_>) -> HeaderMap {
     let mut headers = HeaderMap::with_capacity(received.fields.len());
-    let chunked = matches!(received.body, Extent::Chunked(_));
+    let chunked = matches!(received.body, BodyFraming::Chunked(_));
     for (name, value) in &received.fields {
         let name = HeaderName::from_bytes(name.as_bytes());
         let (Ok(name), Ok(value)) = (name, HeaderValue::from_bytes(value)) else { continue };
@@ -41,7 +41,7 @@ fn headers(received: &Received<'_>) -> HeaderMap {
 }
 
 /// Characters that every URL parser leaves unchanged. All others are escaped, which means the same.
-fn is_plain(byte: &u8) -> bool {
+fn is_url_safe(byte: &u8) -> bool {
     byte.is_ascii_graphic() && !b"\"#<>\\^`{|}".contains(byte)
 }
 
@@ -50,11 +50,11 @@ mod tests {
     use super::*;
 
     fn read(target: &str, headers: &str) -> Option<Parts> {
-        parts(format!("PUT {target} HTTP/1.1\r\nHost: x\r\n{headers}\r\n").as_bytes())
+        parse_parts(format!("PUT {target} HTTP/1.1\r\nHost: x\r\n{headers}\r\n").as_bytes())
     }
 
     #[test]
-    fn an_odd_target_becomes_one_that_means_the_same() {
+    fn unusual_target_is_escaped_to_an_equivalent_uri() {
         for (target, uri) in [
             ("/v2/keys/a%20b?value='1'&x=[]", "/v2/keys/a%20b?value='1'&x=[]"),
             (r#"/cfg?value={"port":80}"#, "/cfg?value=%7B%22port%22:80%7D"),
@@ -70,7 +70,7 @@ mod tests {
     }
 
     #[test]
-    fn headers_are_those_that_count() {
+    fn forwarded_headers_have_one_host_and_one_length() {
         let headers = |target, headers| read(target, headers).unwrap().headers;
         let read =
             headers("http://y/", "Content-Length: 1\r\nContent-Length: 1\r\nA: 1\r\nA: 2\r\n");

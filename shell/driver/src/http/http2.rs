@@ -6,15 +6,15 @@
 //! Memory is limited by the client's budget, and not by the connection's flow-control window. A window
 //! that streams share would let one stalled stream stop all others.
 
+mod authority;
+mod coalesce;
 mod huffman;
 mod liveness;
 mod metered;
+mod non_grpc;
 mod outgoing;
-mod plain;
 mod request_body;
 mod stream;
-mod together;
-mod tolerant;
 
 use std::future::{Future as _, poll_fn};
 use std::pin::Pin;
@@ -25,29 +25,29 @@ use h2::server::{Builder, Connection};
 use quorate_core::api::budget::{Account, Reservation};
 use tracing::debug;
 
-use super::Broken;
-use super::serve::{Door, Place, Service};
-use crate::alarm::Alarm;
-use crate::platform::{Caller, Platform};
-use liveness::{Due, Liveness};
-use metered::{Meter, Metered, Traffic};
-use outgoing::Chunk;
-pub(crate) use outgoing::Outgoing;
-pub(crate) use request_body::RequestBody;
-use together::Together;
-use tolerant::Tolerant;
+use super::BodyError;
+use super::serve::{PortLimits, Server, Service};
+use crate::platform::{ConnectInfo, Platform};
+use crate::timer::DeadlineTimer;
+use authority::AuthorityRewriter;
 #[cfg(feature = "fuzzing")]
-pub(crate) use tolerant::rewrite_authorities;
+pub(crate) use authority::rewrite_authorities;
+use coalesce::CoalescingStream;
+use liveness::{Liveness, TimeoutAction};
+use metered::{Meter, MeteredStream, Traffic};
+use outgoing::ReservedChunk;
+pub(crate) use outgoing::ResponseBody;
+pub(crate) use request_body::RequestBody;
 
 /// A call as it comes over HTTP/2.
-pub(crate) type Call = hyper::Request<RequestBody>;
+pub(crate) type Http2Request = hyper::Request<RequestBody>;
 
 /// Bytes of the buffers and header tables of a connection.
 pub(super) const CONNECTION_BYTES: usize = 48 << 10;
 
 /// Calls that a client may have cancelled before they are looked at. A client that gives up many
 /// calls at once is no attacker.
-const CANCELLED: usize = 20_000;
+const MAX_RESET_STREAMS: usize = 20_000;
 
 /// The flow-control window of a stream, in bytes.
 const STREAM_WINDOW: u32 = 1 << 20;
@@ -63,78 +63,78 @@ const SMALL_FRAME_BYTES: usize = STREAM_WINDOW as usize / 8 * 256;
 const QUEUED_STREAM_BYTES: usize = 1024;
 
 /// So many written bytes are taken to complete one such stream.
-const WRITTEN_PER_STREAM: usize = 256;
+const WRITTEN_BYTES_PER_STREAM: usize = 256;
 
-type Socket<P> = Together<Tolerant<Metered<<P as Platform>::Stream>>>;
+type Socket<P> = CoalescingStream<AuthorityRewriter<MeteredStream<<P as Platform>::Stream>>>;
 
-/// Serves a connection until it ends. `arrived` was read from it already.
-pub(super) async fn converse<P: Platform, S: Service>(
-    place: Arc<Place<P, S>>,
+/// Serves a connection until it ends. `buffered` was read from it already.
+pub(super) async fn serve_http2<P: Platform, S: Service>(
+    server: Arc<Server<P, S>>,
     stream: P::Stream,
-    arrived: Vec<u8>,
-    caller: Caller,
+    buffered: Vec<u8>,
+    caller: ConnectInfo,
     account: Account,
 ) {
-    let Place { platform, life, doors, .. } = &*place;
-    let (stream, meter) = Metered::new(stream, &arrived);
-    let socket = Together::new(Tolerant::new(stream, &arrived));
-    drop(arrived);
+    let Server { platform, tasks, admission, .. } = &*server;
+    let (stream, meter) = MeteredStream::new(stream, &buffered);
+    let socket = CoalescingStream::new(AuthorityRewriter::new(stream, &buffered));
+    drop(buffered);
     let handshake = tokio::select! {
         biased;
-        handshake = builder(&doors.door).handshake(socket) => handshake.map_err(Broken::from),
-        () = life.draining() => Err(Broken::stopping()),
-        () = platform.sleep(doors.door.head_timeout) => Err(Broken::late()),
+        handshake = builder(&admission.limits).handshake(socket) => handshake.map_err(BodyError::from),
+        () = tasks.draining() => Err(BodyError::stopping()),
+        () = platform.sleep(admission.limits.head_timeout) => Err(BodyError::timed_out()),
     };
     let served = async {
-        let mut connection: Connection<Socket<P>, Chunk> = handshake?;
-        let mut server = Server {
+        let mut connection: Connection<Socket<P>, ReservedChunk> = handshake?;
+        let mut conn = Http2Connection {
             pings: connection.ping_pong(),
             connection,
-            client: Arc::new((Arc::clone(&place), caller)),
+            client: Arc::new((Arc::clone(&server), caller)),
             meter,
-            liveness: Liveness::new(doors.door, platform.mono()),
-            alarm: Alarm::new(),
+            liveness: Liveness::new(admission.limits, platform.mono()),
+            timer: DeadlineTimer::new(),
             partial_head: account.charge(0),
             queued: account.responses().charge(0),
             account,
         };
-        let (mut draining, mut is_draining) = (life.draining(), false);
+        let (mut draining, mut is_draining) = (tasks.draining(), false);
         poll_fn(|cx| {
             if !is_draining && Pin::new(&mut draining).poll(cx).is_ready() {
                 is_draining = true;
-                server.connection.graceful_shutdown();
+                conn.connection.graceful_shutdown();
             }
-            server.poll(cx)
+            conn.poll(cx)
         })
         .await
     };
     if let Err(error) = served.await {
-        debug!(port = doors.door.name, %error, "connection ended");
+        debug!(port = admission.limits.name, %error, "connection ended");
     }
 }
 
-fn builder(door: &Door) -> Builder {
+fn builder(limits: &PortLimits) -> Builder {
     let mut builder = Builder::new();
     builder
         .initial_window_size(STREAM_WINDOW)
         .initial_connection_window_size(CONNECTION_WINDOW)
         .data_frame_budget(SMALL_FRAME_BYTES)
-        .max_pending_accept_reset_streams(CANCELLED)
-        .max_header_list_size(u32::try_from(door.head_bytes).unwrap_or(u32::MAX));
-    if let Some(resources) = door.resources.filter(|resources| resources.streams < u32::MAX) {
+        .max_pending_accept_reset_streams(MAX_RESET_STREAMS)
+        .max_header_list_size(u32::try_from(limits.head_bytes).unwrap_or(u32::MAX));
+    if let Some(resources) = limits.resources.filter(|resources| resources.streams < u32::MAX) {
         builder.max_concurrent_streams(resources.streams);
     }
     builder
 }
 
 /// One connection, without its streams: each of those has a task.
-struct Server<P: Platform, S> {
-    connection: Connection<Socket<P>, Chunk>,
+struct Http2Connection<P: Platform, S> {
+    connection: Connection<Socket<P>, ReservedChunk>,
     pings: Option<h2::PingPong>,
-    client: Arc<(Arc<Place<P, S>>, Caller)>,
+    client: Arc<(Arc<Server<P, S>>, ConnectInfo)>,
     meter: Meter,
     liveness: Liveness,
-    alarm: Alarm<P>,
+    timer: DeadlineTimer<P>,
     account: Account,
     /// The memory of a request head that has begun to arrive.
     partial_head: Reservation,
@@ -142,12 +142,12 @@ struct Server<P: Platform, S> {
     queued: Reservation,
 }
 
-impl<P: Platform, S: Service> Server<P, S> {
-    fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Broken>> {
+impl<P: Platform, S: Service> Http2Connection<P, S> {
+    fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), BodyError>> {
         let mut accepted = 0;
         while let Poll::Ready(next) = self.connection.poll_accept(cx) {
             let Some((request, respond)) = next.transpose()? else { return Poll::Ready(Ok(())) };
-            stream::start(&self.client, &self.account, request, respond);
+            stream::spawn(&self.client, &self.account, request, respond);
             accepted += 1;
         }
         let traffic = self.meter.take();
@@ -156,37 +156,39 @@ impl<P: Platform, S: Service> Server<P, S> {
         let is_busy = accepted > 0 || self.connection.has_streams();
         self.liveness.observe(platform.mono(), &traffic, is_busy);
         loop {
-            let next = self.liveness.next();
-            self.alarm.set(next.map(|(at, _)| at));
-            ready!(self.alarm.poll(platform, cx));
-            match next.map(|(_, due)| due) {
-                Some(Due::Ping) => {
+            let next = self.liveness.next_deadline();
+            self.timer.set(next.map(|(at, _)| at));
+            ready!(self.timer.poll(platform, cx));
+            match next.map(|(_, action)| action) {
+                Some(TimeoutAction::Ping) => {
                     if let Some(pings) = &mut self.pings {
                         // h2 sends no ping while the last pong is unread, or still to come.
                         let _ = pings.poll_pong(cx);
                         let _ = pings.send_ping(h2::Ping::opaque());
                     }
-                    self.liveness.pinged(platform.mono());
+                    self.liveness.record_ping(platform.mono());
                 }
-                Some(Due::GoAway) => {
+                Some(TimeoutAction::GoAway) => {
                     self.connection.graceful_shutdown();
-                    self.liveness.going_away(platform.mono());
+                    self.liveness.record_go_away(platform.mono());
                 }
-                Some(Due::Close) | None => return Poll::Ready(Err(Broken::late())),
+                Some(TimeoutAction::Close) | None => {
+                    return Poll::Ready(Err(BodyError::timed_out()));
+                }
             }
             cx.waker().wake_by_ref();
         }
     }
 
     /// Reserves what h2 holds outside of any stream's task.
-    fn reserve(&mut self, traffic: &Traffic, accepted: usize) -> Result<(), Broken> {
+    fn reserve(&mut self, traffic: &Traffic, accepted: usize) -> Result<(), BodyError> {
         // Headers are compressed on the wire, and each has overhead in memory.
-        let head_bytes = self.client.0.doors.door.head_bytes.saturating_mul(4);
+        let head_bytes = self.client.0.admission.limits.head_bytes.saturating_mul(4);
         let is_long = traffic.is_in_head && traffic.head_bytes > 64;
         let partial = traffic.head_bytes.saturating_mul(128).min(head_bytes);
         self.partial_head.resize(if is_long { partial } else { 0 })?;
         if traffic.is_blocked {
-            self.queued.release(traffic.written / WRITTEN_PER_STREAM * QUEUED_STREAM_BYTES);
+            self.queued.release(traffic.written / WRITTEN_BYTES_PER_STREAM * QUEUED_STREAM_BYTES);
             self.queued.grow(accepted * QUEUED_STREAM_BYTES)?;
         } else {
             self.queued.release(usize::MAX);

@@ -7,37 +7,37 @@ use std::task::{Context, Poll};
 use bytes::Bytes;
 use hyper::body::{Body, Frame, SizeHint};
 use hyper::http::request::Parts;
-use quorate_core::api::budget::{Exhausted, Reservation};
-use quorate_core::base::http::Head;
+use quorate_core::api::budget::{BudgetExhausted, Reservation};
+use quorate_core::base::http::RequestHead;
 
-use super::body::Broken;
-use super::forwarded::parts;
+use super::body::BodyError;
+use super::forwarded::parse_parts;
 
 /// A request.
-pub(crate) struct Request<'a> {
+pub(crate) struct ServerRequest<'a> {
     /// Its head.
-    pub(crate) head: Head,
+    pub(crate) head: RequestHead,
     /// Its body.
     pub(crate) body: Incoming<'a>,
 }
 
 /// The body of a request. It is read from the connection as it is asked for.
 pub(crate) struct Incoming<'a> {
-    source: &'a mut dyn Source,
+    source: &'a mut dyn RequestSource,
     /// The memory of the request, until its response is known.
     pub(crate) reservation: Reservation,
 }
 
 /// The connection that brings a request.
-pub(super) trait Source: Send {
+pub(super) trait RequestSource: Send {
     /// The head of the request, as it came.
     fn head(&self) -> &[u8];
 
     /// How many bytes of the body are left; `None` if the client has not said that.
-    fn left(&self) -> Option<u64>;
+    fn remaining(&self) -> Option<u64>;
 
     /// The whole body, if it has arrived as it is.
-    fn whole(&self) -> Option<&[u8]> {
+    fn buffered(&self) -> Option<&[u8]> {
         None
     }
 
@@ -50,19 +50,19 @@ pub(super) trait Source: Send {
     fn release(&mut self) {}
 
     /// As [`Incoming::make_anonymous`], for what the connection buffers.
-    fn make_anonymous(&mut self) -> Result<(), Exhausted> {
+    fn make_anonymous(&mut self) -> Result<(), BudgetExhausted> {
         Ok(())
     }
 
     /// Returns the next part of the body, or `None` at its end.
-    fn poll_part(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Bytes, Broken>>>;
+    fn poll_chunk(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Bytes, BodyError>>>;
 
     /// Ends when the client has closed its sending side. Polled after the end of the body.
     fn poll_closed(&mut self, cx: &mut Context<'_>) -> Poll<()>;
 }
 
 impl<'a> Incoming<'a> {
-    pub(super) const fn new(source: &'a mut dyn Source, reservation: Reservation) -> Self {
+    pub(super) const fn new(source: &'a mut dyn RequestSource, reservation: Reservation) -> Self {
         Self { source, reservation }
     }
 
@@ -70,14 +70,14 @@ impl<'a> Incoming<'a> {
     ///
     /// # Errors
     /// It does not fit there.
-    pub(crate) fn make_anonymous(&mut self) -> Result<(), Exhausted> {
+    pub(crate) fn make_anonymous(&mut self) -> Result<(), BudgetExhausted> {
         self.source.make_anonymous()?;
         self.reservation.make_anonymous()
     }
 
     /// The head of the request for another server. `None` if path and query are too long for one.
-    pub(crate) fn forwarded(&self) -> Option<Parts> {
-        parts(self.source.head())
+    pub(crate) fn forwarded_head(&self) -> Option<Parts> {
+        parse_parts(self.source.head())
     }
 
     /// Whether another protocol can follow on the connection: it is HTTP/1, and no body is to come.
@@ -86,8 +86,8 @@ impl<'a> Incoming<'a> {
     }
 
     /// The whole body, if it has arrived already and need not be put together.
-    pub(crate) fn whole(&self) -> Option<&[u8]> {
-        self.source.whole()
+    pub(crate) fn buffered(&self) -> Option<&[u8]> {
+        self.source.buffered()
     }
 
     /// Says that neither the head nor the body is needed any more, if the body has arrived already.
@@ -104,20 +104,20 @@ impl<'a> Incoming<'a> {
 
 impl Body for Incoming<'_> {
     type Data = Bytes;
-    type Error = Broken;
+    type Error = BodyError;
 
     fn poll_frame(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, Broken>>> {
-        self.source.poll_part(cx).map(|part| part.map(|part| part.map(Frame::data)))
+    ) -> Poll<Option<Result<Frame<Bytes>, BodyError>>> {
+        self.source.poll_chunk(cx).map(|chunk| chunk.map(|chunk| chunk.map(Frame::data)))
     }
 
     fn is_end_stream(&self) -> bool {
-        self.source.left() == Some(0)
+        self.source.remaining() == Some(0)
     }
 
     fn size_hint(&self) -> SizeHint {
-        self.source.left().map_or_else(SizeHint::default, SizeHint::with_exact)
+        self.source.remaining().map_or_else(SizeHint::default, SizeHint::with_exact)
     }
 }

@@ -38,8 +38,8 @@ impl<S: AsyncRead + Unpin> rt::Read for Io<S> {
         mut cursor: rt::ReadBufCursor<'_>,
     ) -> Poll<io::Result<()>> {
         let Self { stream, incoming, .. } = &mut *self;
-        let room = cursor.remaining().min(incoming.len());
-        let mut buffer = ReadBuf::new(&mut incoming[..room]);
+        let len = cursor.remaining().min(incoming.len());
+        let mut buffer = ReadBuf::new(&mut incoming[..len]);
         ready!(Pin::new(stream).poll_read(cx, &mut buffer))?;
         cursor.put_slice(buffer.filled());
         Poll::Ready(Ok(()))
@@ -117,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn a_flush_is_passed_on_only_if_something_was_written() {
+    fn flush_is_skipped_if_nothing_was_written() {
         let mut cx = Context::from_waker(Waker::noop());
         let mut io = pin!(Io::new(Sink::default()));
         for written in 0..3 {

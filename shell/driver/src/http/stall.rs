@@ -5,30 +5,30 @@ use std::time::Duration;
 
 use quorate_core::base::time::Instant;
 
-use super::{Broken, Parts};
-use crate::alarm::Alarm;
+use super::{BodyError, BodyStream};
 use crate::platform::Platform;
+use crate::timer::DeadlineTimer;
 
 /// The time between two reviews of a response that is blocked.
-const REVIEW_INTERVAL: Duration = Duration::from_secs(1);
+const BUDGET_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The timers of one response.
-pub(super) struct Stall<P: Platform> {
+pub(super) struct StallTimer<P: Platform> {
     timeout: Option<Duration>,
     /// Since when the client has taken nothing.
     since: Option<Instant>,
     /// Progress does not postpone this, so a client cannot evade reviews by reading a little.
-    review: Option<Instant>,
-    alarm: Alarm<P>,
+    next_check: Option<Instant>,
+    timer: DeadlineTimer<P>,
 }
 
-impl<P: Platform> Stall<P> {
+impl<P: Platform> StallTimer<P> {
     pub(super) const fn new(timeout: Option<Duration>) -> Self {
-        Self { timeout, since: None, review: None, alarm: Alarm::new() }
+        Self { timeout, since: None, next_check: None, timer: DeadlineTimer::new() }
     }
 
     /// Records that the client has taken some bytes.
-    pub(super) const fn progress(&mut self) {
+    pub(super) const fn record_progress(&mut self) {
         self.since = None;
     }
 
@@ -37,23 +37,26 @@ impl<P: Platform> Stall<P> {
         &mut self,
         platform: &P,
         cx: &mut Context<'_>,
-        mut parts: Option<&mut (dyn Parts + 'static)>,
-    ) -> Poll<Broken> {
+        mut chunks: Option<&mut (dyn BodyStream + 'static)>,
+    ) -> Poll<BodyError> {
         let now = platform.mono();
         let since = *self.since.get_or_insert(now);
         let deadline = self.timeout.map(|timeout| since + timeout);
         loop {
-            let review = parts.is_some().then(|| *self.review.get_or_insert(now + REVIEW_INTERVAL));
-            self.alarm.set(deadline.into_iter().chain(review).min());
-            ready!(self.alarm.poll(platform, cx));
-            let Some(parts) = parts.as_mut().filter(|_| deadline.is_none() || review < deadline)
+            let next_check = chunks
+                .is_some()
+                .then(|| *self.next_check.get_or_insert(now + BUDGET_CHECK_INTERVAL));
+            self.timer.set(deadline.into_iter().chain(next_check).min());
+            ready!(self.timer.poll(platform, cx));
+            let Some(chunks) =
+                chunks.as_mut().filter(|_| deadline.is_none() || next_check < deadline)
             else {
-                return Poll::Ready(Broken::too_slow());
+                return Poll::Ready(BodyError::too_slow());
             };
-            if let Err(cause) = parts.review() {
+            if let Err(cause) = chunks.check_budget() {
                 return Poll::Ready(cause);
             }
-            self.review = Some(platform.mono() + REVIEW_INTERVAL);
+            self.next_check = Some(platform.mono() + BUDGET_CHECK_INTERVAL);
         }
     }
 }

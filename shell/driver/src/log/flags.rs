@@ -1,7 +1,7 @@
 //! Notes about flags that contradict the data, and what to do about them.
 
-use quorate_core::base::member::named;
-use quorate_core::base::note::{Moved, Note};
+use quorate_core::base::member::display_name;
+use quorate_core::base::note::{Note, PeerUrlMismatch};
 use quorate_core::base::url::Url;
 use tracing::{info, warn};
 
@@ -18,15 +18,16 @@ pub(super) fn note(note: &Note) {
             info!(flag, "-{flag} is ignored: the data directory {data_dir} already holds a member");
         }
         Note::PeerUrlsDiffer(moved) => {
-            let Moved { member, flags, client, quorum } = &**moved;
-            let (who, known) = (named(&member.name, member.id), list(&member.peer_urls));
-            let given = list(flags);
+            let PeerUrlMismatch { member, flags, client, quorum } = &**moved;
+            let (label, registered) =
+                (display_name(&member.name, member.id), join_urls(&member.peer_urls));
+            let given = join_urls(flags);
             if *quorum {
                 let urls: Vec<String> = flags.iter().map(|url| format!("\"{url}\"")).collect();
                 let client =
                     client.as_ref().map_or_else(|| "http://CLIENT-URL".into(), Url::to_string);
                 warn!(
-                    "other members connect to {who} at {known}, but the flags set {given}. The \
+                    "other members connect to {label} at {registered}, but the flags set {given}. The \
                      flags apply only at the first start. If this member has moved, tell the \
                      cluster: curl {client}/v2/members/{} -XPUT -H 'Content-Type: \
                      application/json' -d '{{\"peerURLs\":[{}]}}'",
@@ -35,7 +36,7 @@ pub(super) fn note(note: &Note) {
                 );
             } else {
                 warn!(
-                    "other members connect to {who} at {known}, but the flags set {given}. Only a \
+                    "other members connect to {label} at {registered}, but the flags set {given}. Only a \
                      quorum can change addresses. If all members have moved, add the old addresses \
                      to the machines until the change is made, or start this member alone with \
                      -force-new-cluster and add the others to it"
@@ -66,6 +67,6 @@ pub(super) fn note(note: &Note) {
     }
 }
 
-fn list(urls: &[Url]) -> String {
+fn join_urls(urls: &[Url]) -> String {
     urls.iter().map(Url::to_string).collect::<Vec<_>>().join(",")
 }

@@ -1,17 +1,17 @@
 //! What a member waits for, in words: for its log, and for the service manager that has started it.
 
-use quorate_core::base::member::{Member, named};
+use quorate_core::base::member::{Member, display_name};
 use quorate_core::base::note::Note;
 use quorate_core::base::url::Url;
 
 /// Describes what a member waits for. Returns `None` if the note is about something else.
-pub(crate) fn waiting(note: &Note) -> Option<String> {
+pub(crate) fn describe_wait(note: &Note) -> Option<String> {
     Some(match note {
         Note::Discovered { registered, missing: missing @ 1.. } => {
             let found = registered.len();
-            let who = if found == 0 { "none".to_owned() } else { registered.join(", ") };
+            let names = if found == 0 { "none".to_owned() } else { registered.join(", ") };
             format!(
-                "discovery: found {found} peer(s), waiting for {missing} more; registered: {who}"
+                "discovery: found {found} peer(s), waiting for {missing} more; registered: {names}"
             )
         }
         Note::DiscoveryFailed { service, cause, pause } => {
@@ -24,16 +24,16 @@ pub(crate) fn waiting(note: &Note) -> Option<String> {
             format!("waiting for the list of members in DNS: {}", missing.join("; "))
         }
         Note::WaitingToForm { missing } => {
-            format!("waiting to form the cluster: {}", causes(missing))
+            format!("waiting to form the cluster: {}", format_causes(missing))
         }
         Note::WaitingToComeLate { missing } => format!(
             "the cluster was formed without this member. Before it joins, every voter must confirm \
              that it has never seen this member: waiting for {}; start those voters, or remove \
              them from the cluster",
-            causes(missing)
+            format_causes(missing)
         ),
         Note::WaitingToJoin { missing } => {
-            format!("waiting to join the cluster: {}", causes(missing))
+            format!("waiting to join the cluster: {}", format_causes(missing))
         }
         Note::ProxyEndpoints { found } if found.is_empty() => {
             "proxy: waiting for a member that serves clients".to_owned()
@@ -47,10 +47,10 @@ pub(crate) fn waiting(note: &Note) -> Option<String> {
              their logs"
         ),
         Note::NoQuorum { missing, voters, .. } => {
-            let here = voters.saturating_sub(missing.len());
-            let missing: Vec<String> = missing.iter().map(place).collect();
+            let up = voters.saturating_sub(missing.len());
+            let missing: Vec<String> = missing.iter().map(format_member).collect();
             format!(
-                "no quorum: {here} of {voters} members are up, {} are needed; waiting for {}",
+                "no quorum: {up} of {voters} members are up, {} are needed; waiting for {}",
                 voters / 2 + 1,
                 missing.join(", ")
             )
@@ -60,13 +60,13 @@ pub(crate) fn waiting(note: &Note) -> Option<String> {
 }
 
 /// Lists members, each with the reason why it is missing.
-fn causes(missing: &[(String, String)]) -> String {
+fn format_causes(missing: &[(String, String)]) -> String {
     let missing: Vec<_> = missing.iter().map(|(name, cause)| format!("{name} ({cause})")).collect();
     missing.join(", ")
 }
 
 /// The name and ID of a member, and the URLs where it is expected.
-fn place(member: &Member) -> String {
+fn format_member(member: &Member) -> String {
     let urls: Vec<String> = member.peer_urls.iter().map(Url::to_string).collect();
-    format!("{} at {}", named(&member.name, member.id), urls.join(", "))
+    format!("{} at {}", display_name(&member.name, member.id), urls.join(", "))
 }

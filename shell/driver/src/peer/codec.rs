@@ -3,29 +3,29 @@
 use bytes::BytesMut;
 use hyper::{Response, StatusCode};
 use quorate_core::base::id::MemberId;
-use quorate_core::cluster::identity::Introduction;
-use quorate_core::entry::error::WireError;
 use quorate_core::interface::LinkEvent;
-use quorate_core::raft::Message;
-use quorate_core::wire::headers::{KNOWN_INCARNATION, StreamKind};
-use quorate_core::wire::message::Received;
-use quorate_core::wire::stream::{
+use quorate_core::peer::headers::{KNOWN_INCARNATION, StreamKind};
+use quorate_core::peer::message::PeerFrame;
+use quorate_core::peer::stream::{
     MessageStreamDecoder, MessageStreamEncoder, MsgAppStreamDecoder, MsgAppStreamEncoder,
 };
+use quorate_core::raft::Message;
+use quorate_core::state::cluster::identity::Introduction;
+use quorate_core::state::entry::error::WireError;
 
 /// Writes a stream.
-pub(super) enum Encoder {
+pub(super) enum StreamEncoder {
     MsgApp(MsgAppStreamEncoder),
     Message(MessageStreamEncoder),
 }
 
 /// Reads a stream.
-pub(super) enum Decoder {
+pub(super) enum StreamDecoder {
     MsgApp(MsgAppStreamDecoder),
     Message(MessageStreamDecoder),
 }
 
-impl Encoder {
+impl StreamEncoder {
     pub(super) fn new(kind: StreamKind) -> Self {
         match kind {
             StreamKind::MsgApp => Self::MsgApp(MsgAppStreamEncoder::new()),
@@ -48,7 +48,7 @@ impl Encoder {
     }
 }
 
-impl Decoder {
+impl StreamDecoder {
     /// A decoder for what `peer` writes to `local`.
     pub(super) fn new(kind: StreamKind, local: MemberId, peer: MemberId) -> Self {
         match kind {
@@ -64,7 +64,7 @@ impl Decoder {
         }
     }
 
-    pub(super) fn decode(&mut self) -> Result<Option<Received>, WireError> {
+    pub(super) fn decode(&mut self) -> Result<Option<PeerFrame>, WireError> {
         match self {
             Self::MsgApp(decoder) => decoder.decode(),
             Self::Message(decoder) => decoder.decode(),
@@ -73,12 +73,12 @@ impl Decoder {
 }
 
 /// How a peer introduces itself in an answer.
-pub(super) fn said<B>(response: &Response<B>) -> Introduction {
+pub(super) fn read_intro<B>(response: &Response<B>) -> Introduction {
     Introduction::read(|name| response.headers().get(name)?.to_str().ok())
 }
 
 /// Whether an answer says that this member was removed or replaced.
-pub(super) fn verdict<B>(response: &Response<B>) -> Option<LinkEvent> {
+pub(super) fn removal_event<B>(response: &Response<B>) -> Option<LinkEvent> {
     match response.status() {
         StatusCode::FORBIDDEN | StatusCode::GONE => Some(LinkEvent::SaysRemoved),
         StatusCode::PRECONDITION_FAILED

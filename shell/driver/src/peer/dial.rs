@@ -7,81 +7,83 @@ use hyper::body::{Body as _, Frame, Incoming};
 use hyper::{Method, StatusCode};
 use quorate_core::base::id::MemberId;
 use quorate_core::base::url::Url;
-use quorate_core::cluster::identity::Introduction;
 use quorate_core::interface::LinkEvent;
-use quorate_core::wire::headers::StreamKind;
-use quorate_core::wire::message::Received;
+use quorate_core::peer::headers::StreamKind;
+use quorate_core::peer::message::PeerFrame;
+use quorate_core::state::cluster::identity::Introduction;
 use tracing::{debug, warn};
 
-use super::codec::{Decoder, said, verdict};
-use super::links::Line;
-use super::target::{Rotation, connect, request};
-use super::{READ_TIMEOUT, REDIAL, REDIAL_REFUSED};
-use crate::http::{Body, Failure, Whole, read_body};
+use super::codec::{StreamDecoder, read_intro, removal_event};
+use super::links::LinkHandle;
+use super::target::{UrlPicker, build_request, connect};
+use super::{READ_TIMEOUT, REDIAL_DELAY, REFUSED_REDIAL_DELAY};
+use crate::http::{ClientBody, CollectedBody, HttpError, collect_body};
 use crate::platform::Platform;
 
 /// Why an attempt ended.
-enum End {
+enum DialOutcome {
     /// The stream could not be opened.
-    Failed(Failure),
+    Failed(HttpError),
     /// The stream was open, and has ended.
-    Lost(Failure),
+    Lost(HttpError),
     /// The stream was open, and the peer has closed it.
-    Closed(Failure),
+    Closed(HttpError),
     /// The peer does not know this member yet, or is still forming the cluster.
-    TooEarly(Failure),
+    TooEarly(HttpError),
     /// The peer says that this member was removed or replaced.
-    Told(LinkEvent),
+    Removed(LinkEvent),
     /// The peer belongs to another cluster. The text explains this for the log.
-    Strange(Failure),
+    ClusterMismatch(HttpError),
 }
 
 /// Keeps one stream dialled for as long as the link lives.
-pub(super) async fn keep_dialled<P: Platform>(line: Line<P>, kind: StreamKind) {
-    let mut rotation = Rotation::default();
-    let mut trouble = Trouble::default();
-    let mut strange = false;
+pub(super) async fn dial_loop<P: Platform>(link: LinkHandle<P>, kind: StreamKind) {
+    let mut rotation = UrlPicker::default();
+    let mut errors = DialErrors::default();
+    let mut mismatched = false;
     loop {
-        let end = match rotation.url(&line.urls()) {
-            Some(url) => attempt(&line, kind, &url, strange).await.at(&url),
-            None => End::Failed("it has no known URL".to_owned()),
+        let outcome = match rotation.url(&link.urls()) {
+            Some(url) => attempt(&link, kind, &url, mismatched).await.with_url(&url),
+            None => DialOutcome::Failed("it has no known URL".to_owned()),
         };
-        strange = matches!(end, End::Strange(_));
-        let pause = match end {
-            End::TooEarly(cause) if trouble.passes() => {
-                debug!(peer = %line.peer, stream = ?kind, cause, "stream not opened yet");
-                rotation.next();
-                REDIAL
+        mismatched = matches!(outcome, DialOutcome::ClusterMismatch(_));
+        let delay = match outcome {
+            DialOutcome::TooEarly(cause) if errors.tolerate_early() => {
+                debug!(peer = %link.peer, stream = ?kind, cause, "stream not opened yet");
+                rotation.advance();
+                REDIAL_DELAY
             }
-            End::Failed(cause) | End::Strange(cause) | End::TooEarly(cause) => {
+            DialOutcome::Failed(cause)
+            | DialOutcome::ClusterMismatch(cause)
+            | DialOutcome::TooEarly(cause) => {
                 // Both streams of a peer fail for the same causes, so only one of them logs.
-                if kind == StreamKind::Message && trouble.is_new(&cause) {
-                    warn!(peer = %line.peer, "cannot reach peer {}: {cause}", line.who());
+                if kind == StreamKind::Message && errors.is_new(&cause) {
+                    warn!(peer = %link.peer, "cannot reach peer {}: {cause}", link.label());
                 }
-                debug!(peer = %line.peer, stream = ?kind, cause, "stream not opened");
-                rotation.next();
-                REDIAL
+                debug!(peer = %link.peer, stream = ?kind, cause, "stream not opened");
+                rotation.advance();
+                REDIAL_DELAY
             }
-            End::Lost(cause) | End::Closed(cause) => {
-                debug!(peer = %line.peer, stream = ?kind, cause, "stream ended");
-                trouble = Trouble::default();
-                rotation.next();
-                REDIAL
+            DialOutcome::Lost(cause) | DialOutcome::Closed(cause) => {
+                debug!(peer = %link.peer, stream = ?kind, cause, "stream ended");
+                errors = DialErrors::default();
+                rotation.advance();
+                REDIAL_DELAY
             }
-            End::Told(event) => {
-                line.tell(event);
-                REDIAL_REFUSED
+            DialOutcome::Removed(event) => {
+                link.report(event);
+                REFUSED_REDIAL_DELAY
             }
         };
-        line.ground.platform.sleep(pause).await;
+        link.context.platform.sleep(delay).await;
     }
 }
 
-impl End {
-    fn at(self, url: &Url) -> Self {
+impl DialOutcome {
+    fn with_url(self, url: &Url) -> Self {
         match self {
             Self::Failed(cause) => Self::Failed(format!("{url}: {cause}")),
-            Self::Strange(cause) => Self::Strange(format!("{url}: {cause}")),
+            Self::ClusterMismatch(cause) => Self::ClusterMismatch(format!("{url}: {cause}")),
             Self::TooEarly(cause) => Self::TooEarly(format!("{url}: {cause}")),
             other => other,
         }
@@ -90,125 +92,136 @@ impl End {
 
 /// The logged causes why a peer cannot be reached. Each is logged once, until the peer is reached.
 #[derive(Default)]
-struct Trouble {
-    said: BTreeSet<Failure>,
+struct DialErrors {
+    logged: BTreeSet<HttpError>,
     /// How often the peer was asked too early.
-    early: u32,
+    early_attempts: u32,
 }
 
 /// Causes that are remembered for one peer. There are few, one or two for each of its URLs.
-const CAUSES: usize = 16;
+const MAX_CAUSES: usize = 16;
 
 /// How often a peer may be asked too early before that is logged. This takes some seconds.
-const EARLY: u32 = 50;
+const MAX_EARLY_ATTEMPTS: u32 = 50;
 
-impl Trouble {
-    fn is_new(&mut self, cause: &Failure) -> bool {
-        self.said.len() < CAUSES && self.said.insert(cause.clone())
+impl DialErrors {
+    fn is_new(&mut self, cause: &HttpError) -> bool {
+        self.logged.len() < MAX_CAUSES && self.logged.insert(cause.clone())
     }
 
     /// Counts an attempt that was too early. Returns whether that is still normal.
-    const fn passes(&mut self) -> bool {
-        self.early += 1;
-        self.early < EARLY
+    const fn tolerate_early(&mut self) -> bool {
+        self.early_attempts += 1;
+        self.early_attempts < MAX_EARLY_ATTEMPTS
     }
 }
 
-/// Tries to open a stream. If the peer was `strange` before, this member introduces itself.
-async fn attempt<P: Platform>(line: &Line<P>, kind: StreamKind, url: &Url, strange: bool) -> End {
-    let view = line.ground.shared.published.identified().await;
-    let Some(local) = view.local() else { return End::Failed("no member ID yet".to_owned()) };
-    let me = local.member;
-    let platform = &line.ground.platform;
-    let answer = async {
-        let mut connection = connect(line, url).await?;
-        let mut headers = local.stream_headers(line.peer);
-        headers.extend(strange.then(|| local.introduction()));
-        let request = request(url, Method::GET, &kind.path(me), headers, Body::empty())?;
+/// Tries to open a stream. If the peer was `mismatched` before, this member introduces itself.
+async fn attempt<P: Platform>(
+    link: &LinkHandle<P>,
+    kind: StreamKind,
+    url: &Url,
+    mismatched: bool,
+) -> DialOutcome {
+    let view = link.context.shared.published.wait_identified().await;
+    let Some(local) = view.local() else {
+        return DialOutcome::Failed("no member ID yet".to_owned());
+    };
+    let self_id = local.member;
+    let platform = &link.context.platform;
+    let result = async {
+        let mut connection = connect(link, url).await?;
+        let mut headers = local.stream_headers(link.peer);
+        headers.extend(mismatched.then(|| local.introduction()));
+        let request =
+            build_request(url, Method::GET, &kind.path(self_id), headers, ClientBody::empty())?;
         let response = connection.send(request).await?;
         // The connection must live as long as the body is read. No request follows.
         Ok((connection, response))
     };
-    let answer = tokio::select! {
+    let result = tokio::select! {
         biased;
-        answer = answer => answer,
+        result = result => result,
         () = platform.sleep(READ_TIMEOUT) => Err("no answer".to_owned()),
     };
-    match answer {
-        Err(cause) => End::Failed(cause),
+    match result {
+        Err(cause) => DialOutcome::Failed(cause),
         Ok((connection, response)) if response.status() == StatusCode::OK => {
-            line.tell(LinkEvent::Connected);
-            let (decoder, said) = (Decoder::new(kind, me, line.peer), said(&response));
-            line.meet(said);
-            let end = read(line, decoder, (me, said), response.into_body()).await;
-            if matches!(end, End::Closed(_)) {
-                line.tell(LinkEvent::Closed);
+            link.report(LinkEvent::Connected);
+            let (decoder, intro) =
+                (StreamDecoder::new(kind, self_id, link.peer), read_intro(&response));
+            link.report_intro(intro);
+            let outcome = read_stream(link, decoder, (self_id, intro), response.into_body()).await;
+            if matches!(outcome, DialOutcome::Closed(_)) {
+                link.report(LinkEvent::Closed);
             }
             drop(connection);
-            end
+            outcome
         }
         Ok((_connection, response)) => {
-            if let Some(event) = verdict(&response) {
-                return End::Told(event);
+            if let Some(event) = removal_event(&response) {
+                return DialOutcome::Removed(event);
             }
             let status = response.status().as_u16();
             let header = |name: &str| Some(response.headers().get(name)?.to_str().ok()?.to_owned());
-            if let Some(cause) = local.told_of_another_cluster(status, header) {
-                return End::Strange(cause);
+            if let Some(cause) = local.explain_cluster_mismatch(status, header) {
+                return DialOutcome::ClusterMismatch(cause);
             }
-            let words = tokio::select! {
+            let detail = tokio::select! {
                 biased;
-                body = read_body(response.into_body(), REASON_LIMIT) => reason(&body),
+                body = collect_body(response.into_body(), MAX_REASON_BYTES) => reason(&body),
                 () = platform.sleep(READ_TIMEOUT) => String::new(),
             };
-            let cause = format!("it answered with status {status}{words}");
-            if status == 404 { End::TooEarly(cause) } else { End::Failed(cause) }
+            let cause = format!("it answered with status {status}{detail}");
+            if status == 404 { DialOutcome::TooEarly(cause) } else { DialOutcome::Failed(cause) }
         }
     }
 }
 
 /// How many bytes are read of an answer that refuses a stream.
-const REASON_LIMIT: usize = 1 << 10;
+const MAX_REASON_BYTES: usize = 1 << 10;
 
 /// The first line of an answer, as the end of a sentence.
-fn reason(body: &Whole) -> String {
-    let (Whole::Bytes(bytes) | Whole::TooLong(bytes)) = body else { return String::new() };
+fn reason(body: &CollectedBody) -> String {
+    let (CollectedBody::Bytes(bytes) | CollectedBody::TooLong(bytes)) = body else {
+        return String::new();
+    };
     match String::from_utf8_lossy(bytes).lines().next() {
-        Some(line) => format!(": {line}"),
+        Some(link) => format!(": {link}"),
         None => String::new(),
     }
 }
 
 /// Passes the messages of a stream to the loop, in order, until the stream ends.
-async fn read<P: Platform>(
-    line: &Line<P>,
-    mut decoder: Decoder,
-    (me, said): (MemberId, Introduction),
+async fn read_stream<P: Platform>(
+    link: &LinkHandle<P>,
+    mut decoder: StreamDecoder,
+    (self_id, intro): (MemberId, Introduction),
     mut body: Incoming,
-) -> End {
+) -> DialOutcome {
     loop {
         let frame = tokio::select! {
             biased;
             frame = body.frame() => frame,
-            () = line.ground.platform.sleep(READ_TIMEOUT) => {
-                return End::Lost("no data arrived in time".to_owned());
+            () = link.context.platform.sleep(READ_TIMEOUT) => {
+                return DialOutcome::Lost("no data arrived in time".to_owned());
             }
         };
         let data = match frame.map(|frame| frame.map(Frame::into_data)) {
             Some(Ok(Ok(data))) => data,
             Some(Ok(Err(_trailers))) => continue,
-            Some(Err(error)) => return End::Closed(error.to_string()),
-            None => return End::Closed("closed by the peer".to_owned()),
+            Some(Err(error)) => return DialOutcome::Closed(error.to_string()),
+            None => return DialOutcome::Closed("closed by the peer".to_owned()),
         };
-        line.ground.shared.counted.metrics.peer_received(line.peer, data.len());
+        link.context.shared.metrics.registry.record_peer_received(link.peer, data.len());
         decoder.push(&data);
         loop {
             match decoder.decode() {
                 Ok(None) => break,
-                Err(error) => return End::Lost(error.to_string()),
-                Ok(Some(Received::Message(message))) if message.to == me => {
-                    if line.ground.shared.mailbox.peers.send((message, said)).await.is_err() {
-                        return End::Lost("this member has stopped".to_owned());
+                Err(error) => return DialOutcome::Lost(error.to_string()),
+                Ok(Some(PeerFrame::Message(message))) if message.to == self_id => {
+                    if link.context.shared.mailbox.peers.send((message, intro)).await.is_err() {
+                        return DialOutcome::Lost("this member has stopped".to_owned());
                     }
                 }
                 // Heartbeats of the link, and messages for other members.
@@ -216,7 +229,7 @@ async fn read<P: Platform>(
             }
         }
         if body.is_end_stream() {
-            return End::Closed("closed by the peer".to_owned());
+            return DialOutcome::Closed("closed by the peer".to_owned());
         }
     }
 }

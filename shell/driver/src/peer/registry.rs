@@ -5,36 +5,36 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use quorate_core::base::id::MemberId;
 use quorate_core::base::url::Url;
+use quorate_core::peer::headers::StreamKind;
 use quorate_core::raft::Message;
-use quorate_core::wire::headers::StreamKind;
 use tokio::sync::mpsc;
 use tokio::sync::mpsc::error::TrySendError;
 
 /// The peers that may attach streams, and the strangers that wait for answers.
 #[derive(Debug, Default)]
-pub(super) struct Registry {
-    peers: Mutex<BTreeMap<MemberId, Arc<Slots>>>,
-    strangers: Mutex<BTreeMap<MemberId, Arc<[Url]>>>,
+pub(super) struct StreamRegistry {
+    peers: Mutex<BTreeMap<MemberId, Arc<StreamSlots>>>,
+    unknown_peers: Mutex<BTreeMap<MemberId, Arc<[Url]>>>,
 }
 
 /// Strangers that are remembered at a time.
-const STRANGERS: usize = 64;
+const MAX_UNKNOWN_PEERS: usize = 64;
 
 /// The two streams of one peer.
 #[derive(Debug, Default)]
-pub(super) struct Slots {
+pub(super) struct StreamSlots {
     /// Carries appends.
-    pub(super) msgapp: Slot,
+    pub(super) msgapp: StreamSlot,
     /// Carries everything else.
-    pub(super) message: Slot,
+    pub(super) message: StreamSlot,
 }
 
 /// Room for one attached stream.
 #[derive(Debug, Default)]
-pub(super) struct Slot(Mutex<Option<mpsc::Sender<Message>>>);
+pub(super) struct StreamSlot(Mutex<Option<mpsc::Sender<Message>>>);
 
-/// The result of sending a message through a [`Slot`].
-pub(super) enum Sent {
+/// The result of sending a message through a [`StreamSlot`].
+pub(super) enum SendResult {
     /// It waits to be written.
     Queued,
     /// No stream is attached. This is the message.
@@ -43,32 +43,32 @@ pub(super) enum Sent {
     Full,
 }
 
-impl Registry {
-    pub(super) fn find(&self, peer: MemberId) -> Option<Arc<Slots>> {
+impl StreamRegistry {
+    pub(super) fn find(&self, peer: MemberId) -> Option<Arc<StreamSlots>> {
         lock(&self.peers).get(&peer).map(Arc::clone)
     }
 
-    pub(super) fn insert(&self, peer: MemberId, slots: Arc<Slots>) {
+    pub(super) fn insert(&self, peer: MemberId, slots: Arc<StreamSlots>) {
         lock(&self.peers).insert(peer, slots);
     }
 
     /// Remembers the URLs of a member of the cluster that is not known here yet. This member's log
     /// lags behind, and the other one waits for answers.
-    pub(super) fn remember(&self, member: MemberId, urls: Vec<Url>) {
-        let mut strangers = lock(&self.strangers);
-        if strangers.len() < STRANGERS || strangers.contains_key(&member) {
-            strangers.insert(member, urls.into());
+    pub(super) fn insert_unknown(&self, member: MemberId, urls: Vec<Url>) {
+        let mut unknown_peers = lock(&self.unknown_peers);
+        if unknown_peers.len() < MAX_UNKNOWN_PEERS || unknown_peers.contains_key(&member) {
+            unknown_peers.insert(member, urls.into());
         }
     }
 
     /// The URLs of a stranger.
-    pub(super) fn stranger(&self, member: MemberId) -> Option<Arc<[Url]>> {
-        lock(&self.strangers).get(&member).map(Arc::clone)
+    pub(super) fn unknown_urls(&self, member: MemberId) -> Option<Arc<[Url]>> {
+        lock(&self.unknown_peers).get(&member).map(Arc::clone)
     }
 
     /// Forgets all strangers, because the members are known now.
-    pub(super) fn forget_strangers(&self) {
-        lock(&self.strangers).clear();
+    pub(super) fn clear_unknown(&self) {
+        lock(&self.unknown_peers).clear();
     }
 
     /// Forgets a peer and ends its streams.
@@ -80,8 +80,8 @@ impl Registry {
     }
 }
 
-impl Slots {
-    pub(super) const fn of(&self, kind: StreamKind) -> &Slot {
+impl StreamSlots {
+    pub(super) const fn get(&self, kind: StreamKind) -> &StreamSlot {
         match kind {
             StreamKind::MsgApp => &self.msgapp,
             StreamKind::Message => &self.message,
@@ -89,10 +89,10 @@ impl Slots {
     }
 }
 
-impl Slot {
-    /// Attaches a stream, for which `queue` messages may wait. One that was attached before ends.
-    pub(super) fn attach(&self, queue: usize) -> mpsc::Receiver<Message> {
-        let (sender, receiver) = mpsc::channel(queue);
+impl StreamSlot {
+    /// Attaches a stream, for which `capacity` messages may wait. One that was attached before ends.
+    pub(super) fn attach(&self, capacity: usize) -> mpsc::Receiver<Message> {
+        let (sender, receiver) = mpsc::channel(capacity);
         *lock(&self.0) = Some(sender);
         receiver
     }
@@ -101,15 +101,15 @@ impl Slot {
         *lock(&self.0) = None;
     }
 
-    pub(super) fn send(&self, message: Message) -> Sent {
+    pub(super) fn send(&self, message: Message) -> SendResult {
         let mut attached = lock(&self.0);
-        let Some(sender) = &*attached else { return Sent::Detached(message) };
+        let Some(sender) = &*attached else { return SendResult::Detached(message) };
         match sender.try_send(message) {
-            Ok(()) => Sent::Queued,
-            Err(TrySendError::Full(_)) => Sent::Full,
+            Ok(()) => SendResult::Queued,
+            Err(TrySendError::Full(_)) => SendResult::Full,
             Err(TrySendError::Closed(message)) => {
                 *attached = None;
-                Sent::Detached(message)
+                SendResult::Detached(message)
             }
         }
     }

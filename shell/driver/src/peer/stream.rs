@@ -7,87 +7,87 @@ use std::task::{Context, Poll};
 use bytes::{Bytes, BytesMut};
 use quorate_core::base::id::MemberId;
 use quorate_core::interface::{Input, LinkEvent};
+use quorate_core::peer::headers::StreamKind;
 use quorate_core::raft::Message;
-use quorate_core::wire::headers::StreamKind;
 use tokio::sync::mpsc;
 
-use super::HEARTBEAT;
-use super::codec::Encoder;
-use super::links::Ground;
-use crate::http::{Broken, Parts};
+use super::HEARTBEAT_INTERVAL;
+use super::codec::StreamEncoder;
+use super::links::PeerContext;
+use crate::http::{BodyError, BodyStream};
 use crate::platform::Platform;
 
 /// The most messages that are encoded together.
-const BATCH: usize = 2048;
+const MAX_BATCH_MESSAGES: usize = 2048;
 /// A part of the body is complete once it has this many bytes.
-const PART_BYTES: usize = 1 << 20;
+const CHUNK_BYTES: usize = 1 << 20;
 
 /// The body of an attached stream: the messages of a queue, and a heartbeat from time to time so
 /// that the reader knows that the connection lives.
 pub(super) struct StreamBody<P: Platform> {
-    ground: Ground<P>,
+    context: PeerContext<P>,
     peer: MemberId,
     messages: mpsc::Receiver<Message>,
-    taken: VecDeque<Message>,
-    encoder: Encoder,
+    pending: VecDeque<Message>,
+    encoder: StreamEncoder,
     buffer: BytesMut,
-    pulse: Pin<Box<P::Sleep>>,
+    heartbeat: Pin<Box<P::Sleep>>,
     replaced: bool,
 }
 
 impl<P: Platform> StreamBody<P> {
     pub(super) fn new(
-        ground: Ground<P>,
+        context: PeerContext<P>,
         peer: MemberId,
         kind: StreamKind,
         messages: mpsc::Receiver<Message>,
     ) -> Self {
-        let pulse = Box::pin(ground.platform.sleep(HEARTBEAT));
+        let heartbeat = Box::pin(context.platform.sleep(HEARTBEAT_INTERVAL));
         Self {
-            ground,
+            context,
             peer,
             messages,
-            taken: VecDeque::new(),
-            encoder: Encoder::new(kind),
+            pending: VecDeque::new(),
+            encoder: StreamEncoder::new(kind),
             buffer: BytesMut::new(),
-            pulse,
+            heartbeat,
             replaced: false,
         }
     }
 
-    fn beat(&mut self, cx: &mut Context<'_>) -> bool {
+    fn poll_heartbeat(&mut self, cx: &mut Context<'_>) -> bool {
         let mut due = false;
-        while self.pulse.as_mut().poll(cx).is_ready() {
+        while self.heartbeat.as_mut().poll(cx).is_ready() {
             due = true;
-            self.pulse = Box::pin(self.ground.platform.sleep(HEARTBEAT));
+            self.heartbeat = Box::pin(self.context.platform.sleep(HEARTBEAT_INTERVAL));
         }
         due
     }
 }
 
-impl<P: Platform> Parts for StreamBody<P> {
-    fn poll_part(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Bytes, Broken>>> {
-        if self.beat(cx) {
+impl<P: Platform> BodyStream for StreamBody<P> {
+    fn poll_chunk(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Bytes, BodyError>>> {
+        if self.poll_heartbeat(cx) {
             self.encoder.heartbeat(&mut self.buffer);
         }
-        if self.taken.is_empty() {
-            let mut batch = Vec::from(std::mem::take(&mut self.taken));
-            if self.messages.poll_recv_many(cx, &mut batch, BATCH) == Poll::Ready(0) {
+        if self.pending.is_empty() {
+            let mut batch = Vec::from(std::mem::take(&mut self.pending));
+            if self.messages.poll_recv_many(cx, &mut batch, MAX_BATCH_MESSAGES) == Poll::Ready(0) {
                 self.replaced = true;
                 return Poll::Ready(None);
             }
-            self.taken = batch.into();
+            self.pending = batch.into();
         }
-        while self.buffer.len() < PART_BYTES {
-            let Some(message) = self.taken.pop_front() else { break };
+        while self.buffer.len() < CHUNK_BYTES {
+            let Some(message) = self.pending.pop_front() else { break };
             self.encoder.encode(&message, &mut self.buffer);
         }
         if self.buffer.is_empty() {
             Poll::Pending
         } else {
-            let part = self.buffer.split().freeze();
-            self.ground.shared.counted.metrics.peer_sent(self.peer, part.len());
-            Poll::Ready(Some(Ok(part)))
+            let chunk = self.buffer.split().freeze();
+            self.context.shared.metrics.registry.record_peer_sent(self.peer, chunk.len());
+            Poll::Ready(Some(Ok(chunk)))
         }
     }
 }
@@ -96,8 +96,8 @@ impl<P: Platform> Drop for StreamBody<P> {
     /// The connection is lost, and with it whatever was on its way.
     fn drop(&mut self) {
         if !self.replaced {
-            let news = Input::Link { peer: self.peer, event: LinkEvent::Unreachable };
-            let _ = self.ground.shared.mailbox.control.send(news);
+            let input = Input::Link { peer: self.peer, event: LinkEvent::Unreachable };
+            let _ = self.context.shared.mailbox.control.send(input);
         }
     }
 }

@@ -4,43 +4,46 @@ use std::sync::Arc;
 
 use hyper::header::{HOST, HeaderName, HeaderValue};
 use hyper::{Method, Request};
-use quorate_core::base::tls::Role;
+use quorate_core::base::tls::TlsRole;
 use quorate_core::base::url::Url;
 
 use super::CONNECT_TIMEOUT;
-use super::links::Line;
-use crate::http::{Body, Connection, Failure, authority};
+use super::links::LinkHandle;
+use crate::http::{ClientBody, ClientConnection, HttpError, authority};
 use crate::platform::{Endpoint, Platform};
 
 /// Rotates through a peer's URLs: a failure moves on to the next.
 #[derive(Debug, Default)]
-pub(super) struct Rotation(usize);
+pub(super) struct UrlPicker(usize);
 
-impl Rotation {
+impl UrlPicker {
     pub(super) fn url(&self, urls: &Arc<[Url]>) -> Option<Url> {
         let at = self.0.checked_rem(urls.len())?;
         urls.get(at).cloned()
     }
 
-    pub(super) const fn next(&mut self) {
+    pub(super) const fn advance(&mut self) {
         self.0 = self.0.wrapping_add(1);
     }
 }
 
-pub(super) async fn connect<P: Platform>(line: &Line<P>, url: &Url) -> Result<Connection, Failure> {
-    let ground = &line.ground;
-    let to = Endpoint::of(url, Role::Peer);
-    Connection::open(&ground.platform, &ground.life, &to, CONNECT_TIMEOUT).await
+pub(super) async fn connect<P: Platform>(
+    link: &LinkHandle<P>,
+    url: &Url,
+) -> Result<ClientConnection, HttpError> {
+    let context = &link.context;
+    let to = Endpoint::of(url, TlsRole::Peer);
+    ClientConnection::open(&context.platform, &context.tasks, &to, CONNECT_TIMEOUT).await
 }
 
 /// A request to a peer. The headers tell it who the sender is.
-pub(super) fn request(
+pub(super) fn build_request(
     url: &Url,
     method: Method,
     path: &str,
     headers: Vec<(String, String)>,
-    body: Body,
-) -> Result<Request<Body>, Failure> {
+    body: ClientBody,
+) -> Result<Request<ClientBody>, HttpError> {
     let mut request = Request::new(body);
     *request.method_mut() = method;
     *request.uri_mut() = path.parse().map_err(|error| format!("{path}: {error}"))?;

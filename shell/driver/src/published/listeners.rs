@@ -7,94 +7,94 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::Waker;
 
-use quorate_core::keyspace::Image;
-use quorate_core::keyspace::interest::Interest;
-use quorate_core::messages::watch::WatchCreateRequest;
+use quorate_core::proto::watch::WatchCreateRequest;
+use quorate_core::state::v3::keyspace::KeyspaceImage;
+use quorate_core::state::v3::keyspace::watch_index::WatchIndex;
 
 /// All listeners of a node.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Listeners(Arc<Mutex<State>>);
+pub(crate) struct KeyListeners(Arc<Mutex<ListenerTable>>);
 
 #[derive(Debug, Default)]
-struct State {
+struct ListenerTable {
     /// The keys that anybody listens to. Absent while there is no listener.
-    interest: Option<Interest<u64>>,
-    tasks: BTreeMap<u64, Arc<Mutex<Option<Waker>>>>,
+    interest: Option<WatchIndex<u64>>,
+    wakers: BTreeMap<u64, Arc<Mutex<Option<Waker>>>>,
     /// How many listeners there have ever been.
-    count: u64,
+    last_id: u64,
 }
 
 /// One listener. It can listen to several ranges of keys, each with a number.
 #[derive(Debug)]
-pub(crate) struct Listener {
-    all: Listeners,
+pub(crate) struct KeyListener {
+    all: KeyListeners,
     id: u64,
-    task: Arc<Mutex<Option<Waker>>>,
+    waker_slot: Arc<Mutex<Option<Waker>>>,
 }
 
-impl Listeners {
+impl KeyListeners {
     /// Adds a listener, which listens to no keys yet.
-    pub(crate) fn add(&self) -> Listener {
-        let task = Arc::default();
+    pub(crate) fn add(&self) -> KeyListener {
+        let waker_slot = Arc::default();
         let mut state = self.lock();
-        state.count += 1;
-        let id = state.count;
-        state.tasks.insert(id, Arc::clone(&task));
+        state.last_id += 1;
+        let id = state.last_id;
+        state.wakers.insert(id, Arc::clone(&waker_slot));
         drop(state);
-        Listener { all: self.clone(), id, task }
+        KeyListener { all: self.clone(), id, waker_slot }
     }
 
     /// Wakes the listeners that the changes up to `keys` concern. To be called after `keys` can be
     /// seen by all.
-    pub(super) fn published(&self, keys: &Image) {
+    pub(super) fn notify(&self, keys: &KeyspaceImage) {
         let mut state = self.lock();
         let Some(interest) = &mut state.interest else { return };
         let changed = interest.changed(keys);
-        let woken: Vec<_> = changed.iter().filter_map(|id| state.tasks.get(id).cloned()).collect();
+        let woken: Vec<_> = changed.iter().filter_map(|id| state.wakers.get(id).cloned()).collect();
         drop(state);
         wake(woken);
     }
 
     /// Wakes all listeners.
     pub(super) fn wake_all(&self) {
-        let woken = self.lock().tasks.values().cloned().collect();
+        let woken = self.lock().wakers.values().cloned().collect();
         wake(woken);
     }
 
-    fn lock(&self) -> MutexGuard<'_, State> {
+    fn lock(&self) -> MutexGuard<'_, ListenerTable> {
         lock(&self.0)
     }
 }
 
-impl Listener {
+impl KeyListener {
     /// Listens to the keys of a watch from now on. Look at the keys again afterwards: `keys` may be
     /// older than the last ones.
-    pub(crate) fn listen(&self, watch: i64, to: &WatchCreateRequest, keys: &Image) {
+    pub(crate) fn listen(&self, watch: i64, to: &WatchCreateRequest, keys: &KeyspaceImage) {
         let mut state = self.all.lock();
-        state.interest.get_or_insert_with(|| Interest::new(keys)).add(self.id, watch, to);
+        state.interest.get_or_insert_with(|| WatchIndex::new(keys)).add(self.id, watch, to);
     }
 
     /// Stops listening to the keys of a watch.
-    pub(crate) fn ignore(&self, watch: i64) {
+    pub(crate) fn unlisten(&self, watch: i64) {
         if let Some(interest) = &mut self.all.lock().interest {
             interest.remove(self.id, watch);
         }
     }
 
     /// Has `waker` woken after the next change. To be called before looking at the keys.
-    pub(crate) fn wake(&self, waker: &Waker) {
-        let mut task = lock(&self.task);
-        if task.as_ref().is_none_or(|known| !known.will_wake(waker)) {
-            *task = Some(waker.clone());
+    pub(crate) fn register_waker(&self, waker: &Waker) {
+        let mut waker_slot = lock(&self.waker_slot);
+        if waker_slot.as_ref().is_none_or(|known| !known.will_wake(waker)) {
+            *waker_slot = Some(waker.clone());
         }
     }
 }
 
-impl Drop for Listener {
+impl Drop for KeyListener {
     fn drop(&mut self) {
         let mut state = self.all.lock();
-        state.tasks.remove(&self.id);
-        if state.tasks.is_empty() {
+        state.wakers.remove(&self.id);
+        if state.wakers.is_empty() {
             state.interest = None;
         } else if let Some(interest) = &mut state.interest {
             interest.remove_stream(self.id);
@@ -102,9 +102,9 @@ impl Drop for Listener {
     }
 }
 
-fn wake(tasks: Vec<Arc<Mutex<Option<Waker>>>>) {
-    for task in tasks {
-        let waker = lock(&task).take();
+fn wake(wakers: Vec<Arc<Mutex<Option<Waker>>>>) {
+    for waker_slot in wakers {
+        let waker = lock(&waker_slot).take();
         waker.into_iter().for_each(Waker::wake);
     }
 }
@@ -119,34 +119,34 @@ mod tests {
     use std::sync::atomic::{AtomicUsize, Ordering};
     use std::task::Wake;
 
-    use quorate_core::keyspace::Keyspace;
-    use quorate_core::messages::kv::PutRequest;
+    use quorate_core::proto::kv::PutRequest;
+    use quorate_core::state::v3::keyspace::Keyspace;
 
     use super::*;
 
     #[derive(Default)]
-    struct Woken(AtomicUsize);
+    struct WakeCounter(AtomicUsize);
 
-    impl Wake for Woken {
+    impl Wake for WakeCounter {
         fn wake(self: Arc<Self>) {
             self.0.fetch_add(1, Ordering::SeqCst);
         }
     }
 
     #[test]
-    fn a_change_wakes_those_that_listen_to_its_key() {
-        let (listeners, mut keys) = (Listeners::default(), Keyspace::new());
+    fn change_wakes_only_listeners_of_its_key() {
+        let (listeners, mut keys) = (KeyListeners::default(), Keyspace::new());
         let mut put = |key: &'static str| {
             let request = PutRequest { key: key.into(), ..PutRequest::default() };
             keys.put(&request).unwrap();
-            listeners.published(&keys.image());
+            listeners.notify(&keys.image());
         };
         let to = |key: &'static str| {
             let listener = listeners.add();
             let to = WatchCreateRequest { key: key.into(), ..WatchCreateRequest::default() };
             listener.listen(0, &to, &Keyspace::new().image());
-            let woken = Arc::new(Woken::default());
-            listener.wake(&Waker::from(Arc::clone(&woken)));
+            let woken = Arc::new(WakeCounter::default());
+            listener.register_waker(&Waker::from(Arc::clone(&woken)));
             (listener, move || woken.0.load(Ordering::SeqCst))
         };
         put("a");
@@ -158,7 +158,7 @@ mod tests {
         assert_eq!((a_woken(), b_woken()), (1, 0), "it has not waited again");
         put("b");
         assert_eq!((a_woken(), b_woken()), (1, 1));
-        a.ignore(0);
+        a.unlisten(0);
         drop((a, b));
         assert!(listeners.lock().interest.is_none());
     }

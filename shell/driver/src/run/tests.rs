@@ -2,8 +2,8 @@
 
 mod busy;
 mod clients;
-mod counted;
 mod http2;
+mod metrics;
 mod peers;
 mod script;
 mod users;

@@ -4,9 +4,9 @@ use quorate_core::config::{Resources, Settings};
 use quorate_core::{Config, Node};
 use tokio::io::DuplexStream;
 
-use super::{Memory, Network};
+use super::{MemoryPlatform, Network};
 use crate::platform::Platform as _;
-use crate::run::{Driver, Options};
+use crate::run::{Driver, DriverOptions};
 
 /// Passes the bytes of an HTTP/2 connection through the rewriter of authorities, in pieces of `size`.
 pub fn rewrite_authorities(bytes: &[u8], size: usize) -> Vec<u8> {
@@ -14,23 +14,24 @@ pub fn rewrite_authorities(bytes: &[u8], size: usize) -> Vec<u8> {
 }
 
 /// A cluster of one member, whose connections are pipes and whose disk forgets.
-pub struct Member(Memory);
+pub struct FuzzMember(MemoryPlatform);
 
-impl Member {
+impl FuzzMember {
     /// Starts a member on the current runtime.
     ///
     /// # Panics
     /// If the settings are invalid.
     pub fn start(settings: Settings) -> Self {
-        let memory = Memory::new(Network::default());
+        let platform = MemoryPlatform::new(Network::default());
         let settings = settings
             .flag("listen-client-urls", "http://node:2379")
             .flag("advertise-client-urls", "http://node:2379");
-        let config = Config::validate(settings, memory.entropy()).expect("the settings are valid");
-        let (options, resources) = (Options::of(&config), Resources::of(&config));
-        let node = Node::new(config, memory.entropy(), memory.now());
-        tokio::spawn(Driver::new(memory.clone(), node, options).with_resources(resources).run());
-        Self(memory)
+        let config =
+            Config::validate(settings, platform.entropy()).expect("the settings are valid");
+        let (options, resources) = (DriverOptions::of(&config), Resources::of(&config));
+        let node = Node::new(config, platform.entropy(), platform.now());
+        tokio::spawn(Driver::new(platform.clone(), node, options).with_resources(resources).run());
+        Self(platform)
     }
 
     /// Connects to the client port.

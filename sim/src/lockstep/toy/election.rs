@@ -20,20 +20,20 @@ impl Toy {
         self.election_at = after(self.now, wait);
     }
 
-    fn say(&mut self, to: MemberId, body: Body) {
+    fn send(&mut self, to: MemberId, body: Body) {
         self.messages.push(Message { from: self.id, to, term: self.term, body });
     }
 
     pub(super) fn tick(&mut self, out: &mut Vec<Output>) {
         if matches!(self.role, Role::Leader(_)) {
-            let news = (Self::last(self), self.commit);
+            let position = (Self::last(self), self.commit);
             let due = self.now >= self.heartbeat_at;
             if due {
                 let interval = self.config.heartbeat_interval.as_nanos() as u64;
                 self.heartbeat_at = after(self.now, interval);
             }
-            if due || self.sent != news {
-                self.sent = news;
+            if due || self.sent != position {
+                self.sent = position;
                 self.replicate();
             }
         } else if self.now >= self.election_at {
@@ -51,17 +51,17 @@ impl Toy {
         self.term += 1;
         (self.vote, self.leader) = (self.id, MemberId(0));
         self.role = Role::Candidate(vec![self.id]);
-        let (last, pre, transfer) = (self.at(Self::last(self)), false, false);
+        let (last, pre, transfer) = (self.log_id(Self::last(self)), false, false);
         for to in self.others.clone() {
-            self.say(to.id, Body::Vote { pre, last, transfer });
+            self.send(to.id, Body::Vote { pre, last, transfer });
         }
         if self.fault == LEADS_WITHOUT_MAJORITY {
-            self.lead(out);
+            self.become_leader(out);
         }
     }
 
-    pub(super) fn lead(&mut self, out: &mut Vec<Output>) {
-        let last = self.at(Self::last(self));
+    pub(super) fn become_leader(&mut self, out: &mut Vec<Output>) {
+        let last = self.log_id(Self::last(self));
         out.push(Output::Note(Note::BecameLeader { term: self.term, last }));
         let progress = Progress { next: last.index + 1, matched: 0 };
         let all = self.others.iter().map(|p| (p.id, progress)).collect::<BTreeMap<_, _>>();
@@ -72,7 +72,7 @@ impl Toy {
         self.propose(vec![Entry { term: 0, index: 0, kind: EntryKind::Normal, data }]);
     }
 
-    fn follow(&mut self, term: u64, leader: MemberId, out: &mut Vec<Output>) {
+    fn become_follower(&mut self, term: u64, leader: MemberId, out: &mut Vec<Output>) {
         if term > self.term {
             (self.term, self.vote) = (term, MemberId(0));
         } else if leader == self.leader && matches!(self.role, Role::Follower) {
@@ -107,7 +107,7 @@ impl Toy {
     fn replicate(&mut self) {
         let Role::Leader(all) = &self.role else { return };
         for (to, progress) in all.clone() {
-            let prev = self.at(progress.next - 1);
+            let prev = self.log_id(progress.next - 1);
             let from = progress.next as usize - 1;
             let to_index = self.entries.len().min(from + 20);
             let mut entries = self.entries[from..to_index].to_vec();
@@ -116,7 +116,7 @@ impl Toy {
                     entry.data = Bytes::new();
                 }
             }
-            self.say(to, Body::Append { prev, entries, commit: self.commit });
+            self.send(to, Body::Append { prev, entries, commit: self.commit });
         }
     }
 
@@ -130,20 +130,20 @@ impl Toy {
         }
         if message.term > self.term {
             let leads = matches!(message.body, Body::Append { .. });
-            self.follow(message.term, if leads { from } else { MemberId(0) }, out);
+            self.become_follower(message.term, if leads { from } else { MemberId(0) }, out);
         } else if message.term < self.term {
-            self.say(from, Body::VoteResponse { pre: false, granted: false });
+            self.send(from, Body::VoteResponse { pre: false, granted: false });
             return;
         }
         match message.body {
-            Body::Vote { last, .. } => self.asked_for_vote(from, last),
-            Body::VoteResponse { granted: true, .. } => self.voted_for(from, out),
+            Body::Vote { last, .. } => self.handle_vote(from, last),
+            Body::VoteResponse { granted: true, .. } => self.handle_vote_response(from, out),
             Body::Append { prev, entries, commit } => {
-                self.follow(message.term, from, out);
+                self.become_follower(message.term, from, out);
                 self.reset_election();
-                self.append(from, prev, entries, commit, out);
+                self.handle_append(from, prev, entries, commit, out);
             }
-            Body::Appended { index } => self.appended(from, index, out),
+            Body::Appended { index } => self.handle_append_response(from, index, out),
             Body::AppendRejected { hint, .. } => {
                 if let Role::Leader(all) = &mut self.role
                     && let Some(progress) = all.get_mut(&from)
@@ -155,30 +155,30 @@ impl Toy {
         }
     }
 
-    fn asked_for_vote(&mut self, from: MemberId, last: LogId) {
-        let own = self.at(Self::last(self));
-        let free = self.vote.0 == 0 || self.vote == from || self.fault == VOTES_TWICE;
-        let long = (last.term, last.index) >= (own.term, own.index);
-        let granted = free && (long || self.fault == VOTES_FOR_SHORT_LOGS);
+    fn handle_vote(&mut self, from: MemberId, last: LogId) {
+        let own_last = self.log_id(Self::last(self));
+        let can_vote = self.vote.0 == 0 || self.vote == from || self.fault == VOTES_TWICE;
+        let up_to_date = (last.term, last.index) >= (own_last.term, own_last.index);
+        let granted = can_vote && (up_to_date || self.fault == VOTES_FOR_SHORT_LOGS);
         if granted {
             self.vote = from;
             self.reset_election();
         }
-        self.say(from, Body::VoteResponse { pre: false, granted });
+        self.send(from, Body::VoteResponse { pre: false, granted });
     }
 
-    fn voted_for(&mut self, from: MemberId, out: &mut Vec<Output>) {
+    fn handle_vote_response(&mut self, from: MemberId, out: &mut Vec<Output>) {
         let majority = self.others.len().div_ceil(2) + 1;
         let Role::Candidate(votes) = &mut self.role else { return };
         if !votes.contains(&from) {
             votes.push(from);
         }
         if votes.len() >= majority {
-            self.lead(out);
+            self.become_leader(out);
         }
     }
 
-    fn append(
+    fn handle_append(
         &mut self,
         from: MemberId,
         prev: LogId,
@@ -186,12 +186,12 @@ impl Toy {
         commit: u64,
         out: &mut Vec<Output>,
     ) {
-        let known = prev.index <= Self::last(self) && self.term_at(prev.index) == prev.term;
+        let matches = prev.index <= Self::last(self) && self.term_at(prev.index) == prev.term;
         let ignored = self.fault == IGNORES_GAPS && prev.index <= Self::last(self);
-        if !known && !ignored {
+        if !matches && !ignored {
             let hint = Self::last(self).min(prev.index.saturating_sub(1));
             let hint = LogId { term: 0, index: hint };
-            self.say(from, Body::AppendRejected { index: prev.index, hint });
+            self.send(from, Body::AppendRejected { index: prev.index, hint });
             return;
         }
         let index = prev.index + entries.len() as u64;
@@ -203,28 +203,28 @@ impl Toy {
                 self.entries.push(entry);
             }
         }
-        self.say(from, Body::Appended { index });
+        self.send(from, Body::Appended { index });
         self.commit = self.commit.max(commit.min(index));
         self.apply(out);
     }
 
-    fn appended(&mut self, from: MemberId, index: u64, out: &mut Vec<Output>) {
+    fn handle_append_response(&mut self, from: MemberId, index: u64, out: &mut Vec<Output>) {
         if let Role::Leader(all) = &mut self.role
             && let Some(progress) = all.get_mut(&from)
         {
             progress.matched = progress.matched.max(index);
             progress.next = progress.next.max(index + 1);
         }
-        self.advance(out);
+        self.advance_commit(out);
     }
 
     /// Commits what a majority holds, if its last entry has the current term.
-    pub(super) fn advance(&mut self, out: &mut Vec<Output>) {
+    pub(super) fn advance_commit(&mut self, out: &mut Vec<Output>) {
         let Role::Leader(all) = &self.role else { return };
-        let mut held: Vec<u64> = all.values().map(|p| p.matched).collect();
-        held.push(self.durable);
-        held.sort_unstable();
-        let mut index = held[(held.len() - 1) / 2];
+        let mut matched: Vec<u64> = all.values().map(|p| p.matched).collect();
+        matched.push(self.durable);
+        matched.sort_unstable();
+        let mut index = matched[(matched.len() - 1) / 2];
         if self.fault == COMMITS_ALONE {
             index = self.durable;
         }

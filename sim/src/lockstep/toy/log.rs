@@ -3,11 +3,11 @@
 use bytes::Bytes;
 use quorate_core::base::id::MemberId;
 use quorate_core::raft::{Entry, EntryKind};
-use quorate_core::store::{Command, Expiry};
+use quorate_core::state::v2::store::{Command, Expiry};
 
 use quorate_core::base::digest::Digest;
 
-fn put(data: &mut Vec<u8>, bytes: &[u8]) {
+fn put_bytes(data: &mut Vec<u8>, bytes: &[u8]) {
     data.extend((bytes.len() as u64).to_le_bytes());
     data.extend(bytes);
 }
@@ -18,25 +18,25 @@ fn take<'a>(data: &mut &'a [u8], len: usize) -> Option<&'a [u8]> {
     Some(head)
 }
 
-fn number(data: &mut &[u8]) -> Option<u64> {
+fn read_u64(data: &mut &[u8]) -> Option<u64> {
     take(data, 8).map(|b| u64::from_le_bytes(b.try_into().unwrap_or_default()))
 }
 
-fn text<'a>(data: &mut &'a [u8]) -> Option<&'a [u8]> {
-    let len = number(data)?;
+fn read_bytes<'a>(data: &mut &'a [u8]) -> Option<&'a [u8]> {
+    let len = read_u64(data)?;
     take(data, usize::try_from(len).ok()?)
 }
 
 /// The entry of a request. It leaves out directories and expiry, which the toy does not have.
 pub(super) fn entry(origin: u64, request: u64, keys: &Command) -> Entry {
-    let kept = Command { expiry: Expiry::Never, refresh: None, dir: false, ..keys.clone() };
-    let data = [&origin.to_le_bytes()[..], &request.to_le_bytes(), &kept.encode()].concat();
+    let command = Command { expiry: Expiry::Never, refresh: None, dir: false, ..keys.clone() };
+    let data = [&origin.to_le_bytes()[..], &request.to_le_bytes(), &command.encode()].concat();
     Entry { term: 0, index: 0, kind: EntryKind::Normal, data: data.into() }
 }
 
 pub(super) fn origin(mut data: &[u8]) -> (u64, u64) {
     let data = &mut data;
-    (number(data).expect("the toy wrote it"), number(data).expect("the toy wrote it"))
+    (read_u64(data).expect("the toy wrote it"), read_u64(data).expect("the toy wrote it"))
 }
 
 pub(super) fn command(data: &Bytes) -> Command {
@@ -44,11 +44,11 @@ pub(super) fn command(data: &Bytes) -> Command {
 }
 
 /// Appends a record to the file: either an entry, or term and vote with index 0.
-pub(super) fn record(file: &mut Vec<u8>, term: u64, index: u64, data: &[u8]) {
+pub(super) fn write_record(file: &mut Vec<u8>, term: u64, index: u64, data: &[u8]) {
     let start = file.len();
     file.extend(term.to_le_bytes());
     file.extend(index.to_le_bytes());
-    put(file, data);
+    put_bytes(file, data);
     let mut digest = Digest::default();
     digest.add_bytes(&file[start..]);
     file.extend(digest.value().to_le_bytes());
@@ -63,7 +63,7 @@ pub(super) fn replay(file: &[u8]) -> (u64, MemberId, Vec<Entry>, u64) {
         end += len as u64;
         if index == 0 {
             term = at;
-            vote = MemberId(number(&mut &*data).unwrap_or(0));
+            vote = MemberId(read_u64(&mut &*data).unwrap_or(0));
         } else {
             entries.truncate(index as usize - 1);
             let data = Bytes::copy_from_slice(data);
@@ -75,10 +75,10 @@ pub(super) fn replay(file: &[u8]) -> (u64, MemberId, Vec<Entry>, u64) {
 
 fn read_record(file: &[u8]) -> Option<(u64, u64, &[u8], usize)> {
     let mut rest = file;
-    let (term, index) = (number(&mut rest)?, number(&mut rest)?);
-    let data = text(&mut rest)?;
+    let (term, index) = (read_u64(&mut rest)?, read_u64(&mut rest)?);
+    let data = read_bytes(&mut rest)?;
     let len = file.len() - rest.len();
     let mut digest = Digest::default();
     digest.add_bytes(&file[..len]);
-    (number(&mut rest)? == digest.value()).then_some((term, index, data, len + 8))
+    (read_u64(&mut rest)? == digest.value()).then_some((term, index, data, len + 8))
 }

@@ -3,90 +3,90 @@
 //! A call outlives its client's patience: the member notices only later that the client is gone. By
 //! then, the client may have repeated the call elsewhere.
 
-use quorate_core::api::v3::call::{Next, Scene, Step, begin};
-use quorate_core::api::v3::{self as api, Caller, Settings};
+use quorate_core::api::v3::call::{CallContext, CallStep, Continuation, begin};
+use quorate_core::api::v3::{self as api, Caller, V3Settings};
 use quorate_core::base::id::ClientId;
-use quorate_core::interface::v3::Ask;
+use quorate_core::interface::v3::NodeRequest;
 use quorate_core::interface::{Input, Request, Response};
 
-use super::{Event, Happening, MS, Machine, Outcome, World};
+use super::{Event, MS, Machine, Outcome, V3Event, World};
 use crate::lockstep::event::Process;
 
 /// A call between two steps.
 #[derive(Debug)]
-pub(in crate::lockstep) struct Call {
-    origin: Origin,
-    next: Next,
+pub(in crate::lockstep) struct PendingCall {
+    origin: CallOrigin,
+    next: Continuation,
 }
 
 /// Where a call runs, and for which request of which client.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Origin {
+pub(super) struct CallOrigin {
     pub(super) process: Process,
     pub(super) client: usize,
-    pub(super) turn: u64,
+    pub(super) seq: u64,
 }
 
 impl<M: Machine> World<M> {
-    pub(super) fn begin_call(&mut self, origin: Origin, request: api::Request) {
-        self.step_call(origin, |scene| begin(request, scene));
+    pub(super) fn begin_call(&mut self, origin: CallOrigin, request: api::RpcRequest) {
+        self.step_call(origin, |context| begin(request, context));
     }
 
     /// Continues a call with the node's response.
-    pub(in crate::lockstep) fn continue_call(&mut self, call: Call, response: Response) {
-        self.step_call(call.origin, |scene| call.next.answered(response, scene));
+    pub(in crate::lockstep) fn continue_call(&mut self, call: PendingCall, response: Response) {
+        self.step_call(call.origin, |context| call.next.answered(response, context));
     }
 
     /// Wakes a call that waits for a key.
-    pub(super) fn wake_call(&mut self, call: Call) {
-        let Origin { process, client, turn } = call.origin;
+    pub(super) fn wake_call(&mut self, call: PendingCall) {
+        let CallOrigin { process, client, seq } = call.origin;
         let Some(running) = self.hosts[process.host].process(process) else { return };
         if running.paused.is_some() {
             return self.wake_call_later(call);
         }
         let client = &self.v3.clients[client];
-        let is_gone = client.turn != turn || client.waits.is_none();
-        if is_gone && self.v3.chance.below(4) == 0 {
-            if let Some(ask) = call.next.abandoned() {
-                let id = self.next_request();
-                self.ask_node(process, id, ask);
+        let is_gone = client.seq != seq || client.pending.is_none();
+        if is_gone && self.v3.rng.below(4) == 0 {
+            if let Some(request) = call.next.abandoned() {
+                let id = self.next_request_id();
+                self.submit_request(process, id, request);
             }
         } else {
-            self.step_call(call.origin, |scene| call.next.changed(scene));
+            self.step_call(call.origin, |context| call.next.changed(context));
         }
     }
 
-    fn wake_call_later(&mut self, call: Call) {
-        let at = self.time + self.v3.chance.wait(200 * MS);
-        self.queue.push(at, Event::V3(Happening::Wake(Box::new(call))));
+    fn wake_call_later(&mut self, call: PendingCall) {
+        let at = self.time + self.v3.rng.exp_delay(200 * MS);
+        self.queue.push(at, Event::V3(V3Event::Wake(Box::new(call))));
     }
 
-    fn ask_node(&mut self, process: Process, id: ClientId, ask: Box<Ask>) {
-        let input = Input::Client { id, request: Request::V3(ask) };
+    fn submit_request(&mut self, process: Process, id: ClientId, request: Box<NodeRequest>) {
+        let input = Input::Client { id, request: Request::V3(request) };
         self.queue.push(self.time, Event::Input(process, Box::new(input)));
     }
 
-    fn step_call(&mut self, origin: Origin, step: impl FnOnce(Scene<'_>) -> Step) {
-        let Origin { process, client, turn } = origin;
+    fn step_call(&mut self, origin: CallOrigin, step: impl FnOnce(CallContext<'_>) -> CallStep) {
+        let CallOrigin { process, client, seq } = origin;
         let running = self.hosts[process.host].process(process);
         let Some(view) = running.and_then(|running| running.view.clone()).filter(|it| it.ready)
         else {
-            return self.end_soon_v3(client, turn, Outcome::Refused(None));
+            return self.finish_later_v3(client, seq, Outcome::Refused(None));
         };
-        let (settings, caller) = (&Settings::default(), &Caller::default());
-        match step(Scene { view: &view, settings, needs_leader: false, chance: 0, caller }) {
-            Step::Done(Ok(answer)) => {
-                self.end_soon_v3(client, turn, Outcome::Answered(Box::new(answer)));
+        let (settings, caller) = (&V3Settings::default(), &Caller::default());
+        match step(CallContext { view: &view, settings, needs_leader: false, chance: 0, caller }) {
+            CallStep::Done(Ok(response)) => {
+                self.finish_later_v3(client, seq, Outcome::Answered(Box::new(response)));
             }
-            Step::Done(Err(_)) => self.end_soon_v3(client, turn, Outcome::Unknown),
-            Step::Ask(ask, next) => {
-                let id = self.next_request();
+            CallStep::Done(Err(_)) => self.finish_later_v3(client, seq, Outcome::Unknown),
+            CallStep::Ask(request, next) => {
+                let id = self.next_request_id();
                 if let Some(running) = self.hosts[process.host].process(process) {
-                    running.calls_v3.insert(id, Call { origin, next });
+                    running.calls_v3.insert(id, PendingCall { origin, next });
                 }
-                self.ask_node(process, id, ask);
+                self.submit_request(process, id, request);
             }
-            Step::Wait(_, next) => self.wake_call_later(Call { origin, next }),
+            CallStep::Wait(_, next) => self.wake_call_later(PendingCall { origin, next }),
             other => unreachable!("no workload makes a call with the step {other:?}"),
         }
     }

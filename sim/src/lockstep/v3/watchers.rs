@@ -4,96 +4,96 @@
 //! Each stream has a second watch, of all keys, and is asked for its progress now and then.
 
 use bytes::Bytes;
-use quorate_core::keyspace::watch::Stream;
-use quorate_core::messages::ResponseHeader;
-use quorate_core::messages::watch::WatchCreateRequest;
+use quorate_core::proto::ResponseHeader;
+use quorate_core::proto::watch::WatchCreateRequest;
+use quorate_core::state::v3::keyspace::watch::WatchStream;
 
-use super::{Event, Happening, MS, Machine, World};
+use super::{Event, MS, Machine, V3Event, World};
 use crate::lockstep::event::Process;
-use crate::workload::v3::WATCHED;
+use crate::workload::v3::WATCH_RANGES;
 
 /// One watcher.
 #[derive(Debug, Default)]
 pub(super) struct Watcher {
     request: WatchCreateRequest,
     /// The process that it follows, and the state of its stream there.
-    follows: Option<(Process, Stream)>,
+    attached: Option<(Process, WatchStream)>,
 }
 
 impl<M: Machine> World<M> {
     /// Gives a watcher some messages. If it follows no process, it chooses one.
-    pub(super) fn look(&mut self, number: usize) {
-        let wait = self.v3.chance.wait(self.options.think_mean_ms * MS);
-        self.queue.push(self.time + wait, Event::V3(Happening::Look(number)));
-        let most = [1, 5, 1000][self.v3.chance.index(3)];
-        let leaves = self.v3.chance.below(100) == 0;
-        let Some((process, mut stream)) = self.v3.watchers[number].follows.take() else {
+    pub(super) fn poll_watcher(&mut self, number: usize) {
+        let delay = self.v3.rng.exp_delay(self.options.think_mean_ms * MS);
+        self.queue.push(self.time + delay, Event::V3(V3Event::PollWatcher(number)));
+        let limit = [1, 5, 1000][self.v3.rng.index(3)];
+        let moves = self.v3.rng.below(100) == 0;
+        let Some((process, mut stream)) = self.v3.watchers[number].attached.take() else {
             return self.begin_watch(number);
         };
-        if leaves || self.hosts[process.host].process(process).is_none() {
+        if moves || self.hosts[process.host].process(process).is_none() {
             self.stats.watches_moved += 1;
             return;
         }
-        if self.follow(number, process, &mut stream, most) {
-            self.v3.watchers[number].follows = Some((process, stream));
+        if self.drain_watch(number, process, &mut stream, limit) {
+            self.v3.watchers[number].attached = Some((process, stream));
         }
     }
 
     fn begin_watch(&mut self, number: usize) {
-        let host = self.host_for_v3();
-        let Some(process) = self.current(host) else { return };
+        let host = self.choose_host_v3();
+        let Some(process) = self.process_on(host) else { return };
         let running = self.hosts[host].running.as_ref();
         let running = running.filter(|running| running.listening && running.paused.is_none());
         let view = running.and_then(|running| running.view.clone());
         let Some(view) = view.filter(|view| view.ready && view.has_v3) else { return };
-        let chance = &mut self.v3.chance;
+        let rng = &mut self.v3.rng;
         let request = &mut self.v3.watchers[number].request;
-        if request.key.is_empty() || chance.below(4) == 0 {
-            let (key, range_end) = WATCHED[chance.index(WATCHED.len())];
-            let back = [0, 1, 50, 1000][chance.index(4)];
+        if request.key.is_empty() || rng.below(4) == 0 {
+            let (key, range_end) = WATCH_RANGES[rng.index(WATCH_RANGES.len())];
+            let rewind = [0, 1, 50, 1000][rng.index(4)];
             *request = WatchCreateRequest {
                 key: Bytes::from(key),
                 range_end: Bytes::from(range_end),
-                start_revision: (request.start_revision - back).max(0),
-                prev_kv: chance.coin(),
+                start_revision: (request.start_revision - rewind).max(0),
+                prev_kv: rng.coin(),
                 // Writes, or deletions.
-                filters: [vec![], vec![], vec![0], vec![1]][chance.index(4)].clone(),
+                filters: [vec![], vec![], vec![0], vec![1]][rng.index(4)].clone(),
                 ..WatchCreateRequest::default()
             };
         }
-        self.oracles.keyspaces().watch_began(number, request, &view.keys);
-        let mut stream = Stream::new();
+        self.oracles.v3().on_watch_begin(number, request, &view.keys);
+        let mut stream = WatchStream::new();
         stream.create(&view.keys, request);
         let (key, range_end) = (Bytes::from("\0"), Bytes::from("\0"));
         stream.create(&view.keys, &WatchCreateRequest { key, range_end, ..Default::default() });
         if request.start_revision == 0 {
             request.start_revision = view.keys.revision() + 1;
         }
-        self.v3.watchers[number].follows = Some((process, stream));
+        self.v3.watchers[number].attached = Some((process, stream));
     }
 
     /// Gives a watcher at most so many messages. Returns whether the watch goes on.
-    fn follow(
+    fn drain_watch(
         &mut self,
         number: usize,
         process: Process,
-        stream: &mut Stream,
-        most: usize,
+        stream: &mut WatchStream,
+        limit: usize,
     ) -> bool {
         let running = self.hosts[process.host].process(process);
         let running = running.filter(|running| running.paused.is_none());
         let Some(view) = running.and_then(|running| running.view.clone()) else { return true };
-        if most == 1 && self.v3.chance.coin() {
+        if limit == 1 && self.v3.rng.coin() {
             stream.request_progress(&view.keys);
         }
-        for _ in 0..most {
+        for _ in 0..limit {
             let Some(message) = stream.next(&view.keys, ResponseHeader::default()) else {
                 let revision = view.keys.revision();
-                let verdict = self.oracles.keyspaces().watch_complete(number, revision);
+                let verdict = self.oracles.v3().on_watch_synced(number, revision);
                 self.check(verdict);
                 return true;
             };
-            let verdict = self.oracles.keyspaces().watch_told(number, &message, &view.keys);
+            let verdict = self.oracles.v3().on_watch_event(number, &message, &view.keys);
             self.check(verdict);
             if message.watch_id > 0 {
                 continue;
@@ -114,10 +114,10 @@ impl<M: Machine> World<M> {
     }
 
     /// Gives all watchers everything that they lack.
-    pub(super) fn follow_all(&mut self) {
+    pub(super) fn drain_all_watches(&mut self) {
         for number in 0..self.v3.watchers.len() {
-            if let Some((process, mut stream)) = self.v3.watchers[number].follows.take() {
-                self.follow(number, process, &mut stream, usize::MAX);
+            if let Some((process, mut stream)) = self.v3.watchers[number].attached.take() {
+                self.drain_watch(number, process, &mut stream, usize::MAX);
             }
         }
     }

@@ -5,20 +5,20 @@ use std::collections::BTreeSet;
 
 use stateright::semantics::{ConsistencyTester as _, LinearizabilityTester, SequentialSpec};
 
-use super::{Answer, Ask, Operation};
+use super::{Operation, RegOp, RegRet};
 
 /// The states that a register may have after a sequence of operations.
 #[derive(Clone)]
 struct Reference {
     value: u64,
-    /// The indexes that the last change may have. None is above `LAST`: no history here has that
+    /// The indexes that the last change may have. None is above `MAX_INDEX`: no history here has that
     /// many changes, or an answer with so high an index.
     modified: BTreeSet<u64>,
     /// The lowest index that the store may have reached.
     index: u64,
 }
 
-const LAST: u64 = 64;
+const MAX_INDEX: u64 = 64;
 
 impl Reference {
     fn absent() -> Self {
@@ -26,78 +26,79 @@ impl Reference {
     }
 
     /// The value that the operation would write.
-    const fn wanted(ask: Ask) -> u64 {
+    const fn new_value(ask: RegOp) -> u64 {
         match ask {
-            Ask::Set(value)
-            | Ask::Create(value)
-            | Ask::SwapValue(_, value)
-            | Ask::SwapIndex(_, value) => value,
-            Ask::Read | Ask::Delete => 0,
+            RegOp::Set(value)
+            | RegOp::Create(value)
+            | RegOp::SwapValue(_, value)
+            | RegOp::SwapIndex(_, value) => value,
+            RegOp::Read | RegOp::Delete => 0,
         }
     }
 
     /// Whether the operation may change the value. Narrows the indexes of the last change to fit.
-    fn changes(&mut self, ask: Ask) -> bool {
+    fn may_write(&mut self, ask: RegOp) -> bool {
         match ask {
-            Ask::Read => false,
-            Ask::Set(_) => true,
-            Ask::Create(_) => self.value == 0,
-            Ask::SwapValue(old, _) => self.value != 0 && self.value == old,
-            Ask::Delete => self.value != 0,
-            Ask::SwapIndex(index, _) => self.value != 0 && self.keep(|own| own == index),
+            RegOp::Read => false,
+            RegOp::Set(_) => true,
+            RegOp::Create(_) => self.value == 0,
+            RegOp::SwapValue(old, _) => self.value != 0 && self.value == old,
+            RegOp::Delete => self.value != 0,
+            RegOp::SwapIndex(index, _) => self.value != 0 && self.retain_indexes(|i| i == index),
         }
     }
 
     /// Whether the operation may leave the value. Narrows the indexes of the last change to fit.
-    fn leaves(&mut self, ask: Ask) -> bool {
+    fn may_fail(&mut self, ask: RegOp) -> bool {
         match ask {
-            Ask::SwapIndex(index, _) => self.value == 0 || self.keep(|own| own != index),
-            _ => !self.changes(ask),
+            RegOp::SwapIndex(index, _) => self.value == 0 || self.retain_indexes(|i| i != index),
+            _ => !self.may_write(ask),
         }
     }
 
     /// Keeps only these indexes of the last change. Returns whether any are left.
-    fn keep(&mut self, may: impl Fn(u64) -> bool) -> bool {
-        self.modified.retain(|own| may(*own));
+    fn retain_indexes(&mut self, keep: impl Fn(u64) -> bool) -> bool {
+        self.modified.retain(|i| keep(*i));
         self.index = self.index.max(self.modified.first().copied().unwrap_or(0));
         !self.modified.is_empty()
     }
 }
 
 impl SequentialSpec for Reference {
-    type Op = Ask;
-    type Ret = Answer;
+    type Op = RegOp;
+    type Ret = RegRet;
 
     /// An operation of unknown outcome takes effect if it can. Nobody sees its answer.
-    fn invoke(&mut self, ask: &Ask) -> Answer {
-        if self.clone().changes(*ask) {
-            self.changes(*ask);
-            self.value = Self::wanted(*ask);
+    fn invoke(&mut self, ask: &RegOp) -> RegRet {
+        if self.clone().may_write(*ask) {
+            self.may_write(*ask);
+            self.value = Self::new_value(*ask);
             self.index += 1;
-            let indexes = self.index..=LAST;
+            let indexes = self.index..=MAX_INDEX;
             self.modified = if self.value == 0 { BTreeSet::from([0]) } else { indexes.collect() };
         }
-        Answer::Refused { at: self.index }
+        RegRet::Refused { at: self.index }
     }
 
-    fn is_valid_step(&mut self, ask: &Ask, answer: &Answer) -> bool {
-        match *answer {
-            Answer::Found { value, modified, at } => {
-                let fits = self.value == value && self.keep(|own| own == modified && own <= at);
-                let valid = *ask == Ask::Read && fits && at >= self.index;
+    fn is_valid_step(&mut self, ask: &RegOp, ret: &RegRet) -> bool {
+        match *ret {
+            RegRet::Found { value, modified, at } => {
+                let fits = self.value == value && self.retain_indexes(|i| i == modified && i <= at);
+                let valid = *ask == RegOp::Read && fits && at >= self.index;
                 self.index = at;
                 valid
             }
-            Answer::Done { at, before } => {
+            RegRet::Done { at, before } => {
                 let fits = before.is_none_or(|before| before == self.value);
-                let valid = self.changes(*ask) && fits && at > self.index;
-                self.value = Self::wanted(*ask);
+                let valid = self.may_write(*ask) && fits && at > self.index;
+                self.value = Self::new_value(*ask);
                 self.modified = BTreeSet::from([if self.value == 0 { 0 } else { at }]);
                 self.index = at;
                 valid
             }
-            Answer::Refused { at } => {
-                let valid = self.leaves(*ask) && self.keep(|own| own <= at) && at >= self.index;
+            RegRet::Refused { at } => {
+                let valid =
+                    self.may_fail(*ask) && self.retain_indexes(|i| i <= at) && at >= self.index;
                 self.index = at;
                 valid
             }
@@ -117,7 +118,7 @@ pub(super) fn is_linearizable(history: &[Operation]) -> bool {
     for (_, returned, at) in events {
         // Each operation is a thread of its own, so one that never returns blocks no other.
         let result = match history[at].returned {
-            Some((_, answer)) if returned => tester.on_return(at, answer),
+            Some((_, ret)) if returned => tester.on_return(at, ret),
             _ => tester.on_invoke(at, history[at].ask),
         };
         assert!(result.is_ok(), "each operation is called once, and returns once behind that");

@@ -1,31 +1,31 @@
 use proptest::prelude::*;
 
-use super::{Answer, Ask, Operation, Register, Verdict, check, reference};
+use super::{Operation, RegOp, RegRet, Register, Verdict, check, reference};
 
 const BUDGET: usize = 100_000;
 
-fn op(called: u64, returned: u64, ask: Ask, answer: Answer) -> Operation {
-    Operation { called, returned: Some((returned, answer)), ask }
+fn op(called: u64, returned: u64, ask: RegOp, result: RegRet) -> Operation {
+    Operation { called, returned: Some((returned, result)), ask }
 }
 
-fn unknown(called: u64, ask: Ask) -> Operation {
+fn unknown(called: u64, ask: RegOp) -> Operation {
     Operation { called, returned: None, ask }
 }
 
-const fn found(value: u64, modified: u64, at: u64) -> Answer {
-    Answer::Found { value, modified, at }
+const fn found(value: u64, modified: u64, at: u64) -> RegRet {
+    RegRet::Found { value, modified, at }
 }
 
-const fn done(at: u64) -> Answer {
-    Answer::Done { at, before: None }
+const fn done(at: u64) -> RegRet {
+    RegRet::Done { at, before: None }
 }
 
 #[test]
-fn a_stale_read_is_a_violation() {
+fn stale_read_is_a_violation() {
     let mut history = vec![
-        op(0, 1, Ask::Set(1), done(1)),
-        op(2, 3, Ask::Set(2), done(2)),
-        op(4, 5, Ask::Read, found(1, 1, 1)),
+        op(0, 1, RegOp::Set(1), done(1)),
+        op(2, 3, RegOp::Set(2), done(2)),
+        op(4, 5, RegOp::Read, found(1, 1, 1)),
     ];
     assert_eq!(check(&history, BUDGET), Verdict::Violated);
     history[2].called = 1;
@@ -33,62 +33,64 @@ fn a_stale_read_is_a_violation() {
 }
 
 #[test]
-fn an_unknown_write_may_or_may_not_have_happened() {
-    let write = unknown(0, Ask::Set(7));
-    let absent = op(5, 6, Ask::Read, found(0, 0, 3));
-    let present = op(7, 8, Ask::Read, found(7, 4, 4));
+fn unknown_write_may_or_may_not_take_effect() {
+    let write = unknown(0, RegOp::Set(7));
+    let absent = op(5, 6, RegOp::Read, found(0, 0, 3));
+    let present = op(7, 8, RegOp::Read, found(7, 4, 4));
     assert_eq!(check(&[write, absent], BUDGET), Verdict::Linearizable);
     assert_eq!(check(&[write, present], BUDGET), Verdict::Linearizable);
     assert_eq!(check(&[write, absent, present], BUDGET), Verdict::Linearizable);
-    let absent_again = op(9, 10, Ask::Read, found(0, 0, 5));
+    let absent_again = op(9, 10, RegOp::Read, found(0, 0, 5));
     assert_eq!(check(&[write, present, absent_again], BUDGET), Verdict::Violated);
 }
 
 #[test]
-fn both_of_two_creates_cannot_succeed() {
-    let history = [op(0, 9, Ask::Create(1), done(1)), op(0, 9, Ask::Create(2), done(2))];
+fn concurrent_creates_cannot_both_succeed() {
+    let history = [op(0, 9, RegOp::Create(1), done(1)), op(0, 9, RegOp::Create(2), done(2))];
     assert_eq!(check(&history, BUDGET), Verdict::Violated);
-    let history =
-        [op(0, 9, Ask::Create(1), done(1)), op(0, 9, Ask::Create(2), Answer::Refused { at: 1 })];
+    let history = [
+        op(0, 9, RegOp::Create(1), done(1)),
+        op(0, 9, RegOp::Create(2), RegRet::Refused { at: 1 }),
+    ];
     assert_eq!(check(&history, BUDGET), Verdict::Linearizable);
 }
 
 #[test]
-fn a_lost_write_is_a_violation() {
-    let history = [op(0, 1, Ask::Set(1), done(1)), op(2, 3, Ask::Read, found(0, 0, 1))];
+fn lost_write_is_a_violation() {
+    let history = [op(0, 1, RegOp::Set(1), done(1)), op(2, 3, RegOp::Read, found(0, 0, 1))];
     assert_eq!(check(&history, BUDGET), Verdict::Violated);
 }
 
 #[test]
-fn a_swap_that_should_have_failed_is_a_violation() {
-    let base = op(0, 1, Ask::Set(1), done(1));
-    let swap = |old| op(2, 3, Ask::SwapValue(old, 9), done(2));
+fn wrong_compare_and_swap_result_is_a_violation() {
+    let base = op(0, 1, RegOp::Set(1), done(1));
+    let swap = |old| op(2, 3, RegOp::SwapValue(old, 9), done(2));
     assert_eq!(check(&[base, swap(1)], BUDGET), Verdict::Linearizable);
     assert_eq!(check(&[base, swap(5)], BUDGET), Verdict::Violated);
-    let refused = op(2, 3, Ask::SwapValue(1, 9), Answer::Refused { at: 1 });
+    let refused = op(2, 3, RegOp::SwapValue(1, 9), RegRet::Refused { at: 1 });
     assert_eq!(check(&[base, refused], BUDGET), Verdict::Violated);
 }
 
 #[test]
-fn the_index_that_a_write_gave_must_be_the_one_that_reads_show() {
-    let history = [op(0, 1, Ask::Set(1), done(4)), op(2, 3, Ask::Read, found(1, 5, 6))];
+fn read_must_return_the_index_of_the_write() {
+    let history = [op(0, 1, RegOp::Set(1), done(4)), op(2, 3, RegOp::Read, found(1, 5, 6))];
     assert_eq!(check(&history, BUDGET), Verdict::Violated);
 }
 
 #[test]
-fn a_long_history_with_many_unknown_writes_is_judged_quickly() {
+fn long_history_with_unknown_writes_fits_the_budget() {
     let mut history = Vec::new();
     for i in 1..=1000u64 {
-        history.push(op(10 * i, 10 * i + 25, Ask::Set(i), done(i)));
+        history.push(op(10 * i, 10 * i + 25, RegOp::Set(i), done(i)));
         if i % 10 == 0 {
-            history.push(unknown(10 * i, Ask::Set(100_000 + i)));
+            history.push(unknown(10 * i, RegOp::Set(100_000 + i)));
         }
     }
     assert_eq!(check(&history, BUDGET), Verdict::Linearizable);
 }
 
 /// Tries every order of every subset that holds all answered operations.
-fn brute(history: &[Operation], used: &mut Vec<bool>, register: &Register) -> bool {
+fn brute_force(history: &[Operation], used: &mut Vec<bool>, register: &Register) -> bool {
     let open =
         |used: &[bool]| (0..history.len()).any(|i| !used[i] && history[i].returned.is_some());
     if !open(used) {
@@ -105,7 +107,7 @@ fn brute(history: &[Operation], used: &mut Vec<bool>, register: &Register) -> bo
         }
         used[i] = true;
         let mut nexts = steps(register, &history[i]).into_iter();
-        if nexts.any(|next| brute(history, used, &next)) {
+        if nexts.any(|next| brute_force(history, used, &next)) {
             return true;
         }
         used[i] = false;
@@ -119,50 +121,50 @@ fn steps(register: &Register, operation: &Operation) -> Vec<Register> {
         return register.step(operation).into_iter().collect();
     }
     // No answer in a test has a higher index.
-    let indexes = register.reached + 1..=register.reached.max(6) + 1;
+    let indexes = register.min_index + 1..=register.min_index.max(6) + 1;
     let at = |at| Operation {
-        returned: Some((u64::MAX, Answer::Done { at, before: None })),
+        returned: Some((u64::MAX, RegRet::Done { at, before: None })),
         ..*operation
     };
     indexes.filter_map(|index| register.step(&at(index))).collect()
 }
 
-/// An operation of a history of at most `MOST`. `unique` later gives each write its value.
+/// An operation of a history of at most `MAX_OPS`. `with_unique_values` later gives each write its value.
 fn operation() -> impl Strategy<Value = Operation> {
     let ask = prop_oneof![
-        Just(Ask::Read),
-        Just(Ask::Set(0)),
-        Just(Ask::Create(0)),
-        (1..=MOST).prop_map(|old| Ask::SwapValue(old, 0)),
-        (1u64..6).prop_map(|index| Ask::SwapIndex(index, 0)),
-        Just(Ask::Delete),
+        Just(RegOp::Read),
+        Just(RegOp::Set(0)),
+        Just(RegOp::Create(0)),
+        (1..=MAX_OPS).prop_map(|old| RegOp::SwapValue(old, 0)),
+        (1u64..6).prop_map(|index| RegOp::SwapIndex(index, 0)),
+        Just(RegOp::Delete),
     ];
-    (ask, 0u64..12, 1u64..8, 0u8..6, 0..=MOST, 0u64..6, 0u64..6).prop_map(
+    (ask, 0u64..12, 1u64..8, 0u8..6, 0..=MAX_OPS, 0u64..6, 0u64..6).prop_map(
         |(ask, called, length, kind, value, index, at)| {
             let modified = if value == 0 { 0 } else { index };
-            let answer = match (ask, kind) {
+            let result = match (ask, kind) {
                 (_, 0) => None,
-                (Ask::Read, _) => Some(found(value, modified, at)),
-                (_, 1) => Some(Answer::Refused { at }),
-                (_, 2) => Some(Answer::Done { at, before: Some(value) }),
+                (RegOp::Read, _) => Some(found(value, modified, at)),
+                (_, 1) => Some(RegRet::Refused { at }),
+                (_, 2) => Some(RegRet::Done { at, before: Some(value) }),
                 _ => Some(done(at)),
             };
-            Operation { called, returned: answer.map(|a| (called + length, a)), ask }
+            Operation { called, returned: result.map(|a| (called + length, a)), ask }
         },
     )
 }
 
-const MOST: u64 = 6;
+const MAX_OPS: u64 = 6;
 
 /// Gives each write its own value.
-fn unique(history: Vec<Operation>) -> Vec<Operation> {
+fn with_unique_values(history: Vec<Operation>) -> Vec<Operation> {
     let with = |(number, o): (usize, Operation)| {
         let value = number as u64 + 1;
         let ask = match o.ask {
-            Ask::Set(_) => Ask::Set(value),
-            Ask::Create(_) => Ask::Create(value),
-            Ask::SwapValue(old, _) => Ask::SwapValue(old, value),
-            Ask::SwapIndex(index, _) => Ask::SwapIndex(index, value),
+            RegOp::Set(_) => RegOp::Set(value),
+            RegOp::Create(_) => RegOp::Create(value),
+            RegOp::SwapValue(old, _) => RegOp::SwapValue(old, value),
+            RegOp::SwapIndex(index, _) => RegOp::SwapIndex(index, value),
             other => other,
         };
         Operation { ask, ..o }
@@ -172,45 +174,45 @@ fn unique(history: Vec<Operation>) -> Vec<Operation> {
 
 /// The answers of a real register. The operations take effect one after the other, each at a random
 /// moment between its call and its answer.
-fn executed(asks: Vec<(Operation, u64)>) -> Vec<Operation> {
-    let mut order: Vec<(u64, Operation)> = asks
+fn execute(ops: Vec<(Operation, u64)>) -> Vec<Operation> {
+    let mut order: Vec<(u64, Operation)> = ops
         .into_iter()
         .map(|(o, when)| (when + 12, Operation { called: when + 12 - o.called, ..o }))
         .collect();
     order.sort_by_key(|o| o.0);
     let moments: Vec<u64> = order.iter().map(|o| o.0).collect();
-    let operations = unique(order.into_iter().map(|o| o.1).collect());
+    let operations = with_unique_values(order.into_iter().map(|o| o.1).collect());
     let (mut value, mut modified, mut index) = (0u64, 0u64, 0u64);
     let mut history = Vec::new();
     for (when, o) in moments.into_iter().zip(operations) {
         let new = match o.ask {
-            Ask::Read => None,
-            Ask::Set(v) => Some(v),
-            Ask::Create(v) => (value == 0).then_some(v),
-            Ask::SwapValue(old, v) => (value == old && old != 0).then_some(v),
-            Ask::SwapIndex(i, v) => (value != 0 && modified == i).then_some(v),
-            Ask::Delete => (value != 0).then_some(0),
+            RegOp::Read => None,
+            RegOp::Set(v) => Some(v),
+            RegOp::Create(v) => (value == 0).then_some(v),
+            RegOp::SwapValue(old, v) => (value == old && old != 0).then_some(v),
+            RegOp::SwapIndex(i, v) => (value != 0 && modified == i).then_some(v),
+            RegOp::Delete => (value != 0).then_some(0),
         };
-        let answer = if let Some(new) = new {
+        let result = if let Some(new) = new {
             index += 1;
             let before = Some(std::mem::replace(&mut value, new));
             modified = index;
-            Answer::Done { at: index, before }
-        } else if o.ask == Ask::Read {
+            RegRet::Done { at: index, before }
+        } else if o.ask == RegOp::Read {
             found(value, if value == 0 { 0 } else { modified }, index)
         } else {
-            Answer::Refused { at: index }
+            RegRet::Refused { at: index }
         };
-        let returned = o.returned.map(|(r, _)| (when + r % 20, answer));
+        let returned = o.returned.map(|(r, _)| (when + r % 20, result));
         history.push(Operation { returned, ..o });
     }
     history
 }
 
 /// The checker gives the same verdict as trying every order, and as stateright.
-fn agrees(history: &[Operation]) -> Result<(), TestCaseError> {
+fn assert_agreement(history: &[Operation]) -> Result<(), TestCaseError> {
     let found = check(history, BUDGET) == Verdict::Linearizable;
-    let order = brute(history, &mut vec![false; history.len()], &Register::absent());
+    let order = brute_force(history, &mut vec![false; history.len()], &Register::absent());
     prop_assert_eq!(found, order, "trying every order says otherwise");
     prop_assert_eq!(found, reference::is_linearizable(history), "stateright says otherwise");
     Ok(())
@@ -218,10 +220,10 @@ fn agrees(history: &[Operation]) -> Result<(), TestCaseError> {
 
 /// Two comparisons with the index of an unseen write cannot contradict each other.
 #[test]
-fn an_unknown_index_is_one_index() {
-    let write = unknown(0, Ask::Set(7));
-    let refused = op(1, 2, Ask::SwapIndex(1, 8), Answer::Refused { at: 3 });
-    let swapped = |index| op(3, 4, Ask::SwapIndex(index, 9), done(4));
+fn unknown_write_has_one_consistent_index() {
+    let write = unknown(0, RegOp::Set(7));
+    let refused = op(1, 2, RegOp::SwapIndex(1, 8), RegRet::Refused { at: 3 });
+    let swapped = |index| op(3, 4, RegOp::SwapIndex(index, 9), done(4));
     assert_eq!(check(&[write, refused, swapped(2)], BUDGET), Verdict::Linearizable);
     assert_eq!(check(&[write, refused, swapped(1)], BUDGET), Verdict::Violated);
 }
@@ -234,39 +236,39 @@ proptest! {
     })]
 
     #[test]
-    fn agrees_with_trying_every_order(
-        history in prop::collection::vec(operation(), 0..=MOST as usize),
+    fn checker_agrees_with_brute_force(
+        history in prop::collection::vec(operation(), 0..=MAX_OPS as usize),
     ) {
-        agrees(&unique(history))?;
+        assert_agreement(&with_unique_values(history))?;
     }
 
     #[test]
-    fn accepts_what_a_register_does(
-        asks in prop::collection::vec((operation(), 0u64..300), 1..100),
+    fn checker_accepts_valid_histories(
+        ops in prop::collection::vec((operation(), 0u64..300), 1..100),
     ) {
-        prop_assert_eq!(check(&executed(asks), BUDGET), Verdict::Linearizable);
+        prop_assert_eq!(check(&execute(ops), BUDGET), Verdict::Linearizable);
     }
 
     #[test]
-    fn agrees_with_stateright_on_what_a_register_does(
-        asks in prop::collection::vec((operation(), 0u64..200), 1..30),
+    fn stateright_accepts_valid_histories(
+        ops in prop::collection::vec((operation(), 0u64..200), 1..30),
     ) {
-        prop_assert!(reference::is_linearizable(&executed(asks)));
+        prop_assert!(reference::is_linearizable(&execute(ops)));
     }
 
     /// Changes one answer of a real register. The checker must still agree with trying every order.
     /// Most of these histories are subtle violations.
     #[test]
-    fn agrees_when_one_answer_is_wrong(
-        asks in prop::collection::vec((operation(), 0u64..20), 1..=MOST as usize),
+    fn checker_agrees_with_brute_force_when_one_result_is_wrong(
+        ops in prop::collection::vec((operation(), 0u64..20), 1..=MAX_OPS as usize),
         which in 0usize..6,
         wrong in operation(),
     ) {
-        let mut history = executed(asks);
+        let mut history = execute(ops);
         let at = which % history.len();
-        if let (Some((when, _)), Some((_, answer))) = (history[at].returned, wrong.returned) {
-            history[at].returned = Some((when, answer));
+        if let (Some((when, _)), Some((_, result))) = (history[at].returned, wrong.returned) {
+            history[at].returned = Some((when, result));
         }
-        agrees(&history)?;
+        assert_agreement(&history)?;
     }
 }

@@ -1,12 +1,12 @@
 use quorate_core::base::error::Refusal;
 use quorate_core::base::id::LogId;
 use quorate_core::base::member::Member;
-use quorate_core::cluster::boots::Boots;
-use quorate_core::cluster::record::attributes_path;
-use quorate_core::entry::conf_change::ConfChangeKind;
-use quorate_core::store::{Command, Verb};
+use quorate_core::state::cluster::boots::BootHistory;
+use quorate_core::state::cluster::record::attributes_path;
+use quorate_core::state::entry::conf_change::ConfChangeKind;
+use quorate_core::state::v2::store::{Command, Verb};
 
-use super::super::double::Double;
+use super::super::fake::FakeNode;
 use super::*;
 
 const fn id(number: u64) -> MemberId {
@@ -18,22 +18,22 @@ fn change(kind: ConfChangeKind, node: u64) -> bytes::Bytes {
 }
 
 /// Members 1 to 4 are in the configuration. Node 0 is member 1, and has applied that.
-fn cluster() -> (Membership, Configurations, Double) {
-    let (mut membership, mut known, mut member) =
-        (Membership::new(1), Configurations::default(), Double::default());
-    membership.lives(0, id(1));
+fn cluster() -> (Membership, ConfigHistory, FakeNode) {
+    let (mut membership, mut configs, mut member) =
+        (Membership::new(1), ConfigHistory::default(), FakeNode::default());
+    membership.on_boot(0, id(1));
     for node in 1..=4 {
         member.push(1, EntryKind::ConfChange, change(ConfChangeKind::AddNode, node));
     }
-    member.entries.iter().for_each(|entry| known.committed(entry));
-    member.standing =
-        RaftStatus { term: 2, vote: None, leads: false, durable: 4, commit: 4, applied: 4 };
-    assert_eq!(membership.handled(0, &member, &known), Ok(()));
-    (membership, known, member)
+    member.entries.iter().for_each(|entry| configs.on_commit(entry));
+    member.status =
+        RaftStatus { term: 2, vote: None, is_leader: false, durable: 4, commit: 4, applied: 4 };
+    assert_eq!(membership.on_handled(0, &member, &configs), Ok(()));
+    (membership, configs, member)
 }
 
-fn hear(membership: &mut Membership, from: u64, term: u64, body: Body) {
-    membership.delivered(
+fn deliver(membership: &mut Membership, from: u64, term: u64, body: Body) {
+    membership.on_deliver(
         0,
         &Message { from: id(from), to: id(1), term, body },
         Introduction::default(),
@@ -41,29 +41,29 @@ fn hear(membership: &mut Membership, from: u64, term: u64, body: Body) {
 }
 
 fn vote(membership: &mut Membership, from: u64, term: u64) {
-    hear(membership, from, term, Body::VoteResponse { pre: false, granted: true });
+    deliver(membership, from, term, Body::VoteResponse { pre: false, granted: true });
 }
 
 /// The same, but member 1 leads in term 2, with an entry of its own at index 5.
-fn led() -> (Membership, Configurations, Double) {
-    let (mut membership, known, mut member) = cluster();
+fn with_leader() -> (Membership, ConfigHistory, FakeNode) {
+    let (mut membership, configs, mut member) = cluster();
     vote(&mut membership, 2, 2);
     vote(&mut membership, 3, 2);
-    member.standing.leads = true;
-    assert_eq!(membership.handled(0, &member, &known), Ok(()));
+    member.status.is_leader = true;
+    assert_eq!(membership.on_handled(0, &member, &configs), Ok(()));
     member.push(2, EntryKind::Normal, bytes::Bytes::new());
     // Everything that it appends is durable at once.
-    member.standing.durable = u64::MAX;
-    (membership, known, member)
+    member.status.durable = u64::MAX;
+    (membership, configs, member)
 }
 
 #[test]
-fn an_election_won_without_a_majority_is_found() {
+fn election_without_majority_is_detected() {
     let lead = |votes: &[(u64, u64)]| {
-        let (mut membership, known, mut member) = cluster();
+        let (mut membership, configs, mut member) = cluster();
         votes.iter().for_each(|(from, term)| vote(&mut membership, *from, *term));
-        member.standing.leads = true;
-        membership.handled(0, &member, &known)
+        member.status.is_leader = true;
+        membership.on_handled(0, &member, &configs)
     };
     assert_eq!(lead(&[(2, 2), (4, 2)]), Ok(()));
     assert!(lead(&[(2, 2)]).is_err(), "two of four");
@@ -73,14 +73,14 @@ fn an_election_won_without_a_majority_is_found() {
 }
 
 #[test]
-fn a_commit_without_a_majority_is_found() {
+fn commit_without_majority_is_detected() {
     let commit = |acknowledged: &[(u64, u64)]| {
-        let (mut membership, known, mut member) = led();
+        let (mut membership, configs, mut member) = with_leader();
         for (from, index) in acknowledged {
-            hear(&mut membership, *from, 2, Body::Appended { index: *index });
+            deliver(&mut membership, *from, 2, Body::Appended { index: *index });
         }
-        member.standing.commit = 5;
-        membership.handled(0, &member, &known)
+        member.status.commit = 5;
+        membership.on_handled(0, &member, &configs)
     };
     assert_eq!(commit(&[(2, 5), (3, 9)]), Ok(()));
     assert!(commit(&[(2, 5)]).is_err());
@@ -89,160 +89,160 @@ fn a_commit_without_a_majority_is_found() {
 }
 
 #[test]
-fn what_is_not_durable_does_not_count() {
-    let (mut membership, known, mut member) = led();
+fn leader_counts_itself_only_for_durable_entries() {
+    let (mut membership, configs, mut member) = with_leader();
     for from in [2, 3] {
-        hear(&mut membership, from, 2, Body::Appended { index: 5 });
+        deliver(&mut membership, from, 2, Body::Appended { index: 5 });
     }
-    (member.standing.commit, member.standing.durable) = (5, 4);
-    assert!(membership.handled(0, &member, &known).is_err(), "two of four");
+    (member.status.commit, member.status.durable) = (5, 4);
+    assert!(membership.on_handled(0, &member, &configs).is_err(), "two of four");
 }
 
 #[test]
-fn a_removal_counts_once_it_is_applied_and_not_before() {
-    let (mut membership, mut known, mut member) = led();
+fn removal_changes_the_quorum_only_once_applied() {
+    let (mut membership, mut configs, mut member) = with_leader();
     member.push(2, EntryKind::ConfChange, change(ConfChangeKind::RemoveNode, 4));
-    hear(&mut membership, 2, 2, Body::Appended { index: 6 });
-    member.standing.commit = 6;
-    assert!(membership.handled(0, &member, &known).is_err(), "two of four");
-    member.entries[4..].iter().for_each(|entry| known.committed(entry));
-    member.standing.applied = 6;
+    deliver(&mut membership, 2, 2, Body::Appended { index: 6 });
+    member.status.commit = 6;
+    assert!(membership.on_handled(0, &member, &configs).is_err(), "two of four");
+    member.entries[4..].iter().for_each(|entry| configs.on_commit(entry));
+    member.status.applied = 6;
     member.push(2, EntryKind::Normal, &b"x"[..]);
-    hear(&mut membership, 2, 2, Body::Appended { index: 7 });
-    member.standing.commit = 7;
-    assert_eq!(membership.handled(0, &member, &known), Ok(()), "two of three");
+    deliver(&mut membership, 2, 2, Body::Appended { index: 7 });
+    member.status.commit = 7;
+    assert_eq!(membership.on_handled(0, &member, &configs), Ok(()), "two of three");
 }
 
 #[test]
-fn a_configuration_that_is_not_that_of_the_log_is_found() {
-    let (_, mut known, mut member) = led();
+fn configuration_differing_from_the_log_is_detected() {
+    let (_, mut configs, mut member) = with_leader();
     member.voters = Some((1..=4).map(id).collect());
-    assert_eq!(Membership::applied(0, &member, &known), Ok(()));
+    assert_eq!(Membership::on_apply(0, &member, &configs), Ok(()));
     member.push(2, EntryKind::ConfChange, change(ConfChangeKind::RemoveNode, 4));
-    member.entries[4..].iter().for_each(|entry| known.committed(entry));
-    member.standing.applied = 6;
-    assert!(Membership::applied(0, &member, &known).is_err(), "the removed one is still there");
+    member.entries[4..].iter().for_each(|entry| configs.on_commit(entry));
+    member.status.applied = 6;
+    assert!(Membership::on_apply(0, &member, &configs).is_err(), "the removed one is still there");
     // It stays removed, whatever follows.
     let entry = Entry { index: 7, ..member.entries[3].clone() };
-    known.committed(&entry);
-    assert!(known.at(7).is_some_and(|now| !now.voters.contains(&id(4))));
+    configs.on_commit(&entry);
+    assert!(configs.at(7).is_some_and(|config| !config.voters.contains(&id(4))));
 }
 
 #[test]
-fn a_second_change_while_one_is_pending_is_found() {
-    let (mut membership, known, mut member) = led();
-    let entry = |member: &Double| member.entries.last().cloned().expect("just pushed");
-    let hand = |membership: &mut Membership, entry: Entry| {
-        hear(membership, 2, 0, Body::Propose { entries: vec![entry] });
+fn second_pending_conf_change_is_detected() {
+    let (mut membership, configs, mut member) = with_leader();
+    let entry = |member: &FakeNode| member.entries.last().cloned().expect("just pushed");
+    let propose = |membership: &mut Membership, entry: Entry| {
+        deliver(membership, 2, 0, Body::Propose { entries: vec![entry] });
     };
     member.push(2, EntryKind::ConfChange, change(ConfChangeKind::RemoveNode, 4));
-    hand(&mut membership, entry(&member));
-    assert_eq!(membership.handled(0, &member, &known), Ok(()));
+    propose(&mut membership, entry(&member));
+    assert_eq!(membership.on_handled(0, &member, &configs), Ok(()));
     member.push(2, EntryKind::ConfChange, change(ConfChangeKind::RemoveNode, 3));
-    hand(&mut membership, entry(&member));
-    assert!(membership.handled(0, &member, &known).is_err());
+    propose(&mut membership, entry(&member));
+    assert!(membership.on_handled(0, &member, &configs).is_err());
     let append = Body::Append {
         prev: LogId { term: 2, index: 6 },
         entries: vec![entry(&member)],
         commit: 4,
     };
     let message = Message { from: id(1), to: id(2), term: 2, body: append };
-    assert!(membership.sent(0, &member, &message, &known).is_err());
-    member.standing.applied = 6;
-    assert_eq!(membership.sent(0, &member, &message, &known), Ok(()), "the first is applied");
+    assert!(membership.on_send(0, &member, &message, &configs).is_err());
+    member.status.applied = 6;
+    assert_eq!(membership.on_send(0, &member, &message, &configs), Ok(()), "the first is applied");
 }
 
 #[test]
-fn who_says_that_it_was_removed_and_was_not_is_found() {
-    let (membership, mut known, mut member) = led();
+fn false_removal_exit_is_detected() {
+    let (membership, mut configs, mut member) = with_leader();
     let removed = Exit::Stopped { lines: vec!["removed"] };
-    assert!(membership.halted(0, &removed, &known).is_err());
-    assert_eq!(membership.halted(0, &Exit::Stopped { lines: Vec::new() }, &known), Ok(()));
-    assert_eq!(membership.halted(0, &Exit::Fault(Refusal::new("x")), &known), Ok(()));
+    assert!(membership.on_halt(0, &removed, &configs).is_err());
+    assert_eq!(membership.on_halt(0, &Exit::Stopped { lines: Vec::new() }, &configs), Ok(()));
+    assert_eq!(membership.on_halt(0, &Exit::Fault(Refusal::new("x")), &configs), Ok(()));
     member.push(2, EntryKind::ConfChange, change(ConfChangeKind::RemoveNode, 1));
-    member.entries[4..].iter().for_each(|entry| known.committed(entry));
-    assert_eq!(membership.halted(0, &removed, &known), Ok(()));
+    member.entries[4..].iter().for_each(|entry| configs.on_commit(entry));
+    assert_eq!(membership.on_halt(0, &removed, &configs), Ok(()));
 }
 
 #[test]
-fn what_an_earlier_start_has_lost_is_void() {
-    let first = Boots::first(&[1; 32]);
+fn data_loss_report_from_an_earlier_boot_is_ignored() {
+    let first = BootHistory::first(&[1; 32]);
     let second = first.next(&[2; 32]);
-    let commits = |late: Boots| {
-        let (mut membership, known, mut leader) = led();
-        let mut says = |body, boots| {
+    let commit = |late: BootHistory| {
+        let (mut membership, configs, mut leader) = with_leader();
+        let mut send = |body, boots| {
             let message = Message { from: id(2), to: id(1), term: 2, body };
-            membership.delivered(
+            membership.on_deliver(
                 0,
                 &message,
                 Introduction { boots: Some(boots), ..Introduction::default() },
             );
         };
-        says(Body::Appended { index: 5 }, second);
-        says(Body::Held { index: 4 }, late);
-        hear(&mut membership, 3, 2, Body::Appended { index: 5 });
-        leader.standing.durable = 5;
-        leader.standing.commit = 5;
-        membership.handled(0, &leader, &known)
+        send(Body::Appended { index: 5 }, second);
+        send(Body::Held { index: 4 }, late);
+        deliver(&mut membership, 3, 2, Body::Appended { index: 5 });
+        leader.status.durable = 5;
+        leader.status.commit = 5;
+        membership.on_handled(0, &leader, &configs)
     };
-    assert_eq!(commits(first), Ok(()));
-    assert!(commits(second).is_err(), "it does not count any more");
+    assert_eq!(commit(first), Ok(()));
+    assert!(commit(second).is_err(), "it does not count any more");
 }
 
 #[test]
-fn a_voter_that_is_not_ready_is_found() {
-    let promotes = |came: Option<(u64, u64)>, behind: u64, publishes: u64| {
-        let (mut membership, mut known, mut leader) = led();
+fn promotion_of_unready_learner_is_detected() {
+    let promote = |matched: Option<(u64, u64)>, lag: u64, publishes: u64| {
+        let (mut membership, mut configs, mut leader) = with_leader();
         leader.push(2, EntryKind::ConfChange, change(ConfChangeKind::AddLearner, 9));
         let publication = Command::new(Verb::Put, attributes_path(id(publishes)));
         leader.push(2, EntryKind::Normal, publication.encode());
-        leader.entries[4..].iter().for_each(|entry| known.committed(entry));
-        leader.standing.applied = 7;
+        leader.entries[4..].iter().for_each(|entry| configs.on_commit(entry));
+        leader.status.applied = 7;
         let peer_urls = Vec::new();
         let (name, client_urls) = (String::new(), Vec::new());
         let member = Member { id: id(9), name, peer_urls, client_urls, learner: false };
-        let context = Context { member, promote: true }.encode().into();
+        let context = ConfChangeContext { member, promote: true }.encode().into();
         let change =
             ConfChange { id: 1, kind: ConfChangeKind::AddNode, node: id(9), context }.encode();
-        for _ in 0..behind {
+        for _ in 0..lag {
             leader.push(2, EntryKind::Normal, bytes::Bytes::new());
         }
         leader.push(2, EntryKind::ConfChange, change);
-        if let Some((term, index)) = came {
-            hear(&mut membership, 9, term, Body::Appended { index });
+        if let Some((term, index)) = matched {
+            deliver(&mut membership, 9, term, Body::Appended { index });
         }
         let entries = leader.entries.last().cloned().into_iter().collect();
-        let body = Body::Append { prev: LogId { term: 2, index: 7 + behind }, entries, commit: 4 };
+        let body = Body::Append { prev: LogId { term: 2, index: 7 + lag }, entries, commit: 4 };
         let message = Message { from: id(1), to: id(2), term: 2, body };
-        membership.sent(0, &leader, &message, &known)
+        membership.on_send(0, &leader, &message, &configs)
     };
-    assert_eq!(promotes(Some((2, 7)), 0, 9), Ok(()));
-    assert_eq!(promotes(Some((2, 7)), MAX_BEHIND, 9), Ok(()));
-    assert!(promotes(Some((2, 7)), MAX_BEHIND + 1, 9).is_err(), "it is far behind");
-    assert!(promotes(Some((1, 7)), 0, 9).is_err(), "that was another leader");
-    assert_eq!(promotes(Some((3, 0)), 0, 9), Ok(()), "it was made in time, and leaves late");
-    assert!(promotes(None, 0, 9).is_err(), "it was never heard of");
-    assert!(promotes(Some((2, 7)), 0, 2).is_err(), "only another member has published itself");
+    assert_eq!(promote(Some((2, 7)), 0, 9), Ok(()));
+    assert_eq!(promote(Some((2, 7)), MAX_LEARNER_LAG, 9), Ok(()));
+    assert!(promote(Some((2, 7)), MAX_LEARNER_LAG + 1, 9).is_err(), "it is far behind");
+    assert!(promote(Some((1, 7)), 0, 9).is_err(), "that was another leader");
+    assert_eq!(promote(Some((3, 0)), 0, 9), Ok(()), "it was made in time, and leaves late");
+    assert!(promote(None, 0, 9).is_err(), "it was never heard of");
+    assert!(promote(Some((2, 7)), 0, 2).is_err(), "only another member has published itself");
 }
 
 #[test]
-fn what_another_process_says_in_its_name_is_not_the_past_of_a_member() {
-    let (mut membership, known, mut leader) = led();
+fn messages_from_another_incarnation_are_tracked_separately() {
+    let (mut membership, configs, mut leader) = with_leader();
     let incarnation = |byte| Some(Incarnation::new(&[byte; 32]));
-    let mut says = |byte, index| {
-        let boots = Some(Boots::first(&[byte; 32]));
-        let said =
+    let mut send = |byte, index| {
+        let boots = Some(BootHistory::first(&[byte; 32]));
+        let intro =
             Introduction { incarnation: incarnation(byte), boots, ..Introduction::default() };
         let body = Body::Held { index };
         let message = Message { from: id(2), to: id(1), term: 2, body };
-        membership.delivered(0, &message, said);
+        membership.on_deliver(0, &message, intro);
     };
-    says(9, 3);
-    says(1, 5);
-    let said = Introduction { incarnation: incarnation(1), ..Introduction::default() };
+    send(9, 3);
+    send(1, 5);
+    let intro = Introduction { incarnation: incarnation(1), ..Introduction::default() };
     let body = Body::Appended { index: 4 };
-    membership.delivered(0, &Message { from: id(2), to: id(1), term: 2, body }, said);
-    hear(&mut membership, 3, 2, Body::Appended { index: 5 });
-    leader.standing.commit = 5;
-    assert_eq!(membership.handled(0, &leader, &known), Ok(()), "it holds 5 and counts again");
+    membership.on_deliver(0, &Message { from: id(2), to: id(1), term: 2, body }, intro);
+    deliver(&mut membership, 3, 2, Body::Appended { index: 5 });
+    leader.status.commit = 5;
+    assert_eq!(membership.on_handled(0, &leader, &configs), Ok(()), "it holds 5 and counts again");
 }

@@ -1,6 +1,6 @@
 use bytes::Bytes;
-use quorate_core::interface::Stamp;
-use quorate_core::store::{Command, Store, Verb};
+use quorate_core::interface::IndexStamp;
+use quorate_core::state::v2::store::{Command, Store, Verb};
 
 use super::*;
 
@@ -19,59 +19,59 @@ fn history() -> (EventHistory, Vec<Store>) {
         let value = Bytes::from_static(value.as_bytes());
         store.apply(&Command { value, ..Command::new(method, path) });
         let image = store.as_image();
-        history.applied(0, image.index(), image.history()).expect("one member agrees");
+        history.on_apply(0, image.index(), image.history()).expect("one member agrees");
         stores.push(store.clone());
     }
     (history, stores)
 }
 
 /// What a member with this store shows of the key, under the given index.
-fn shown(store: &Store, store_index: u64) -> Shown {
+fn response(store: &Store, store_index: u64) -> ReadResponse {
     let mut result = store.as_image().read("/1/a", false);
     match &mut result {
         Ok(event) => event.index = store_index,
         Err(error) => error.index = store_index,
     }
-    Shown { result, stamp: Stamp { store_index, ..Stamp::default() } }
+    ReadResponse { result, stamp: IndexStamp { store_index, ..IndexStamp::default() } }
 }
 
 #[test]
-fn the_key_as_it_was_is_right() {
+fn read_matching_its_index_is_accepted() {
     let (history, stores) = history();
     for (index, store) in (0..).zip(&stores) {
-        assert_eq!(read(0, "/1/a", &shown(store, index), &history), Ok(()), "at {index}");
+        assert_eq!(check_read(0, "/1/a", &response(store, index), &history), Ok(()), "at {index}");
     }
 }
 
 #[test]
-fn the_key_as_it_was_at_another_index_is_found() {
+fn value_from_another_index_is_detected() {
     let (history, stores) = history();
     for (index, other) in [(0, 1), (1, 0), (1, 3), (2, 3), (3, 1), (3, 4), (4, 3)] {
-        let shown = shown(&stores[other], index as u64);
-        assert!(read(0, "/1/a", &shown, &history).is_err(), "that of {other} at {index}");
+        let response = response(&stores[other], index as u64);
+        assert!(check_read(0, "/1/a", &response, &history).is_err(), "that of {other} at {index}");
     }
 }
 
 #[test]
-fn an_index_that_nobody_has_come_to_is_found() {
+fn index_beyond_the_history_is_detected() {
     let (history, stores) = history();
-    assert!(read(0, "/1/a", &shown(&stores[4], 5), &history).is_err());
+    assert!(check_read(0, "/1/a", &response(&stores[4], 5), &history).is_err());
 }
 
 #[test]
-fn an_answer_of_one_index_under_another_is_found() {
+fn header_index_mismatch_is_detected() {
     let (history, stores) = history();
-    let mut shown = shown(&stores[1], 1);
-    shown.stamp.store_index = 2;
-    assert!(read(0, "/1/a", &shown, &history).is_err());
+    let mut response = response(&stores[1], 1);
+    response.stamp.store_index = 2;
+    assert!(check_read(0, "/1/a", &response, &history).is_err());
 }
 
 #[test]
-fn an_expiry_that_the_last_write_did_not_set_is_found() {
+fn expiry_not_set_by_last_write_is_detected() {
     let (history, stores) = history();
-    let mut shown = shown(&stores[3], 3);
-    if let Ok(event) = &mut shown.result {
+    let mut response = response(&stores[3], 3);
+    if let Ok(event) = &mut response.result {
         event.node.expiration = Some(1_577_836_800_000_000_000);
     }
-    assert!(read(0, "/1/a", &shown, &history).is_err());
+    assert!(check_read(0, "/1/a", &response, &history).is_err());
 }

@@ -7,20 +7,20 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use quorate_core::keyspace::Image;
-use quorate_core::messages::kv::{Event, KeyValue, RangeRequest, RangeResponse};
+use quorate_core::proto::kv::{Event, KeyValue, RangeRequest, RangeResponse};
+use quorate_core::state::v3::keyspace::KeyspaceImage;
 
 use super::Violation;
 
 const NAME: &str = "revisions";
 
 /// The revision of a new keyspace.
-const FIRST: i64 = 1;
+const FIRST_REVISION: i64 = 1;
 
 /// The true changes of a run.
 #[derive(Debug)]
-pub(super) struct Changes {
-    /// The changes of each revision after [`FIRST`]. `None` where no member showed them in time,
+pub(super) struct Revisions {
+    /// The changes of each revision after [`FIRST_REVISION`]. `None` where no member showed them in time,
     /// because a compaction came at once.
     events: Vec<Option<Vec<Event>>>,
     /// All records of each key, by revision. That of a deletion has the version 0.
@@ -30,7 +30,7 @@ pub(super) struct Changes {
     /// The revision up to which the changes of each member were compared.
     compared: Vec<i64>,
     /// The highest revision that each member has shown.
-    shown: Vec<i64>,
+    published: Vec<i64>,
     /// The revisions of acknowledged requests that have changed keys.
     written: BTreeSet<i64>,
 }
@@ -44,35 +44,35 @@ pub(super) fn covers(from: &[u8], range_end: &[u8], key: &[u8]) -> bool {
     }
 }
 
-impl Changes {
+impl Revisions {
     pub(super) fn new(members: usize) -> Self {
         Self {
             events: Vec::new(),
             records: BTreeMap::new(),
-            complete_from: FIRST,
-            compared: vec![FIRST; members],
-            shown: vec![0; members],
+            complete_from: FIRST_REVISION,
+            compared: vec![FIRST_REVISION; members],
+            published: vec![0; members],
             written: BTreeSet::new(),
         }
     }
 
-    pub(super) fn swapped(&mut self, a: usize, b: usize) {
+    pub(super) fn on_swap(&mut self, a: usize, b: usize) {
         self.compared.swap(a, b);
-        self.shown.swap(a, b);
+        self.published.swap(a, b);
     }
 
-    pub(super) fn vacated(&mut self, node: usize) {
-        (self.compared[node], self.shown[node]) = (FIRST, 0);
+    pub(super) fn on_vacate(&mut self, node: usize) {
+        (self.compared[node], self.published[node]) = (FIRST_REVISION, 0);
     }
 
     /// The highest revision that any member has reached.
     fn last(&self) -> i64 {
-        self.events.len() as i64 + FIRST
+        self.events.len() as i64 + FIRST_REVISION
     }
 
     /// The changes of a revision, if they are known.
     pub(super) fn at(&self, revision: i64) -> Option<&[Event]> {
-        let at = usize::try_from(revision - FIRST - 1).ok()?;
+        let at = usize::try_from(revision - FIRST_REVISION - 1).ok()?;
         self.events.get(at)?.as_deref()
     }
 
@@ -80,7 +80,7 @@ impl Changes {
     ///
     /// # Errors
     /// If it made other changes than another member, or if a revision has none.
-    pub(super) fn applied(&mut self, node: usize, image: &Image) -> Result<(), Violation> {
+    pub(super) fn on_apply(&mut self, node: usize, image: &KeyspaceImage) -> Result<(), Violation> {
         let reached = image.revision();
         let first = (self.compared[node] + 1).max(image.compacted());
         if reached < first {
@@ -96,7 +96,7 @@ impl Changes {
             self.compare(node, revision, events)?;
         }
         if gap {
-            self.begin_again(image);
+            self.resync(image);
         }
         self.compared[node] = reached;
         Ok(())
@@ -107,7 +107,7 @@ impl Changes {
             let detail = "the revision is taken, but nothing has changed".to_owned();
             return Err(violation(node, revision, detail));
         }
-        let at = (revision - FIRST - 1) as usize;
+        let at = (revision - FIRST_REVISION - 1) as usize;
         if self.events.len() <= at {
             self.events.resize(at + 1, None);
             for kv in events.iter().filter_map(|event| event.kv.clone()) {
@@ -115,8 +115,8 @@ impl Changes {
             }
         }
         match &self.events[at] {
-            Some(known) if *known != events => {
-                let detail = format!("the changes are {events:?} here, and {known:?} elsewhere");
+            Some(first) if *first != events => {
+                let detail = format!("the changes are {events:?} here, and {first:?} elsewhere");
                 return Err(violation(node, revision, detail));
             }
             Some(_) => {}
@@ -126,7 +126,7 @@ impl Changes {
     }
 
     /// Some changes are not known. So the keys are taken from a member.
-    fn begin_again(&mut self, image: &Image) {
+    fn resync(&mut self, image: &KeyspaceImage) {
         let all = Bytes::from_static(b"\0");
         let all = RangeRequest { key: all.clone(), range_end: all, ..RangeRequest::default() };
         let kvs = image.range(&all).map(|response| response.kvs).unwrap_or_default();
@@ -138,13 +138,13 @@ impl Changes {
     ///
     /// # Errors
     /// If it has changed keys at the revision of another request.
-    pub(super) fn written(
+    pub(super) fn on_write(
         &mut self,
         node: usize,
         revision: i64,
         wrote: bool,
     ) -> Result<(), Violation> {
-        self.shown[node] = self.shown[node].max(revision);
+        self.published[node] = self.published[node].max(revision);
         if wrote && !self.written.insert(revision) {
             let detail = "two acknowledged requests have written at this revision".to_owned();
             return Err(violation(node, revision, detail));
@@ -156,14 +156,14 @@ impl Changes {
     ///
     /// # Errors
     /// If they are not those of this revision, or if the member has shown a later one before.
-    pub(super) fn shown(
+    pub(super) fn on_read(
         &mut self,
         node: usize,
         request: &RangeRequest,
         response: &RangeResponse,
         revision: i64,
     ) -> Result<(), Violation> {
-        let before = std::mem::replace(&mut self.shown[node], revision);
+        let before = std::mem::replace(&mut self.published[node], revision);
         if revision < before || revision > self.last() {
             let last = self.last();
             let detail = format!("shown after revision {before}; the last change is at {last}");
@@ -175,14 +175,14 @@ impl Changes {
         }
         let covered = |key: &Bytes| covers(&request.key, &request.range_end, key);
         let records = self.records.iter().filter(|(key, _)| covered(key));
-        let then = records.filter_map(|(_, records)| {
+        let visible = records.filter_map(|(_, records)| {
             let later = records.partition_point(|record| record.mod_revision <= at);
             records[..later].last().filter(|record| record.version > 0)
         });
-        if then.clone().eq(&response.kvs) && response.count == response.kvs.len() as i64 {
+        if visible.clone().eq(&response.kvs) && response.count == response.kvs.len() as i64 {
             return Ok(());
         }
-        let expected: Vec<_> = then.collect();
+        let expected: Vec<_> = visible.collect();
         let detail = format!("shows {response:?} at {at}, but the keys were {expected:?}");
         Err(violation(node, revision, detail))
     }
@@ -194,8 +194,8 @@ fn violation(node: usize, revision: i64, detail: String) -> Violation {
 
 #[cfg(test)]
 mod tests {
-    use quorate_core::keyspace::Keyspace;
-    use quorate_core::messages::kv::{CompactionRequest, PutRequest};
+    use quorate_core::proto::kv::{CompactionRequest, PutRequest};
+    use quorate_core::state::v3::keyspace::Keyspace;
 
     use super::*;
 
@@ -210,43 +210,43 @@ mod tests {
         keys
     }
 
-    fn read(changes: &mut Changes, node: usize, keys: &Keyspace) -> Result<(), Violation> {
+    fn read(changes: &mut Revisions, node: usize, keys: &Keyspace) -> Result<(), Violation> {
         let request = RangeRequest { key: "a".into(), ..RangeRequest::default() };
         let image = keys.as_image();
         let response = image.range(&request).expect("it can be read");
-        changes.shown(node, &request, &response, image.revision())
+        changes.on_read(node, &request, &response, image.revision())
     }
 
     #[test]
-    fn another_change_at_a_revision_is_found() {
-        let mut changes = Changes::new(2);
-        assert_eq!(changes.applied(0, keys(&["1", "2"]).as_image()), Ok(()));
-        assert_eq!(changes.applied(1, keys(&["1"]).as_image()), Ok(()));
-        assert!(changes.applied(1, keys(&["1", "3"]).as_image()).is_err());
-        assert_eq!(changes.written(0, 3, true), Ok(()));
-        assert_eq!(changes.written(1, 3, false), Ok(()));
-        assert!(changes.written(1, 3, true).is_err(), "two requests took it");
+    fn conflicting_changes_at_a_revision_are_detected() {
+        let mut changes = Revisions::new(2);
+        assert_eq!(changes.on_apply(0, keys(&["1", "2"]).as_image()), Ok(()));
+        assert_eq!(changes.on_apply(1, keys(&["1"]).as_image()), Ok(()));
+        assert!(changes.on_apply(1, keys(&["1", "3"]).as_image()).is_err());
+        assert_eq!(changes.on_write(0, 3, true), Ok(()));
+        assert_eq!(changes.on_write(1, 3, false), Ok(()));
+        assert!(changes.on_write(1, 3, true).is_err(), "two requests took it");
     }
 
     #[test]
-    fn reads_must_show_the_revision_that_they_name_and_not_go_back() {
-        let mut changes = Changes::new(1);
-        assert_eq!(changes.applied(0, keys(&["1", "2"]).as_image()), Ok(()));
+    fn reads_must_match_their_revision_and_be_monotonic() {
+        let mut changes = Revisions::new(1);
+        assert_eq!(changes.on_apply(0, keys(&["1", "2"]).as_image()), Ok(()));
         assert_eq!(read(&mut changes, 0, &keys(&["1"])), Ok(()));
         assert!(read(&mut changes, 0, &keys(&["1", "3"])).is_err(), "it was never written");
         assert!(read(&mut changes, 0, &keys(&["1"])).is_err(), "it goes back");
     }
 
     #[test]
-    fn changes_that_are_compacted_at_once_are_passed_over() {
-        let mut changes = Changes::new(2);
+    fn immediately_compacted_changes_are_skipped() {
+        let mut changes = Revisions::new(2);
         let mut late = keys(&["1", "2", "3", "4"]);
         late.compact(&CompactionRequest { revision: 4, physical: false }).expect("it is there");
         while late.sweep(10) {}
-        assert_eq!(changes.applied(0, late.as_image()), Ok(()));
+        assert_eq!(changes.on_apply(0, late.as_image()), Ok(()));
         assert_eq!((changes.at(3), changes.last()), (None, 5));
         assert_eq!(read(&mut changes, 0, &late), Ok(()));
-        assert_eq!(changes.applied(1, keys(&["1", "2", "3", "4"]).as_image()), Ok(()));
+        assert_eq!(changes.on_apply(1, keys(&["1", "2", "3", "4"]).as_image()), Ok(()));
         assert!(changes.at(3).is_some(), "another member knows it");
     }
 }

@@ -10,52 +10,52 @@ use std::collections::btree_map::Entry;
 use std::fmt::Debug;
 
 use bytes::Bytes;
-use quorate_core::keyspace::Image;
-use quorate_core::messages::kv::RangeRequest;
+use quorate_core::proto::kv::RangeRequest;
+use quorate_core::state::v3::keyspace::KeyspaceImage;
 
 use super::Violation;
 
 const NAME: &str = "keyspace_equality";
 
 /// One index, and one revision, in so many is compared in full.
-const SAMPLE: u64 = 64;
+const SAMPLE_INTERVAL: u64 = 64;
 
 /// A lease as the log makes it: its ID, its two times to live, its keys.
-type Lease = (i64, i64, i64, Vec<Bytes>);
+type LeaseRecord = (i64, i64, i64, Vec<Bytes>);
 
 /// The keyspaces at each index or revision, as the first member to get there had them.
 #[derive(Debug)]
 pub(super) struct KeyspaceEquality {
     /// By index: the current and the compacted revision.
-    revisions: BTreeMap<u64, Known<(i64, i64)>>,
-    leases: BTreeMap<u64, Known<Vec<Lease>>>,
+    revisions: BTreeMap<u64, FirstSeen<(i64, i64)>>,
+    leases: BTreeMap<u64, FirstSeen<Vec<LeaseRecord>>>,
     /// By revision, and by the revision of the last compaction.
-    hashes: BTreeMap<(i64, i64), Known<u32>>,
+    hashes: BTreeMap<(i64, i64), FirstSeen<u32>>,
     /// Whether each member was compared since its start.
     compared: Vec<bool>,
 }
 
 /// What a member had.
 #[derive(Debug)]
-struct Known<T> {
+struct FirstSeen<T> {
     node: usize,
-    what: T,
+    value: T,
 }
 
 /// Compares with what another member had here.
-fn agree<T: PartialEq + Debug>(
-    entry: Entry<'_, impl Ord, Known<T>>,
+fn check_equal<T: PartialEq + Debug>(
+    entry: Entry<'_, impl Ord, FirstSeen<T>>,
     node: usize,
-    what: T,
+    value: T,
 ) -> Result<(), String> {
     match entry {
-        Entry::Occupied(known) if known.get().what != what => {
-            let Known { node, what: other } = known.get();
-            Err(format!("{what:?} here, and {other:?} at node {node}"))
+        Entry::Occupied(first) if first.get().value != value => {
+            let FirstSeen { node, value: other } = first.get();
+            Err(format!("{value:?} here, and {other:?} at node {node}"))
         }
         Entry::Occupied(_) => Ok(()),
-        Entry::Vacant(place) => {
-            place.insert(Known { node, what });
+        Entry::Vacant(slot) => {
+            slot.insert(FirstSeen { node, value });
             Ok(())
         }
     }
@@ -71,7 +71,7 @@ impl KeyspaceEquality {
         }
     }
 
-    pub(super) fn started(&mut self, node: usize) {
+    pub(super) fn on_start(&mut self, node: usize) {
         self.compared[node] = false;
     }
 
@@ -79,18 +79,18 @@ impl KeyspaceEquality {
     ///
     /// # Errors
     /// If its keyspace is not that of another member at this index.
-    pub(super) fn applied(
+    pub(super) fn on_apply(
         &mut self,
         node: usize,
         index: u64,
-        image: &Image,
+        image: &KeyspaceImage,
     ) -> Result<(), Violation> {
-        let now = (image.revision(), image.compacted());
-        agree(self.revisions.entry(index), node, now).map_err(|words| {
-            let detail = format!("the current and the compacted revision are {words}");
+        let current = (image.revision(), image.compacted());
+        check_equal(self.revisions.entry(index), node, current).map_err(|diff| {
+            let detail = format!("the current and the compacted revision are {diff}");
             Violation::safety(NAME, node, detail).at(index)
         })?;
-        let due = index.is_multiple_of(SAMPLE)
+        let due = index.is_multiple_of(SAMPLE_INTERVAL)
             || !self.compared[node]
             || self.leases.contains_key(&index);
         if due { self.compare(node, index, image) } else { Ok(()) }
@@ -104,27 +104,27 @@ impl KeyspaceEquality {
         &mut self,
         node: usize,
         index: u64,
-        image: &Image,
+        image: &KeyspaceImage,
     ) -> Result<(), Violation> {
         self.compared[node] = true;
-        let wrong = |detail| Violation::safety(NAME, node, detail).at(index);
+        let fail = |detail| Violation::safety(NAME, node, detail).at(index);
         let leases = image.leases().map(|lease| {
             let keys = lease.keys().cloned().collect();
             (lease.id(), lease.granted_ttl(), image.remaining_ttl(lease), keys)
         });
-        let leases: Vec<Lease> = leases.collect();
-        if let Some(words) = astray(image, &leases) {
-            return Err(wrong(words));
+        let leases: Vec<LeaseRecord> = leases.collect();
+        if let Some(diff) = orphan_key(image, &leases) {
+            return Err(fail(diff));
         }
-        agree(self.leases.entry(index), node, leases)
-            .map_err(|words| wrong(format!("the leases are {words}")))?;
+        check_equal(self.leases.entry(index), node, leases)
+            .map_err(|diff| fail(format!("the leases are {diff}")))?;
         let current = image.revision();
         // 0 is the current one, which has a checksum even right after a compaction.
-        for revision in [0, current - current % SAMPLE as i64] {
-            let Ok(known) = image.hash_kv(revision) else { continue };
-            let entry = self.hashes.entry((known.revision, known.compacted));
-            agree(entry, node, known.hash).map_err(|words| {
-                wrong(format!("the checksum of revision {} is {words}", known.revision))
+        for revision in [0, current - current % SAMPLE_INTERVAL as i64] {
+            let Ok(result) = image.hash_kv(revision) else { continue };
+            let entry = self.hashes.entry((result.revision, result.compacted));
+            check_equal(entry, node, result.hash).map_err(|diff| {
+                fail(format!("the checksum of revision {} is {diff}", result.revision))
             })?;
         }
         Ok(())
@@ -132,21 +132,21 @@ impl KeyspaceEquality {
 }
 
 /// Describes a key whose lease does not have it.
-fn astray(image: &Image, leases: &[Lease]) -> Option<String> {
+fn orphan_key(image: &KeyspaceImage, leases: &[LeaseRecord]) -> Option<String> {
     let all = Bytes::from_static(b"\0");
     let all = RangeRequest { key: all.clone(), range_end: all, ..RangeRequest::default() };
     let kvs = image.range(&all).map(|response| response.kvs).unwrap_or_default();
     let has =
         |id: i64, key: &Bytes| leases.iter().any(|lease| lease.0 == id && lease.3.contains(key));
-    let astray = kvs.iter().find(|kv| kv.lease != 0 && !has(kv.lease, &kv.key))?;
-    Some(format!("{:?} names lease {}, which does not have it", astray.key, astray.lease))
+    let orphan = kvs.iter().find(|kv| kv.lease != 0 && !has(kv.lease, &kv.key))?;
+    Some(format!("{:?} names lease {}, which does not have it", orphan.key, orphan.lease))
 }
 
 #[cfg(test)]
 mod tests {
-    use quorate_core::keyspace::Keyspace;
-    use quorate_core::messages::kv::PutRequest;
-    use quorate_core::messages::lease::LeaseGrantRequest;
+    use quorate_core::proto::kv::PutRequest;
+    use quorate_core::proto::lease::LeaseGrantRequest;
+    use quorate_core::state::v3::keyspace::Keyspace;
 
     use super::*;
 
@@ -160,13 +160,13 @@ mod tests {
     }
 
     #[test]
-    fn keys_and_leases_that_differ_are_found() {
+    fn differing_keys_and_leases_are_detected() {
         let mut equality = KeyspaceEquality::new(3);
-        assert_eq!(equality.applied(0, 5, keys("x", 3).as_image()), Ok(()));
-        assert_eq!(equality.applied(1, 5, keys("x", 3).as_image()), Ok(()));
-        assert!(equality.applied(2, 5, keys("y", 3).as_image()).is_err());
-        assert!(equality.applied(2, 5, keys("x", 4).as_image()).is_err());
-        assert!(equality.applied(2, 5, Keyspace::new().as_image()).is_err(), "another revision");
+        assert_eq!(equality.on_apply(0, 5, keys("x", 3).as_image()), Ok(()));
+        assert_eq!(equality.on_apply(1, 5, keys("x", 3).as_image()), Ok(()));
+        assert!(equality.on_apply(2, 5, keys("y", 3).as_image()).is_err());
+        assert!(equality.on_apply(2, 5, keys("x", 4).as_image()).is_err());
+        assert!(equality.on_apply(2, 5, Keyspace::new().as_image()).is_err(), "another revision");
         assert!(equality.compare(2, 6, keys("z", 3).as_image()).is_err(), "the same revision");
     }
 }

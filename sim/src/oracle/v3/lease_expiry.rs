@@ -6,20 +6,20 @@
 
 use std::collections::BTreeMap;
 
-use quorate_core::keyspace::Image;
+use quorate_core::state::v3::keyspace::KeyspaceImage;
 
 use super::Violation;
-use crate::workload::v3::{Asked, Outcome};
+use crate::workload::v3::{Outcome, V3Op};
 
 const NAME: &str = "lease_expiry";
 const SECOND: u64 = 1_000_000_000;
 
 /// The lateness that any lease may have: until its first checkpoint, and by rounding.
-const LATE_ONCE: u64 = 9 * SECOND;
+const BASE_SLACK: u64 = 9 * SECOND;
 /// The lateness for each period of work, besides two election timeouts.
-const LATE_PER_PERIOD: u64 = 2 * SECOND;
+const SLACK_PER_PERIOD: u64 = 2 * SECOND;
 /// How long after its response a renewal may count again. It may have been forwarded twice.
-const ECHO: u64 = 14 * SECOND;
+const RENEWAL_WINDOW: u64 = 14 * SECOND;
 /// A leader whose log is stuck for longer does not work.
 const MAX_GAP: u64 = 2 * SECOND;
 /// The pause between two checks.
@@ -33,12 +33,12 @@ pub(super) struct LeaseExpiry {
     term: u64,
     /// From when until when leaders have worked.
     periods: Vec<(u64, u64)>,
-    leases: BTreeMap<i64, Lease>,
+    leases: BTreeMap<i64, LeaseTimes>,
     next_check: u64,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
-struct Lease {
+struct LeaseTimes {
     /// When a leader was first seen to have it.
     granted: Option<u64>,
     /// The last moment at which a renewal with a response may have counted.
@@ -48,20 +48,20 @@ struct Lease {
 }
 
 impl LeaseExpiry {
-    pub(super) const fn election_timeout_is(&mut self, nanos: u64) {
+    pub(super) const fn set_election_timeout(&mut self, nanos: u64) {
         self.election_timeout = nanos;
     }
 
-    pub(super) fn asked(&mut self, asked: &Asked) {
-        if let Asked::KeepAlive(id) = asked {
+    pub(super) fn on_request(&mut self, op: &V3Op) {
+        if let V3Op::KeepAlive(id) = op {
             self.leases.entry(*id).or_default().open_renewals += 1;
         }
     }
 
-    pub(super) fn answered(&mut self, asked: &Asked, now: u64, outcome: &Outcome) {
-        if let (Asked::KeepAlive(id), Outcome::Lease(_)) = (asked, outcome) {
+    pub(super) fn on_response(&mut self, op: &V3Op, now: u64, outcome: &Outcome) {
+        if let (V3Op::KeepAlive(id), Outcome::Lease(_)) = (op, outcome) {
             let lease = self.leases.entry(*id).or_default();
-            (lease.renewed, lease.open_renewals) = (now + ECHO, lease.open_renewals - 1);
+            (lease.renewed, lease.open_renewals) = (now + RENEWAL_WINDOW, lease.open_renewals - 1);
         }
     }
 
@@ -69,11 +69,11 @@ impl LeaseExpiry {
     ///
     /// # Errors
     /// If the next leader would give a lease too much time.
-    pub(super) fn leader_works(
+    pub(super) fn on_leader_idle(
         &mut self,
         term: u64,
         now: u64,
-        keys: &Image,
+        keys: &KeyspaceImage,
     ) -> Result<(), Violation> {
         if term < self.term {
             return Ok(());
@@ -92,17 +92,17 @@ impl LeaseExpiry {
             let since = lease.renewed.max(*lease.granted.get_or_insert(now));
             let periods = self.periods.iter().filter(|(_, until)| *until > since);
             let worked: u64 = periods.clone().map(|(from, until)| until - since.max(*from)).sum();
-            let late =
-                LATE_ONCE + periods.count() as u64 * (LATE_PER_PERIOD + 2 * self.election_timeout);
+            let slack = BASE_SLACK
+                + periods.count() as u64 * (SLACK_PER_PERIOD + 2 * self.election_timeout);
             let ttl = stored.granted_ttl();
             let left = Some(keys.remaining_ttl(stored)).filter(|left| *left > 0).unwrap_or(ttl);
             // Clocks drift by up to 2 %.
             let counted = worked / 100 * 97;
             let used = (ttl - left.min(ttl)).unsigned_abs() * SECOND;
-            if lease.open_renewals == 0 && counted > used + late {
+            if lease.open_renewals == 0 && counted > used + slack {
                 let (id, worked) = (stored.id(), worked / SECOND);
                 let detail = format!("lease {id} has {left} s of {ttl} s left after {worked} s");
-                return Err(Violation::anywhere(NAME, detail));
+                return Err(Violation::global(NAME, detail));
             }
         }
         Ok(())

@@ -6,25 +6,25 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_core::interface::v3::{self, Refused, Remaining};
-use quorate_core::keyspace::{Error, Image};
-use quorate_core::messages::log::Proposal;
+use quorate_core::interface::v3::{self, LeaseTtl, NodeError};
+use quorate_core::proto::log::Proposal;
+use quorate_core::state::v3::keyspace::{KeyspaceError, KeyspaceImage};
 
 use super::Violation;
-use crate::workload::v3::{Asked, Outcome};
+use crate::workload::v3::{Outcome, V3Op};
 
 const NAME: &str = "leases";
 const SECOND: u64 = 1_000_000_000;
 
 /// A cluster at rest has no lease with at most this time to live, in seconds.
-const SHORT: i64 = 10;
+const SHORT_TTL: i64 = 10;
 
 /// The leases of a run.
 #[derive(Debug, Default)]
-pub(super) struct Leases {
+pub(super) struct LeaseOracle {
     /// How far monotonic clocks may drift, in parts per million.
     drift_ppm: u64,
-    known: BTreeMap<i64, Lease>,
+    leases: BTreeMap<i64, Lease>,
     /// The leases that exist at `index`.
     alive: BTreeSet<i64>,
     /// The highest index that any member has applied.
@@ -43,8 +43,8 @@ struct Lease {
     ended: Option<u64>,
 }
 
-impl Leases {
-    pub(super) const fn clocks_drift(&mut self, ppm: u64) {
+impl LeaseOracle {
+    pub(super) const fn set_drift(&mut self, ppm: u64) {
         self.drift_ppm = ppm;
     }
 
@@ -53,9 +53,9 @@ impl Leases {
     }
 
     /// A client sends a request.
-    pub(super) fn asked(&mut self, asked: &Asked) {
-        if let Asked::Write(Proposal::LeaseRevoke(request)) = asked {
-            self.known.entry(request.id).or_default().revoked = true;
+    pub(super) fn on_request(&mut self, op: &V3Op) {
+        if let V3Op::Write(Proposal::LeaseRevoke(request)) = op {
+            self.leases.entry(request.id).or_default().revoked = true;
         }
     }
 
@@ -63,29 +63,31 @@ impl Leases {
     ///
     /// # Errors
     /// If a lease has ended too early, or is said to have done so.
-    pub(super) fn answered(
+    pub(super) fn on_response(
         &mut self,
-        asked: &Asked,
+        op: &V3Op,
         called: u64,
         now: u64,
         outcome: &Outcome,
     ) -> Result<(), Violation> {
-        let granted = match (asked, outcome) {
+        let granted = match (op, outcome) {
             (
-                Asked::Write(Proposal::LeaseGrant(_)),
-                Outcome::Written { outcome: v3::Outcome::LeaseGrant(granted), .. },
+                V3Op::Write(Proposal::LeaseGrant(_)),
+                Outcome::Written { outcome: v3::WriteOutcome::LeaseGrant(granted), .. },
             ) => Some((granted.id, granted.ttl)),
-            (Asked::KeepAlive(id), Outcome::Lease(Some(told))) => Some((*id, told.granted)),
-            (Asked::TimeToLive(id), Outcome::Lease(Some(told))) => {
-                return self.compare(*id, now, *told);
+            (V3Op::KeepAlive(id), Outcome::Lease(Some(remaining))) => {
+                Some((*id, remaining.granted))
             }
-            (Asked::KeepAlive(id) | Asked::TimeToLive(id), Outcome::Lease(None)) => {
-                return self.said_to_have_ended(*id, now);
+            (V3Op::TimeToLive(id), Outcome::Lease(Some(remaining))) => {
+                return self.check_remaining(*id, now, *remaining);
             }
-            (Asked::Write(Proposal::Put(put)), Outcome::Refused(Some(refused)))
-                if *refused == Refused::Keys(Error::LeaseNotFound) =>
+            (V3Op::KeepAlive(id) | V3Op::TimeToLive(id), Outcome::Lease(None)) => {
+                return self.check_not_found(*id, now);
+            }
+            (V3Op::Write(Proposal::Put(put)), Outcome::Refused(Some(refused)))
+                if *refused == NodeError::Keys(KeyspaceError::LeaseNotFound) =>
             {
-                return self.said_to_have_ended(put.lease, now);
+                return self.check_not_found(put.lease, now);
             }
             _ => None,
         };
@@ -93,29 +95,32 @@ impl Leases {
         let ttl = ttl.unsigned_abs() * SECOND;
         // One more for rounding.
         let drift = ttl / 1_000_000 * (self.drift_ppm + 1);
-        let lease = self.known.entry(id).or_default();
+        let lease = self.leases.entry(id).or_default();
         lease.until = lease.until.max(called + ttl - drift);
-        lease.judge(id)
+        lease.check(id)
     }
 
     /// A client was told how long a lease still lives.
-    fn compare(&self, id: i64, now: u64, told: Remaining) -> Result<(), Violation> {
-        let lease = self.known.get(&id).copied().unwrap_or_default();
+    fn check_remaining(&self, id: i64, now: u64, remaining: LeaseTtl) -> Result<(), Violation> {
+        let lease = self.leases.get(&id).copied().unwrap_or_default();
         // The time is cut to whole seconds.
-        let left = (told.left.unsigned_abs() + 1) * SECOND;
-        let wrong = left / 1_000_000 * (self.drift_ppm + 1);
-        if told.left > told.granted || now + left + wrong < lease.until && !lease.revoked {
-            let detail = format!("lease {id} is said to have {told:?}; it is {lease:?} at {now}");
-            return Err(Violation::anywhere(NAME, detail));
+        let left = (remaining.left.unsigned_abs() + 1) * SECOND;
+        let tolerance = left / 1_000_000 * (self.drift_ppm + 1);
+        if remaining.left > remaining.granted
+            || now + left + tolerance < lease.until && !lease.revoked
+        {
+            let detail =
+                format!("lease {id} is said to have {remaining:?}; it is {lease:?} at {now}");
+            return Err(Violation::global(NAME, detail));
         }
         Ok(())
     }
 
-    fn said_to_have_ended(&self, id: i64, now: u64) -> Result<(), Violation> {
-        match self.known.get(&id) {
+    fn check_not_found(&self, id: i64, now: u64) -> Result<(), Violation> {
+        match self.leases.get(&id) {
             Some(lease) if now < lease.until && !lease.revoked => {
                 let detail = format!("lease {id} is said to have ended at {now}; it is {lease:?}");
-                Err(Violation::anywhere(NAME, detail))
+                Err(Violation::global(NAME, detail))
             }
             _ => Ok(()),
         }
@@ -125,7 +130,12 @@ impl Leases {
     ///
     /// # Errors
     /// If a lease has ended too early.
-    pub(super) fn applied(&mut self, index: u64, now: u64, image: &Image) -> Result<(), Violation> {
+    pub(super) fn on_apply(
+        &mut self,
+        index: u64,
+        now: u64,
+        image: &KeyspaceImage,
+    ) -> Result<(), Violation> {
         if index <= self.index {
             return Ok(());
         }
@@ -133,75 +143,75 @@ impl Leases {
         if image.leases().next().is_none() && self.alive.is_empty() {
             return Ok(());
         }
-        let alive = image.leases().map(quorate_core::keyspace::Lease::id).collect();
+        let alive = image.leases().map(quorate_core::state::v3::keyspace::Lease::id).collect();
         let before = std::mem::replace(&mut self.alive, alive);
         for id in before.difference(&self.alive) {
-            let lease = self.known.entry(*id).or_default();
+            let lease = self.leases.entry(*id).or_default();
             lease.ended = Some(now);
             self.expired += u64::from(!lease.revoked);
-            lease.judge(*id)?;
+            lease.check(*id)?;
         }
         Ok(())
     }
 }
 
 impl Lease {
-    fn judge(&self, id: i64) -> Result<(), Violation> {
+    fn check(&self, id: i64) -> Result<(), Violation> {
         if self.revoked || self.ended.is_none_or(|ended| ended >= self.until) {
             return Ok(());
         }
-        Err(Violation::anywhere(NAME, format!("lease {id} has ended too early: {self:?}")))
+        Err(Violation::global(NAME, format!("lease {id} has ended too early: {self:?}")))
     }
 }
 
 /// Describes a lease that should have ended long ago, in a cluster at rest.
-pub(super) fn overdue(keys: &Image) -> Option<String> {
-    let lease = keys.leases().find(|lease| lease.granted_ttl() <= SHORT)?;
+pub(super) fn overdue(keys: &KeyspaceImage) -> Option<String> {
+    let lease = keys.leases().find(|lease| lease.granted_ttl() <= SHORT_TTL)?;
     let (id, ttl) = (lease.id(), lease.granted_ttl());
     Some(format!("lease {id} of {ttl} s has not ended, although nobody renews it"))
 }
 
 #[cfg(test)]
 mod tests {
-    use quorate_core::keyspace::Keyspace;
-    use quorate_core::messages::lease::{LeaseGrantRequest, LeaseRevokeRequest};
+    use quorate_core::proto::lease::{LeaseGrantRequest, LeaseRevokeRequest};
+    use quorate_core::state::v3::keyspace::Keyspace;
 
     use super::*;
 
     /// A lease of 5 s that was renewed at 3 s and ended at `ended`.
-    fn judged(ended: u64, revoked: bool) -> Result<(), Violation> {
-        let (mut leases, mut keys) = (Leases::default(), Keyspace::new());
+    fn check_expiry(ended: u64, revoked: bool) -> Result<(), Violation> {
+        let (mut leases, mut keys) = (LeaseOracle::default(), Keyspace::new());
         keys.grant(&LeaseGrantRequest { id: 7, ttl: 5 }).expect("it is granted");
-        leases.applied(1, SECOND, keys.as_image())?;
+        leases.on_apply(1, SECOND, keys.as_image())?;
         assert!(overdue(keys.as_image()).is_some());
-        let told = Outcome::Lease(Some(Remaining { granted: 5, left: 5 }));
-        leases.answered(&Asked::KeepAlive(7), 3 * SECOND, 4 * SECOND, &told)?;
+        let renewed = Outcome::Lease(Some(LeaseTtl { granted: 5, left: 5 }));
+        leases.on_response(&V3Op::KeepAlive(7), 3 * SECOND, 4 * SECOND, &renewed)?;
         let revoke = LeaseRevokeRequest { id: 7 };
         if revoked {
-            leases.asked(&Asked::Write(Proposal::LeaseRevoke(revoke)));
+            leases.on_request(&V3Op::Write(Proposal::LeaseRevoke(revoke)));
         }
         keys.revoke(&revoke).expect("it is there");
-        leases.applied(2, ended * SECOND, keys.as_image())
+        leases.on_apply(2, ended * SECOND, keys.as_image())
     }
 
     #[test]
-    fn a_lease_that_ends_before_its_time_is_found() {
-        assert_eq!(judged(8, false), Ok(()));
-        assert_eq!(judged(7, true), Ok(()));
-        assert!(judged(7, false).is_err());
+    fn lease_expiring_before_its_ttl_is_detected() {
+        assert_eq!(check_expiry(8, false), Ok(()));
+        assert_eq!(check_expiry(7, true), Ok(()));
+        assert!(check_expiry(7, false).is_err());
     }
 
     #[test]
-    fn a_lease_that_is_denied_in_its_time_is_found() {
-        let mut leases = Leases::default();
-        let told = Outcome::Lease(Some(Remaining { granted: 5, left: 5 }));
-        let ask = Asked::KeepAlive(7);
-        assert_eq!(leases.answered(&ask, 0, SECOND, &told), Ok(()));
-        assert!(leases.answered(&ask, SECOND, 2 * SECOND, &Outcome::Lease(None)).is_err());
-        assert_eq!(leases.answered(&ask, SECOND, 5 * SECOND, &Outcome::Lease(None)), Ok(()));
-        let left = |left| Outcome::Lease(Some(Remaining { granted: 5, left }));
-        let ask = Asked::TimeToLive(7);
-        assert_eq!(leases.answered(&ask, SECOND, 2 * SECOND, &left(3)), Ok(()));
-        assert!(leases.answered(&ask, SECOND, 2 * SECOND, &left(1)).is_err());
+    fn live_lease_reported_missing_or_short_is_detected() {
+        let mut leases = LeaseOracle::default();
+        let renewed = Outcome::Lease(Some(LeaseTtl { granted: 5, left: 5 }));
+        let op = V3Op::KeepAlive(7);
+        assert_eq!(leases.on_response(&op, 0, SECOND, &renewed), Ok(()));
+        assert!(leases.on_response(&op, SECOND, 2 * SECOND, &Outcome::Lease(None)).is_err());
+        assert_eq!(leases.on_response(&op, SECOND, 5 * SECOND, &Outcome::Lease(None)), Ok(()));
+        let left = |left| Outcome::Lease(Some(LeaseTtl { granted: 5, left }));
+        let op = V3Op::TimeToLive(7);
+        assert_eq!(leases.on_response(&op, SECOND, 2 * SECOND, &left(3)), Ok(()));
+        assert!(leases.on_response(&op, SECOND, 2 * SECOND, &left(1)).is_err());
     }
 }

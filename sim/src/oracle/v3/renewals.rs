@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use quorate_core::base::id::{CallId, ClientId};
-use quorate_core::interface::v3::Told;
+use quorate_core::interface::v3::NodeResponse;
 use quorate_core::interface::{Response, View};
 
 use super::Violation;
@@ -12,22 +12,22 @@ use super::Violation;
 const NAME: &str = "renewals";
 
 /// No request times out sooner, in nanoseconds. The response to one that does follows the view.
-const LEAST_TIMEOUT: u64 = 5_000_000_000;
+const MIN_REQUEST_TIMEOUT: u64 = 5_000_000_000;
 
 /// What each member knows of the leader, and has sent to it.
 #[derive(Debug)]
 pub(super) struct Renewals {
-    members: Vec<Member>,
+    members: Vec<RenewalState>,
     /// The longest time without a leader that counts as an election, in nanoseconds.
     election: u64,
 }
 
 #[derive(Clone, Debug, Default)]
-struct Member {
+struct RenewalState {
     /// Since when its views show no leader; `None` while they show one.
     leaderless_since: Option<u64>,
     /// The renewals that it has taken from clients and not responded to.
-    waiting: BTreeMap<ClientId, Renewal>,
+    pending: BTreeMap<ClientId, Renewal>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -40,31 +40,31 @@ struct Renewal {
 
 impl Renewals {
     pub(super) fn new(members: usize) -> Self {
-        Self { members: vec![Member::default(); members], election: 0 }
+        Self { members: vec![RenewalState::default(); members], election: 0 }
     }
 
-    pub(super) const fn election_timeout_is(&mut self, nanos: u64) {
+    pub(super) const fn set_election_timeout(&mut self, nanos: u64) {
         self.election = 2 * nanos;
     }
 
-    pub(super) fn started(&mut self, node: usize) {
-        self.members[node] = Member { leaderless_since: Some(0), ..Member::default() };
+    pub(super) fn on_start(&mut self, node: usize) {
+        self.members[node] = RenewalState { leaderless_since: Some(0), ..RenewalState::default() };
     }
 
     /// A client's renewal reaches a member.
-    pub(super) fn arrived(&mut self, node: usize, id: ClientId, lease: i64, now: u64) {
-        self.members[node].waiting.insert(id, Renewal { lease, arrived: now, forwarded: None });
+    pub(super) fn on_renewal(&mut self, node: usize, id: ClientId, lease: i64, now: u64) {
+        self.members[node].pending.insert(id, Renewal { lease, arrived: now, forwarded: None });
     }
 
     /// A member forwards a renewal in `term`.
-    pub(super) fn forwarded(&mut self, node: usize, lease: i64, call: CallId, term: u64) {
-        for renewal in self.members[node].waiting.values_mut().filter(|it| it.lease == lease) {
+    pub(super) fn on_forward(&mut self, node: usize, lease: i64, call: CallId, term: u64) {
+        for renewal in self.members[node].pending.values_mut().filter(|it| it.lease == lease) {
             renewal.forwarded = Some((call, term));
         }
     }
 
-    pub(super) fn call_ended(&mut self, node: usize, call: CallId) {
-        for renewal in self.members[node].waiting.values_mut() {
+    pub(super) fn on_call_end(&mut self, node: usize, call: CallId) {
+        for renewal in self.members[node].pending.values_mut() {
             renewal.forwarded.take_if(|(open, _)| *open == call);
         }
     }
@@ -73,7 +73,7 @@ impl Renewals {
     ///
     /// # Errors
     /// If it refuses a renewal because of a mere change of the leader.
-    pub(super) fn responded(
+    pub(super) fn on_reply(
         &mut self,
         node: usize,
         id: ClientId,
@@ -81,10 +81,12 @@ impl Renewals {
         now: u64,
     ) -> Result<(), Violation> {
         let member = &mut self.members[node];
-        let Some(renewal) = member.waiting.remove(&id) else { return Ok(()) };
+        let Some(renewal) = member.pending.remove(&id) else { return Ok(()) };
         let since = member.leaderless_since;
         match response {
-            Response::V3(Told::Refused(why)) if since.is_none_or(|at| now < at + self.election) => {
+            Response::V3(NodeResponse::Refused(why))
+                if since.is_none_or(|at| now < at + self.election) =>
+            {
                 let detail =
                     format!("refuses {renewal:?} with '{why}'; leaderless since {since:?}");
                 Err(Violation::safety(NAME, node, detail))
@@ -97,7 +99,7 @@ impl Renewals {
     ///
     /// # Errors
     /// If it shows a new leader, to which a waiting renewal was not sent.
-    pub(super) fn published(
+    pub(super) fn on_publish(
         &mut self,
         node: usize,
         view: &View,
@@ -111,13 +113,13 @@ impl Renewals {
         member.leaderless_since = None;
         // A leader serves its own clients, and one without a known URL cannot be called.
         if view.member == Some(leader) || !view.cluster.members.contains_key(&leader) {
-            member.waiting.values_mut().for_each(|renewal| renewal.forwarded = None);
+            member.pending.values_mut().for_each(|renewal| renewal.forwarded = None);
         }
         let is_stale = |renewal: &&Renewal| {
-            now < renewal.arrived + LEAST_TIMEOUT
+            now < renewal.arrived + MIN_REQUEST_TIMEOUT
                 && renewal.forwarded.is_some_and(|(_, term)| term < view.term)
         };
-        member.waiting.values().find(is_stale).map_or(Ok(()), |renewal| {
+        member.pending.values().find(is_stale).map_or(Ok(()), |renewal| {
             let detail = format!("knows the leader of term {}, but {renewal:?} waits", view.term);
             Err(Violation::safety(NAME, node, detail))
         })

@@ -3,18 +3,18 @@
 //! changes are compacted. No event has a `prev_kv` that was compacted before its watch began. Progress
 //! is never below a revision that the stream has sent.
 
-use quorate_core::keyspace::Image;
-use quorate_core::messages::kv::{Event, EventType};
-use quorate_core::messages::watch::{WatchCreateRequest, WatchResponse};
+use quorate_core::proto::kv::{Event, EventType};
+use quorate_core::proto::watch::{WatchCreateRequest, WatchResponse};
+use quorate_core::state::v3::keyspace::KeyspaceImage;
 
 use super::Violation;
-use super::changes::{Changes, covers};
+use super::changes::{Revisions, covers};
 
 const NAME: &str = "v3_watch";
 
 /// The watches of all watchers.
 #[derive(Debug, Default)]
-pub(super) struct Watches(Vec<Option<Watch>>);
+pub(super) struct V3WatchOracle(Vec<Option<Watch>>);
 
 #[derive(Clone, Debug)]
 struct Watch {
@@ -27,10 +27,15 @@ struct Watch {
     highest: i64,
 }
 
-impl Watches {
+impl V3WatchOracle {
     /// A watcher begins a watch at a member that shows `image`. Its earlier watch is over. The watch
     /// has the ID 0. Of other watches in its stream, only the revisions count.
-    pub(super) fn began(&mut self, watcher: usize, request: &WatchCreateRequest, image: &Image) {
+    pub(super) fn on_begin(
+        &mut self,
+        watcher: usize,
+        request: &WatchCreateRequest,
+        image: &KeyspaceImage,
+    ) {
         let (revision, compacted) = (image.revision(), image.compacted());
         if self.0.len() <= watcher {
             self.0.resize(watcher + 1, None);
@@ -43,18 +48,18 @@ impl Watches {
     ///
     /// # Errors
     /// If it does not have the next changes, or ends the watch without a reason.
-    pub(super) fn told(
+    pub(super) fn on_event(
         &mut self,
         watcher: usize,
         message: &WatchResponse,
-        image: &Image,
-        changes: &Changes,
+        image: &KeyspaceImage,
+        changes: &Revisions,
     ) -> Result<(), Violation> {
         let Some(Some(watch)) = self.0.get_mut(watcher) else { return Ok(()) };
         let revision = message.header.map_or(0, |header| header.revision);
         watch.highest = watch.highest.max(revision);
         if message.watch_id < 0 && revision < watch.highest {
-            return Err(watch.broken(&format!("progress goes back to {revision}")));
+            return Err(watch.violation(&format!("progress goes back to {revision}")));
         }
         if message.watch_id > 0 {
             return Ok(());
@@ -62,7 +67,7 @@ impl Watches {
         if message.canceled {
             return match message.compact_revision {
                 at if at <= image.compacted() && watch.next < at => Ok(()),
-                _ => Err(watch.broken(&format!("got {message:?}"))),
+                _ => Err(watch.violation(&format!("got {message:?}"))),
             };
         }
         if message.created {
@@ -77,11 +82,11 @@ impl Watches {
     ///
     /// # Errors
     /// If the watcher lacks a change up to this revision.
-    pub(super) fn complete(
+    pub(super) fn on_synced(
         &mut self,
         watcher: usize,
         revision: i64,
-        changes: &Changes,
+        changes: &Revisions,
     ) -> Result<(), Violation> {
         let Some(Some(watch)) = self.0.get_mut(watcher) else { return Ok(()) };
         watch.compare(&[], revision, changes)?;
@@ -92,26 +97,34 @@ impl Watches {
 
 impl Watch {
     /// Compares the changes that a watcher gets with those that it lacks up to `revision`.
-    fn compare(&self, told: &[Event], revision: i64, changes: &Changes) -> Result<(), Violation> {
-        let mut due = Vec::new();
+    fn compare(
+        &self,
+        received: &[Event],
+        revision: i64,
+        changes: &Revisions,
+    ) -> Result<(), Violation> {
+        let mut expected = Vec::new();
         for at in self.next..=revision {
             // Nobody knows the changes that were compacted at once.
             let Some(events) = changes.at(at) else { return Ok(()) };
-            due.extend(events.iter().filter(|event| self.wants(event)));
+            expected.extend(events.iter().filter(|event| self.matches(event)));
         }
-        let is_kept = |event: &Event| event.kv.iter().all(|kv| kv.mod_revision > self.compacted);
-        let shown = |event: &Event| match self.request.prev_kv && is_kept(event) {
+        let is_retained =
+            |event: &Event| event.kv.iter().all(|kv| kv.mod_revision > self.compacted);
+        let as_sent = |event: &Event| match self.request.prev_kv && is_retained(event) {
             true => event.clone(),
             false => Event { prev_kv: None, ..event.clone() },
         };
-        let due: Vec<Event> = due.into_iter().map(shown).collect();
-        if due == told {
+        let expected: Vec<Event> = expected.into_iter().map(as_sent).collect();
+        if expected == received {
             return Ok(());
         }
-        Err(self.broken(&format!("got {told:?} up to revision {revision} instead of {due:?}")))
+        Err(self.violation(&format!(
+            "got {received:?} up to revision {revision} instead of {expected:?}"
+        )))
     }
 
-    fn wants(&self, event: &Event) -> bool {
+    fn matches(&self, event: &Event) -> bool {
         let WatchCreateRequest { key, range_end, filters, .. } = &self.request;
         // The numbers of filters are those of the kinds of events that they leave out.
         let filtered = filters.contains(&event.r#type);
@@ -119,47 +132,47 @@ impl Watch {
         !filtered && event.kv.as_ref().is_some_and(|kv| covers(key, range_end, &kv.key))
     }
 
-    fn broken(&self, detail: &str) -> Violation {
-        Violation::anywhere(NAME, format!("{detail}; the watch is {self:?}"))
+    fn violation(&self, detail: &str) -> Violation {
+        Violation::global(NAME, format!("{detail}; the watch is {self:?}"))
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use quorate_core::keyspace::Keyspace;
-    use quorate_core::messages::ResponseHeader;
-    use quorate_core::messages::kv::PutRequest;
+    use quorate_core::proto::ResponseHeader;
+    use quorate_core::proto::kv::PutRequest;
+    use quorate_core::state::v3::keyspace::Keyspace;
 
     use super::*;
 
     /// What the oracle says if a watch from revision 2 on gets the changes of `told`, of three.
-    fn judged(told: &[i64]) -> Result<(), Violation> {
-        let (mut keys, mut changes) = (Keyspace::new(), Changes::new(1));
+    fn check_watch(received: &[i64]) -> Result<(), Violation> {
+        let (mut keys, mut changes) = (Keyspace::new(), Revisions::new(1));
         for key in ["a", "b", "a"] {
             keys.put(&PutRequest { key: key.into(), ..PutRequest::default() }).expect("written");
         }
         let image = keys.image();
-        changes.applied(0, &image)?;
-        let mut watches = Watches::default();
+        changes.on_apply(0, &image)?;
+        let mut watches = V3WatchOracle::default();
         let request =
             WatchCreateRequest { key: "a".into(), start_revision: 2, ..Default::default() };
-        watches.began(0, &request, Keyspace::new().as_image());
-        for revision in told {
+        watches.on_begin(0, &request, Keyspace::new().as_image());
+        for revision in received {
             let header = Some(ResponseHeader { revision: *revision, ..ResponseHeader::default() });
             let events = image.changes(*revision).take(1).map(|change| change.event(false));
             let message =
                 WatchResponse { header, events: events.collect(), ..WatchResponse::default() };
-            watches.told(0, &message, &image, &changes)?;
+            watches.on_event(0, &message, &image, &changes)?;
         }
-        watches.complete(0, 4, &changes)
+        watches.on_synced(0, 4, &changes)
     }
 
     #[test]
-    fn changes_that_are_missing_repeated_or_not_watched_are_found() {
-        assert_eq!(judged(&[2, 4]), Ok(()));
-        assert!(judged(&[4]).is_err());
-        assert!(judged(&[2]).is_err());
-        assert!(judged(&[2, 2, 4]).is_err());
-        assert!(judged(&[2, 3, 4]).is_err());
+    fn missing_repeated_or_unwatched_events_are_detected() {
+        assert_eq!(check_watch(&[2, 4]), Ok(()));
+        assert!(check_watch(&[4]).is_err());
+        assert!(check_watch(&[2]).is_err());
+        assert!(check_watch(&[2, 2, 4]).is_err());
+        assert!(check_watch(&[2, 3, 4]).is_err());
     }
 }

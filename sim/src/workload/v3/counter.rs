@@ -3,14 +3,14 @@
 //! increment with an unknown outcome at most once.
 
 use quorate_core::interface::v3;
-use quorate_core::keyspace::Image;
-use quorate_core::messages::kv::{self, Operand, Operation};
-use quorate_core::messages::log::Proposal;
+use quorate_core::proto::kv::{self, Operand, Operation};
+use quorate_core::proto::log::Proposal;
+use quorate_core::state::v3::keyspace::KeyspaceImage;
 
-use super::{Asked, Outcome, Workload, equal, found, put, range, txn, violation};
-use crate::chance::Chance;
+use super::{Outcome, V3Op, Workload, equal, put, range, txn, value_rev, violation};
 use crate::options::Options;
 use crate::oracle::Violation;
+use crate::rng::SimRng;
 use crate::stats::Stats;
 
 const NAME: &str = "counter";
@@ -30,7 +30,7 @@ struct Client {
     /// The value and the revision that the client knows, if they may still be current.
     read: Option<(u64, u64)>,
     /// Whether the current request is an increment.
-    increments: bool,
+    is_increment: bool,
 }
 
 impl Counter {
@@ -41,18 +41,18 @@ impl Counter {
 }
 
 impl Workload for Counter {
-    fn next(&mut self, client: usize, _chance: &mut Chance) -> Asked {
+    fn next(&mut self, client: usize, _rng: &mut SimRng) -> V3Op {
         let state = &mut self.clients[client];
         let read = state.read.take();
-        state.increments = read.is_some();
-        let Some((value, revision)) = read else { return Asked::Read(range(KEY)) };
+        state.is_increment = read.is_some();
+        let Some((value, revision)) = read else { return V3Op::Read(range(KEY)) };
         let increment = Operation::Put(put(KEY, value + 1, self.value_bytes));
         let compare = equal(KEY, Operand::ModRevision(revision.cast_signed()));
         let otherwise = Operation::Range(range(KEY));
-        Asked::Write(Proposal::Txn(txn(compare, vec![increment], vec![otherwise])))
+        V3Op::Write(Proposal::Txn(txn(compare, vec![increment], vec![otherwise])))
     }
 
-    fn ended(
+    fn on_outcome(
         &mut self,
         client: usize,
         _called: u64,
@@ -61,24 +61,28 @@ impl Workload for Counter {
     ) -> Result<(), Violation> {
         let state = &mut self.clients[client];
         match outcome {
-            Outcome::Read { response, .. } => state.read = Some(found(response.kvs.first())),
-            Outcome::Written { outcome: v3::Outcome::Txn(response), .. } => {
+            Outcome::Read { response, .. } => state.read = Some(value_rev(response.kvs.first())),
+            Outcome::Written { outcome: v3::WriteOutcome::Txn(response), .. } => {
                 self.acknowledged += u64::from(response.succeeded);
                 // The answer shows the counter if another client was faster.
                 let part = response.responses.first().and_then(|part| part.response.as_ref());
-                if let Some(kv::Outcome::Range(read)) = part {
-                    state.read = Some(found(read.kvs.first()));
+                if let Some(kv::OpResponse::Range(read)) = part {
+                    state.read = Some(value_rev(read.kvs.first()));
                 }
             }
-            Outcome::Unknown => self.unknown += u64::from(state.increments),
+            Outcome::Unknown => self.unknown += u64::from(state.is_increment),
             _ => {}
         }
         Ok(())
     }
 
-    fn finish(&mut self, _stats: &mut Stats, keys: Option<&Image>) -> Result<(), Violation> {
+    fn finish(
+        &mut self,
+        _stats: &mut Stats,
+        keys: Option<&KeyspaceImage>,
+    ) -> Result<(), Violation> {
         let Some(Ok(read)) = keys.map(|keys| keys.range(&range(KEY))) else { return Ok(()) };
-        let (value, _) = found(read.kvs.first());
+        let (value, _) = value_rev(read.kvs.first());
         let (acknowledged, unknown) = (self.acknowledged, self.unknown);
         if (acknowledged..=acknowledged + unknown).contains(&value) {
             return Ok(());

@@ -6,83 +6,83 @@
 
 use bytes::Bytes;
 use quorate_core::interface::v3;
-use quorate_core::messages::kv::PutRequest;
-use quorate_core::messages::lease::{LeaseGrantRequest, LeaseRevokeRequest};
-use quorate_core::messages::log::Proposal;
+use quorate_core::proto::kv::PutRequest;
+use quorate_core::proto::lease::{LeaseGrantRequest, LeaseRevokeRequest};
+use quorate_core::proto::log::Proposal;
 
-use super::{Asked, Outcome, Workload};
-use crate::chance::Chance;
+use super::{Outcome, V3Op, Workload};
 use crate::oracle::Violation;
+use crate::rng::SimRng;
 
 /// The keys of each client.
-const KEYS: u64 = 4;
+const KEYS_PER_CLIENT: u64 = 4;
 
 /// How many leases a client remembers that it has left alone.
-const REMEMBERED: usize = 3;
+const MAX_ABANDONED: usize = 3;
 
 /// The clients of a run.
 #[derive(Debug)]
-pub(super) struct Holders {
-    clients: Vec<Holder>,
+pub(super) struct LeaseHolders {
+    clients: Vec<LeaseHolder>,
     /// How many leases were asked for. The IDs are these numbers.
-    asked: i64,
+    last_id: i64,
 }
 
 #[derive(Clone, Debug, Default)]
-struct Holder {
+struct LeaseHolder {
     /// The lease that it keeps alive, once it knows that it has one.
     lease: Option<i64>,
     /// The last leases that it has left alone.
-    left: Vec<i64>,
+    abandoned: Vec<i64>,
     /// The lease that its current request is about.
-    about: i64,
+    target: i64,
 }
 
-impl Holders {
+impl LeaseHolders {
     pub(super) fn new(clients: u64) -> Self {
-        Self { clients: vec![Holder::default(); clients as usize], asked: 0 }
+        Self { clients: vec![LeaseHolder::default(); clients as usize], last_id: 0 }
     }
 }
 
-impl Workload for Holders {
-    fn next(&mut self, client: usize, chance: &mut Chance) -> Asked {
+impl Workload for LeaseHolders {
+    fn next(&mut self, client: usize, rng: &mut SimRng) -> V3Op {
         let holder = &mut self.clients[client];
-        if !holder.left.is_empty() && chance.below(16) == 0 {
-            holder.about = holder.left[chance.index(holder.left.len())];
-            return Asked::KeepAlive(holder.about);
+        if !holder.abandoned.is_empty() && rng.below(16) == 0 {
+            holder.target = holder.abandoned[rng.index(holder.abandoned.len())];
+            return V3Op::KeepAlive(holder.target);
         }
         let Some(id) = holder.lease else {
-            self.asked += 1;
-            let is_long = chance.below(8) == 0;
-            let ttl = if is_long { chance.between(30, 40) } else { chance.between(2, 8) };
-            let request = LeaseGrantRequest { id: self.asked, ttl: ttl.cast_signed() };
-            return Asked::Write(Proposal::LeaseGrant(request));
+            self.last_id += 1;
+            let is_long = rng.below(8) == 0;
+            let ttl = if is_long { rng.between(30, 40) } else { rng.between(2, 8) };
+            let request = LeaseGrantRequest { id: self.last_id, ttl: ttl.cast_signed() };
+            return V3Op::Write(Proposal::LeaseGrant(request));
         };
-        holder.about = id;
-        let key = || Bytes::from(format!("lease/{client}/{}", id.unsigned_abs() % KEYS));
-        match chance.below(20) {
-            0..9 => Asked::KeepAlive(id),
+        holder.target = id;
+        let key = || Bytes::from(format!("lease/{client}/{}", id.unsigned_abs() % KEYS_PER_CLIENT));
+        match rng.below(20) {
+            0..9 => V3Op::KeepAlive(id),
             9..13 => {
-                let key = Bytes::from(format!("lease/{client}/{}", chance.below(KEYS)));
+                let key = Bytes::from(format!("lease/{client}/{}", rng.below(KEYS_PER_CLIENT)));
                 let put = PutRequest { key, lease: id, ..PutRequest::default() };
-                Asked::Write(Proposal::Put(put))
+                V3Op::Write(Proposal::Put(put))
             }
-            13..16 => Asked::TimeToLive(id),
+            13..16 => V3Op::TimeToLive(id),
             // This detaches the key.
-            16 => Asked::Write(Proposal::Put(PutRequest { key: key(), ..PutRequest::default() })),
-            17 => Asked::Write(Proposal::LeaseRevoke(LeaseRevokeRequest { id })),
+            16 => V3Op::Write(Proposal::Put(PutRequest { key: key(), ..PutRequest::default() })),
+            17 => V3Op::Write(Proposal::LeaseRevoke(LeaseRevokeRequest { id })),
             _ => {
                 holder.lease = None;
-                holder.left.push(id);
-                if holder.left.len() > REMEMBERED {
-                    holder.left.remove(0);
+                holder.abandoned.push(id);
+                if holder.abandoned.len() > MAX_ABANDONED {
+                    holder.abandoned.remove(0);
                 }
-                Asked::TimeToLive(id)
+                V3Op::TimeToLive(id)
             }
         }
     }
 
-    fn ended(
+    fn on_outcome(
         &mut self,
         client: usize,
         _called: u64,
@@ -91,15 +91,15 @@ impl Workload for Holders {
     ) -> Result<(), Violation> {
         let holder = &mut self.clients[client];
         match outcome {
-            Outcome::Written { outcome: v3::Outcome::LeaseGrant(granted), .. } => {
+            Outcome::Written { outcome: v3::WriteOutcome::LeaseGrant(granted), .. } => {
                 holder.lease = Some(granted.id);
             }
             // It was revoked, or has ended.
-            Outcome::Written { outcome: v3::Outcome::Done, .. }
+            Outcome::Written { outcome: v3::WriteOutcome::Done, .. }
             | Outcome::Lease(None)
-            | Outcome::Refused(Some(v3::Refused::Keys(_))) => {
-                holder.lease.take_if(|id| *id == holder.about);
-                holder.left.retain(|id| *id != holder.about);
+            | Outcome::Refused(Some(v3::NodeError::Keys(_))) => {
+                holder.lease.take_if(|id| *id == holder.target);
+                holder.abandoned.retain(|id| *id != holder.target);
             }
             _ => {}
         }

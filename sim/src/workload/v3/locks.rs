@@ -7,19 +7,17 @@
 //! - Before, it attaches another key to the lease. `TimeToLive` lists that at once, at any member.
 
 use bytes::Bytes;
-use quorate_core::api::v3::{Answer, Request};
-use quorate_core::interface::v3::{self, Refused};
-use quorate_core::messages::ResponseHeader;
-use quorate_core::messages::kv::{PutRequest, RangeRequest};
-use quorate_core::messages::lease::{
-    LeaseGrantRequest, LeaseRevokeRequest, LeaseTimeToLiveRequest,
-};
-use quorate_core::messages::lock::{CampaignRequest, LockRequest};
-use quorate_core::messages::log::Proposal;
+use quorate_core::api::v3::{RpcRequest, RpcResponse};
+use quorate_core::interface::v3::{self, NodeError};
+use quorate_core::proto::ResponseHeader;
+use quorate_core::proto::kv::{PutRequest, RangeRequest};
+use quorate_core::proto::lease::{LeaseGrantRequest, LeaseRevokeRequest, LeaseTimeToLiveRequest};
+use quorate_core::proto::lock::{CampaignRequest, LockRequest};
+use quorate_core::proto::log::Proposal;
 
-use super::{Asked, Outcome, Workload, violation};
-use crate::chance::Chance;
+use super::{Outcome, V3Op, Workload, violation};
 use crate::oracle::Violation;
+use crate::rng::SimRng;
 
 const NAME: &str = "locks";
 
@@ -67,44 +65,44 @@ impl Lockers {
 }
 
 impl Workload for Lockers {
-    fn next(&mut self, client: usize, _chance: &mut Chance) -> Asked {
+    fn next(&mut self, client: usize, _rng: &mut SimRng) -> V3Op {
         let locker = &mut self.clients[client];
         let (name, lease) = (Bytes::from("lock"), locker.lease);
         let contenders = |revision| {
             let (key, range_end) = ("lock/".into(), "lock0".into());
-            Asked::Read(RangeRequest { key, range_end, revision, ..RangeRequest::default() })
+            V3Op::Read(RangeRequest { key, range_end, revision, ..RangeRequest::default() })
         };
         match locker.stage {
             Stage::GrantIdle | Stage::Grant => {
                 self.last_lease += 1;
                 locker.lease = self.last_lease;
-                Asked::Write(Proposal::LeaseGrant(LeaseGrantRequest { id: locker.lease, ttl: TTL }))
+                V3Op::Write(Proposal::LeaseGrant(LeaseGrantRequest { id: locker.lease, ttl: TTL }))
             }
             Stage::Lock if lease % 2 == 0 => {
-                Asked::Call(Request::Lock(LockRequest { name, lease }))
+                V3Op::Call(RpcRequest::Lock(LockRequest { name, lease }))
             }
             Stage::Lock => {
-                Asked::Call(Request::Campaign(CampaignRequest { name, lease, value: "v".into() }))
+                V3Op::Call(RpcRequest::Campaign(CampaignRequest { name, lease, value: "v".into() }))
             }
             Stage::Attach => {
-                let key = locker.attached();
-                Asked::Write(Proposal::Put(PutRequest { key, lease, ..PutRequest::default() }))
+                let key = locker.attached_key();
+                V3Op::Write(Proposal::Put(PutRequest { key, lease, ..PutRequest::default() }))
             }
             Stage::ListKeys => {
                 let request = LeaseTimeToLiveRequest { id: lease, keys: true };
-                Asked::Call(Request::LeaseTimeToLive(request))
+                V3Op::Call(RpcRequest::LeaseTimeToLive(request))
             }
             Stage::ReadAtResponse => contenders(locker.revision),
             Stage::ReadNow => contenders(0),
-            Stage::Revoke => Asked::Write(Proposal::LeaseRevoke(LeaseRevokeRequest { id: lease })),
+            Stage::Revoke => V3Op::Write(Proposal::LeaseRevoke(LeaseRevokeRequest { id: lease })),
         }
     }
 
-    fn hurries(&self, client: usize) -> bool {
+    fn skips_delay(&self, client: usize) -> bool {
         self.clients[client].stage == Stage::ListKeys
     }
 
-    fn ended(
+    fn on_outcome(
         &mut self,
         client: usize,
         _called: u64,
@@ -116,21 +114,21 @@ impl Workload for Lockers {
             (Stage::GrantIdle, Outcome::Written { .. })
             | (
                 Stage::Revoke,
-                Outcome::Written { outcome: v3::Outcome::Done, .. }
-                | Outcome::Refused(Some(Refused::Keys(_))),
+                Outcome::Written { outcome: v3::WriteOutcome::Done, .. }
+                | Outcome::Refused(Some(NodeError::Keys(_))),
             ) => Stage::Grant,
             (Stage::Grant, Outcome::Written { .. }) => Stage::Attach,
             (Stage::Attach, Outcome::Written { .. }) => Stage::ListKeys,
-            (_, Outcome::Answered(answer)) => locker.answered(answer)?,
+            (_, Outcome::Answered(response)) => locker.on_response(response)?,
             (stage, Outcome::Read { response, .. }) => {
                 let oldest = response.kvs.iter().min_by_key(|kv| kv.create_revision);
                 if oldest.is_none_or(|kv| kv.key != locker.key) {
-                    return Err(locker.broken(&format!("the oldest key is {oldest:?}")));
+                    return Err(locker.violation(&format!("the oldest key is {oldest:?}")));
                 }
                 if stage == Stage::ReadNow { Stage::Revoke } else { Stage::ReadNow }
             }
             // The revision is compacted.
-            (Stage::ReadAtResponse, Outcome::Refused(Some(Refused::Keys(_)))) => Stage::ReadNow,
+            (Stage::ReadAtResponse, Outcome::Refused(Some(NodeError::Keys(_)))) => Stage::ReadNow,
             (stage, _) => stage,
         };
         Ok(())
@@ -138,26 +136,26 @@ impl Workload for Lockers {
 }
 
 impl Locker {
-    fn attached(&self) -> Bytes {
+    fn attached_key(&self) -> Bytes {
         format!("attached/{}", self.lease).into()
     }
 
-    fn answered(&mut self, answer: &Answer) -> Result<Stage, Violation> {
+    fn on_response(&mut self, response: &RpcResponse) -> Result<Stage, Violation> {
         let revision = |header: Option<ResponseHeader>| header.map_or(0, |header| header.revision);
-        (self.key, self.revision) = match answer {
-            Answer::Lock(lock) => (lock.key.clone(), revision(lock.header)),
-            Answer::Campaign(won) => {
-                (won.leader.clone().unwrap_or_default().key, revision(won.header))
+        (self.key, self.revision) = match response {
+            RpcResponse::Lock(lock) => (lock.key.clone(), revision(lock.header)),
+            RpcResponse::Campaign(campaign) => {
+                (campaign.leader.clone().unwrap_or_default().key, revision(campaign.header))
             }
-            Answer::LeaseTimeToLive(lease) if lease.keys == [self.attached()] => {
+            RpcResponse::LeaseTimeToLive(lease) if lease.keys == [self.attached_key()] => {
                 return Ok(Stage::Lock);
             }
-            other => return Err(self.broken(&format!("got {other:?}"))),
+            other => return Err(self.violation(&format!("got {other:?}"))),
         };
         Ok(Stage::ReadAtResponse)
     }
 
-    fn broken(&self, detail: &str) -> Violation {
+    fn violation(&self, detail: &str) -> Violation {
         violation(NAME, None, format!("{detail}; the client is {self:?}"))
     }
 }

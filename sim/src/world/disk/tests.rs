@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, Mutex};
 
-use quorate_core::base::disk::{FileId, Found, Ticket};
+use quorate_core::base::disk::{FileId, OpOutput, Ticket};
 
 use super::*;
 use crate::options::Options;
@@ -45,10 +45,10 @@ fn simulate<F: Future<Output = ()> + 'static>(
                 let ends = world.clone();
                 madsim::task::spawn_local(async move {
                     test.await;
-                    ends.lock().over = true;
-                    ends.lock().agenda.wake();
+                    ends.lock().done = true;
+                    ends.lock().scheduler.wake();
                 });
-                world.carry_on().await;
+                world.run_events().await;
             },
         );
     };
@@ -62,36 +62,36 @@ fn options() -> Options {
 }
 
 /// Carries out operations at once, and returns the results of those with a ticket.
-fn at_once(world: &World, process: Process, ops: Vec<Op>) -> Vec<Done> {
+fn run_now(world: &World, process: Process, ops: Vec<Op>) -> Vec<OpResult> {
     let mut all = Vec::new();
-    let directory = Directory { world: world.clone(), process };
-    Executor::new(directory).run(ops, &mut |done| all.push(done));
+    let directory = DataDir { world: world.clone(), process };
+    DiskExecutor::new(directory).run(ops, &mut |done| all.push(done));
     all
 }
 
-fn kind(done: &Done) -> Option<DiskErrorKind> {
+fn kind(done: &OpResult) -> Option<DiskErrorKind> {
     done.result.as_ref().err().map(|error| error.kind)
 }
 
 #[test]
-fn syncs_that_wait_together_end_together_and_take_their_time() {
+fn queued_syncs_are_merged_and_take_time() {
     simulate(options(), async |world| {
-        let (batches, waiting) = mpsc::unbounded_channel();
+        let (batches, receiver) = mpsc::unbounded_channel();
         let ended = Arc::new(Mutex::new(Vec::new()));
         let (clock, ends) = (world.clone(), Arc::clone(&ended));
-        let directory = Directory { world: world.clone(), process: PROCESS };
+        let directory = DataDir { world: world.clone(), process: PROCESS };
         for ops in [vec![create(), write(0, b"a"), sync(1)], vec![write(1, b"b"), sync(2)]] {
             batches.send(ops).unwrap();
         }
         batches.send(vec![sync_dir(3)]).unwrap();
         drop(batches);
-        carry_out(directory, waiting, |done| {
+        run_batches(directory, receiver, |done| {
             let now = clock.lock().now();
             ends.lock().unwrap().push((done.ticket.0, done.result, now));
         })
         .await;
         let ended = ended.lock().unwrap();
-        let [(1, Ok(Found::Nothing), a), (2, Ok(_), b), (3, Ok(_), c)] = &ended[..] else {
+        let [(1, Ok(OpOutput::Nothing), a), (2, Ok(_), b), (3, Ok(_), c)] = &ended[..] else {
             panic!("{ended:?}");
         };
         assert!(*a > 0 && a == b && b < c, "{ended:?}");
@@ -99,14 +99,14 @@ fn syncs_that_wait_together_end_together_and_take_their_time() {
 }
 
 #[test]
-fn a_loss_of_power_falls_between_any_two_operations() {
+fn power_loss_can_occur_between_any_two_operations() {
     let mut seen = std::collections::BTreeSet::new();
     for after in 0..60 {
         let found = Arc::new(Mutex::new(None));
         let result = Arc::clone(&found);
         simulate(options(), async move |world| {
-            let (batches, waiting) = mpsc::unbounded_channel();
-            let directory = Directory { world: world.clone(), process: PROCESS };
+            let (batches, receiver) = mpsc::unbounded_channel();
+            let directory = DataDir { world: world.clone(), process: PROCESS };
             batches.send(vec![create(), write(0, b"one"), sync(1), sync_dir(2)]).unwrap();
             batches.send(vec![write(3, b"two"), sync(3)]).unwrap();
             let acknowledged = Arc::new(Mutex::new(0));
@@ -114,7 +114,7 @@ fn a_loss_of_power_falls_between_any_two_operations() {
             tokio::select! {
                 biased;
                 () = Sleep::new(world.clone(), after * MS / 10) => {}
-                () = carry_out(directory, waiting, move |done| *last.lock().unwrap() = done.ticket.0)
+                () = run_batches(directory, receiver, move |done| *last.lock().unwrap() = done.ticket.0)
                     => {}
             }
             let state = &mut *world.lock();
@@ -134,32 +134,32 @@ fn a_loss_of_power_falls_between_any_two_operations() {
 }
 
 #[test]
-fn a_process_that_has_ended_writes_nothing_any_more() {
+fn exited_process_cannot_write() {
     simulate(options(), async |world| {
-        let done = at_once(&world, PROCESS, vec![create(), write(0, b"x"), sync(1)]);
+        let done = run_now(&world, PROCESS, vec![create(), write(0, b"x"), sync(1)]);
         assert_eq!(kind(&done[0]), None);
         world.lock().hosts[0].boot += 1;
         let open = Op::Open { file: F, path: Arc::from("f") };
-        let done = at_once(&world, PROCESS, vec![open, write(0, b"y"), sync(2)]);
+        let done = run_now(&world, PROCESS, vec![open, write(0, b"y"), sync(2)]);
         assert_eq!(kind(&done[0]), Some(DiskErrorKind::Other));
         assert_eq!(world.lock().hosts[0].files.read("f").unwrap(), &b"x"[..]);
     });
 }
 
 #[test]
-fn a_full_disk_is_told_by_the_sync() {
+fn sync_reports_a_full_disk() {
     simulate(options(), async |world| {
         world.lock().hosts[0].files.set_full(true);
-        let done = at_once(&world, PROCESS, vec![create(), write(0, b"x"), sync(1)]);
+        let done = run_now(&world, PROCESS, vec![create(), write(0, b"x"), sync(1)]);
         assert_eq!(kind(&done[0]), Some(DiskErrorKind::NoSpace));
     });
 }
 
 #[test]
-fn a_failed_sync_stays_failed() {
+fn sync_error_is_sticky() {
     simulate(Options { sync_error_ppm: 1_000_000, ..options() }, async |world| {
         let ops = vec![create(), write(0, b"x"), sync(1), sync_dir(2), write(1, b"y"), sync(3)];
-        let done = at_once(&world, PROCESS, ops);
+        let done = run_now(&world, PROCESS, ops);
         let kinds: Vec<_> = done.iter().map(kind).collect();
         let failed = Some(DiskErrorKind::Other);
         assert_eq!(kinds, [failed, None, failed]);

@@ -8,13 +8,13 @@ use quorate_core::base::id::MemberId;
 use quorate_core::base::url::Url;
 use quorate_core::interface::MembersRequest;
 
-use super::plain;
-use crate::hosts::Told;
+use super::with_body;
+use crate::hosts::ChangeResult;
 use crate::members::CLIENT_PORT;
 
 /// The HTTP request for a change.
-pub(super) fn of(host: usize, asked: &MembersRequest) -> Request<Full<Bytes>> {
-    let (method, path, body) = match asked {
+pub(super) fn build(host: usize, change: &MembersRequest) -> Request<Full<Bytes>> {
+    let (method, path, body) = match change {
         MembersRequest::Add { peer_urls } => {
             (Method::POST, "/v2/members".to_owned(), body(peer_urls))
         }
@@ -30,7 +30,7 @@ pub(super) fn of(host: usize, asked: &MembersRequest) -> Request<Full<Bytes>> {
     };
     let request = Request::builder().method(method).uri(path);
     let request = request.header(HOST, format!("n{host}:{CLIENT_PORT}"));
-    plain(request.header(CONTENT_TYPE, "application/json"), body)
+    with_body(request.header(CONTENT_TYPE, "application/json"), body)
 }
 
 fn body(urls: &[Url]) -> String {
@@ -39,19 +39,19 @@ fn body(urls: &[Url]) -> String {
 }
 
 /// The outcome that an answer reports.
-pub(super) fn told(answer: &Response<Bytes>) -> Told {
+pub(super) fn result(response: &Response<Bytes>) -> ChangeResult {
     #[derive(serde::Deserialize)]
-    struct Added {
+    struct AddedMember {
         id: String,
     }
-    match answer.status() {
+    match response.status() {
         StatusCode::CREATED => {
-            let added = serde_json::from_slice::<Added>(answer.body()).ok();
-            Told::Done(added.and_then(|added| MemberId::parse_hex(&added.id)))
+            let added = serde_json::from_slice::<AddedMember>(response.body()).ok();
+            ChangeResult::Done(added.and_then(|added| MemberId::parse_hex(&added.id)))
         }
-        StatusCode::NO_CONTENT => Told::Done(None),
-        StatusCode::CONFLICT | StatusCode::GONE | StatusCode::NOT_FOUND => Told::Refused,
-        _ => Told::Unknown,
+        StatusCode::NO_CONTENT => ChangeResult::Done(None),
+        StatusCode::CONFLICT | StatusCode::GONE | StatusCode::NOT_FOUND => ChangeResult::Refused,
+        _ => ChangeResult::Unknown,
     }
 }
 
@@ -60,14 +60,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn answers_are_understood() {
-        let of = |status: u16, body: &'static str| {
-            told(&Response::builder().status(status).body(Bytes::from(body)).unwrap())
+    fn status_codes_map_to_change_results() {
+        let parse = |status: u16, body: &'static str| {
+            result(&Response::builder().status(status).body(Bytes::from(body)).unwrap())
         };
         let added = r#"{"id":"1f","name":"","peerURLs":["http://n1:2380"],"clientURLs":[]}"#;
-        assert_eq!(of(201, added), Told::Done(Some(MemberId(0x1f))));
-        assert_eq!(of(204, ""), Told::Done(None));
-        assert_eq!(of(409, r#"{"message":"membership: peerURL exists"}"#), Told::Refused);
-        assert_eq!(of(500, "{}"), Told::Unknown);
+        assert_eq!(parse(201, added), ChangeResult::Done(Some(MemberId(0x1f))));
+        assert_eq!(parse(204, ""), ChangeResult::Done(None));
+        assert_eq!(
+            parse(409, r#"{"message":"membership: peerURL exists"}"#),
+            ChangeResult::Refused
+        );
+        assert_eq!(parse(500, "{}"), ChangeResult::Unknown);
     }
 }

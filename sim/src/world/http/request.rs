@@ -5,32 +5,32 @@ use form_urlencoded::Serializer;
 use http_body_util::Full;
 use hyper::Request;
 use hyper::header::{CONTENT_TYPE, HOST};
-use quorate_core::store::{Command, Verb, Watch};
+use quorate_core::state::v2::store::{Command, Verb, Watch};
 
-use super::plain;
+use super::with_body;
 use crate::members::CLIENT_PORT;
-use crate::workload::{Asked, method};
+use crate::workload::{V2Op, method};
 
 const FORM: &str = "application/x-www-form-urlencoded";
 
 /// The HTTP request for what a client asks.
-pub(super) fn of(host: usize, asked: &Asked) -> Request<Full<Bytes>> {
-    let (verb, path, form) = match asked {
-        Asked::Keys(request) => (request.verb, &request.path, keys(request, true)),
-        Asked::Read(request) => (Verb::Get, &request.path, keys(request, false)),
-        Asked::Watch(request) => (Verb::Get, &request.path, watch(request)),
+pub(super) fn build(host: usize, op: &V2Op) -> Request<Full<Bytes>> {
+    let (verb, path, form) = match op {
+        V2Op::Keys(request) => (request.verb, &request.path, keys_form(request, true)),
+        V2Op::Read(request) => (Verb::Get, &request.path, keys_form(request, false)),
+        V2Op::Watch(request) => (Verb::Get, &request.path, watch_form(request)),
     };
     let key = path.strip_prefix("/1").unwrap_or(path);
     let request =
         Request::builder().method(method(verb)).header(HOST, format!("n{host}:{CLIENT_PORT}"));
     if matches!(verb, Verb::Put | Verb::Post) {
-        plain(request.uri(format!("/v2/keys{key}")).header(CONTENT_TYPE, FORM), form)
+        with_body(request.uri(format!("/v2/keys{key}")).header(CONTENT_TYPE, FORM), form)
     } else {
-        plain(request.uri(format!("/v2/keys{key}?{form}")), String::new())
+        with_body(request.uri(format!("/v2/keys{key}?{form}")), String::new())
     }
 }
 
-fn keys(request: &Command, quorum: bool) -> String {
+fn keys_form(request: &Command, quorum: bool) -> String {
     let mut form = Form::new();
     let written = matches!(request.verb, Verb::Put | Verb::Post);
     if written && !request.dir && request.refresh != Some(true) {
@@ -40,9 +40,9 @@ fn keys(request: &Command, quorum: bool) -> String {
         form.bytes("prevValue", &request.prev_value);
     }
     form.number("prevIndex", Some(request.prev_index).filter(|index| *index > 0));
-    form.choice("prevExist", request.prev_exist);
+    form.optional_flag("prevExist", request.prev_exist);
     form.number("ttl", request.expiry.seconds());
-    form.choice("refresh", request.refresh);
+    form.optional_flag("refresh", request.refresh);
     form.flag("dir", request.dir);
     form.flag("recursive", request.recursive);
     form.flag("sorted", request.sorted);
@@ -50,7 +50,7 @@ fn keys(request: &Command, quorum: bool) -> String {
     form.0.finish()
 }
 
-fn watch(request: &Watch) -> String {
+fn watch_form(request: &Watch) -> String {
     let mut form = Form::new();
     form.flag("wait", true);
     form.flag("recursive", request.recursive);
@@ -76,14 +76,14 @@ impl Form {
         }
     }
 
-    fn choice(&mut self, name: &str, value: Option<bool>) {
+    fn optional_flag(&mut self, name: &str, value: Option<bool>) {
         if let Some(value) = value {
             self.0.append_pair(name, if value { "true" } else { "false" });
         }
     }
 
     fn flag(&mut self, name: &str, value: bool) {
-        self.choice(name, value.then_some(true));
+        self.optional_flag(name, value.then_some(true));
     }
 }
 
@@ -91,18 +91,18 @@ impl Form {
 mod tests {
     use http_body_util::BodyExt as _;
     use quorate_core::api::v2::keys;
-    use quorate_core::api::{Parsed, Read, Route, route};
-    use quorate_core::base::http::Head;
-    use quorate_core::store::Expiry;
+    use quorate_core::api::{KeyAction, LocalRead, Route, route};
+    use quorate_core::base::http::RequestHead;
+    use quorate_core::state::v2::store::Expiry;
 
     use super::*;
     use crate::workload::request;
 
     /// What the server parses from it.
-    fn parsed(asked: &Asked) -> Parsed {
-        let (parts, mut body) = of(0, asked).into_parts();
+    fn parsed(op: &V2Op) -> KeyAction {
+        let (parts, mut body) = build(0, op).into_parts();
         let headers = parts.headers.iter();
-        let head = Head {
+        let head = RequestHead {
             method: match parts.method.as_str() {
                 "PUT" => quorate_core::base::http::Method::Put,
                 "POST" => quorate_core::base::http::Method::Post,
@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn the_server_reads_what_was_asked() {
+    fn server_parses_the_built_requests() {
         let plain = request(Verb::Put, "/1/a/b", "v+ &=");
         let all = [
             Command { prev_value: Bytes::from("x y"), ..plain.clone() },
@@ -137,15 +137,16 @@ mod tests {
             request(Verb::Get, "/1/a", ""),
         ];
         for request in all {
-            let expected = Parsed::Command { command: request.clone(), no_value_on_success: false };
-            assert_eq!(parsed(&Asked::Keys(request)), expected);
+            let expected =
+                KeyAction::Command { command: request.clone(), no_value_on_success: false };
+            assert_eq!(parsed(&V2Op::Keys(request)), expected);
         }
         let read = Command { recursive: true, ..request(Verb::Get, "/1/a", "") };
-        let expected = Read { path: "/1/a".to_owned(), recursive: true };
-        assert_eq!(parsed(&Asked::Read(read)), Parsed::Read(expected));
+        let expected = LocalRead { path: "/1/a".to_owned(), recursive: true };
+        assert_eq!(parsed(&V2Op::Read(read)), KeyAction::Read(expected));
         let path = "/1/a".to_owned();
         let watch = Watch { path, recursive: true, stream: true, since: 9 };
-        let expected = Parsed::Watch(watch.clone());
-        assert_eq!(parsed(&Asked::Watch(watch)), expected);
+        let expected = KeyAction::Watch(watch.clone());
+        assert_eq!(parsed(&V2Op::Watch(watch)), expected);
     }
 }

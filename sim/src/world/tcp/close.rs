@@ -3,7 +3,7 @@
 use std::io::ErrorKind;
 
 use super::super::process::Process;
-use super::{Due, EndState, Socket, Tcp, Wire};
+use super::{EndState, Socket, Tcp, TcpEvent, Wire};
 
 impl Tcp {
     /// Closes a process's end. If it has unread bytes, the other end gets a reset, and so do bytes
@@ -11,32 +11,32 @@ impl Tcp {
     pub(super) fn close(&mut self, wire: &mut Wire<'_>, socket: Socket) {
         let Some(conn) = self.conns.get_mut(&socket.conn) else { return };
         let end = &mut conn.ends[socket.side];
-        if end.standing != EndState::Open {
+        if end.state != EndState::Open {
             return;
         }
-        end.standing = EndState::Closed;
+        end.state = EndState::Closed;
         (end.reader, end.writer) = (None, None);
-        if end.failed.is_none() {
+        if end.error.is_none() {
             if conn.pipes[1 - socket.side].readable() > 0 {
-                conn.pipes[socket.side].lose_flight();
-                self.reset_later(wire, socket.peer());
+                conn.pipes[socket.side].drop_in_flight();
+                self.send_reset(wire, socket.peer());
             } else {
-                self.finish(wire, socket);
+                self.shutdown(wire, socket);
             }
         }
-        self.bury(socket);
+        self.remove_if_closed(socket);
     }
 
     /// Sends a reset to an end. A lost reset is not sent again.
-    pub(super) fn reset_later(&mut self, wire: &mut Wire<'_>, socket: Socket) {
+    pub(super) fn send_reset(&mut self, wire: &mut Wire<'_>, socket: Socket) {
         let at = wire.now + wire.delay();
-        wire.plan(at, Due::Reset(socket));
+        wire.schedule(at, TcpEvent::Reset(socket));
     }
 
-    pub(super) fn reset(&mut self, wire: &mut Wire<'_>, socket: Socket) {
+    pub(super) fn on_reset(&mut self, wire: &mut Wire<'_>, socket: Socket) {
         let Some(conn) = self.conns.get(&socket.conn) else { return };
         let [from, to] = [1 - socket.side, socket.side].map(|side| conn.ends[side].owner.host);
-        if self.up[to] && !wire.network.is_cut(from, to) {
+        if self.powered[to] && !wire.network.is_cut(from, to) {
             self.fail(socket, ErrorKind::ConnectionReset);
         }
     }
@@ -45,20 +45,20 @@ impl Tcp {
     pub(super) fn fail(&mut self, socket: Socket, kind: ErrorKind) {
         let Some(conn) = self.conns.get_mut(&socket.conn) else { return };
         let end = &mut conn.ends[socket.side];
-        end.failed.get_or_insert(kind);
+        end.error.get_or_insert(kind);
         end.wake();
-        conn.pipes[socket.side].lose_flight();
+        conn.pipes[socket.side].drop_in_flight();
     }
 
-    fn bury(&mut self, socket: Socket) {
-        if self.conns.get(&socket.conn).is_some_and(super::Conn::is_over) {
+    fn remove_if_closed(&mut self, socket: Socket) {
+        if self.conns.get(&socket.conn).is_some_and(super::Conn::is_closed) {
             self.conns.remove(&socket.conn);
         }
     }
 
     /// Closes everything that an ended process held, as its machine does.
-    pub(in super::super) fn end_process(&mut self, wire: &mut Wire<'_>, process: Process) {
-        self.listeners.retain(|_, listening| listening.owner != process);
+    pub(in super::super) fn close_process(&mut self, wire: &mut Wire<'_>, process: Process) {
+        self.listeners.retain(|_, listener| listener.owner != process);
         self.dials.retain(|_, dial| dial.from != process);
         for socket in self.sockets(|owner| owner == process) {
             self.close(wire, socket);
@@ -67,28 +67,28 @@ impl Tcp {
 
     /// Cuts the power of a machine. It loses its connections, and notifies no peer.
     pub(in super::super) fn lose_power(&mut self, host: usize) {
-        self.up[host] = false;
+        self.powered[host] = false;
         self.listeners.retain(|(at, _), _| *at != host);
         self.dials.retain(|_, dial| dial.from.host != host);
         for socket in self.sockets(|owner| owner.host == host) {
             if let Some(conn) = self.conns.get_mut(&socket.conn) {
                 let end = &mut conn.ends[socket.side];
-                end.standing = EndState::Gone;
+                end.state = EndState::Gone;
                 (end.reader, end.writer) = (None, None);
             }
-            self.bury(socket);
+            self.remove_if_closed(socket);
         }
     }
 
     /// Turns the power of a machine on.
     pub(in super::super) fn power_up(&mut self, host: usize) {
-        self.up[host] = true;
+        self.powered[host] = true;
     }
 
-    fn sockets(&self, of: impl Fn(Process) -> bool) -> Vec<Socket> {
+    fn sockets(&self, matches: impl Fn(Process) -> bool) -> Vec<Socket> {
         let all = self.conns.iter().flat_map(|(conn, c)| {
             [0, 1].map(|side| (Socket { conn: *conn, side }, c.ends[side].owner))
         });
-        all.filter(|(_, owner)| of(*owner)).map(|(socket, _)| socket).collect()
+        all.filter(|(_, owner)| matches(*owner)).map(|(socket, _)| socket).collect()
     }
 }

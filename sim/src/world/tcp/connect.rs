@@ -5,12 +5,12 @@ use std::io::{self, ErrorKind};
 use std::task::{Poll, Waker};
 
 use super::super::process::Process;
-use super::{Conn, Due, Listening, SYN_RTO, Socket, Tcp, Wire};
+use super::{Conn, ListenState, SYN_RTO, Socket, Tcp, TcpEvent, Wire};
 
 /// How many connections may wait to be accepted.
 const BACKLOG: usize = 128;
 /// How many segments pass at most before a connection breaks that is meant to.
-const BREAKS_WITHIN: u64 = 40;
+const MAX_RESET_SEGMENTS: u64 = 40;
 
 /// An attempt to connect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -26,7 +26,7 @@ pub(super) struct Dial {
     rto: u64,
     /// The result. The caller learns it a little later.
     outcome: Option<Result<Socket, ErrorKind>>,
-    told: bool,
+    complete: bool,
     waker: Option<Waker>,
 }
 
@@ -39,17 +39,17 @@ impl Tcp {
         (to, port): (Option<usize>, u16),
         tls: bool,
     ) -> DialId {
-        self.made += 1;
-        let id = DialId(self.made);
-        let (outcome, told, waker) = (None, false, None);
-        self.dials.insert(id, Dial { from, to, port, tls, rto: SYN_RTO, outcome, told, waker });
+        self.last_id += 1;
+        let id = DialId(self.last_id);
+        let (outcome, complete, waker) = (None, false, None);
+        self.dials.insert(id, Dial { from, to, port, tls, rto: SYN_RTO, outcome, complete, waker });
         let at = wire.now + wire.delay();
-        wire.plan(at, Due::Syn(id));
+        wire.schedule(at, TcpEvent::Syn(id));
         id
     }
 
     /// The host that began a connection.
-    pub(super) fn dialler(&self, socket: Socket) -> Option<usize> {
+    pub(super) fn client_host(&self, socket: Socket) -> Option<usize> {
         self.conns.get(&socket.conn).map(|conn| conn.ends[0].owner.host)
     }
 
@@ -59,7 +59,7 @@ impl Tcp {
             return Poll::Ready(Err(ErrorKind::NotConnected.into()));
         };
         match dial.outcome {
-            Some(outcome) if dial.told => {
+            Some(outcome) if dial.complete => {
                 self.dials.remove(&id);
                 Poll::Ready(outcome.map_err(Into::into))
             }
@@ -71,54 +71,55 @@ impl Tcp {
     }
 
     /// Cancels an attempt to connect.
-    pub(super) fn hang_up(&mut self, wire: &mut Wire<'_>, id: DialId) {
+    pub(super) fn cancel_dial(&mut self, wire: &mut Wire<'_>, id: DialId) {
         if let Some(Dial { outcome: Some(Ok(socket)), .. }) = self.dials.remove(&id) {
             self.close(wire, socket);
         }
     }
 
     /// Delivers a SYN, or schedules its retransmission if it is lost.
-    pub(super) fn syn(&mut self, wire: &mut Wire<'_>, id: DialId) {
+    pub(super) fn on_syn(&mut self, wire: &mut Wire<'_>, id: DialId) {
         let Some(dial) = self.dials.get_mut(&id) else { return };
         let (from, to) = (dial.from.host, dial.to);
         let network = wire.network;
-        let reaches = |to| !network.is_cut(from, to) && !network.is_cut(to, from) && self.up[to];
-        let cut = !to.is_some_and(reaches);
+        let is_reachable =
+            |to| !network.is_cut(from, to) && !network.is_cut(to, from) && self.powered[to];
+        let cut = !to.is_some_and(is_reachable);
         wire.stats.unreachable += u64::from(cut);
-        let listening = to.and_then(|to| self.listeners.get_mut(&(to, dial.port)));
-        let full = listening.as_ref().is_some_and(|l| l.queue.len() >= BACKLOG);
+        let listener = to.and_then(|to| self.listeners.get_mut(&(to, dial.port)));
+        let full = listener.as_ref().is_some_and(|l| l.queue.len() >= BACKLOG);
         if cut || full || wire.is_lost() {
             let at = wire.now + dial.rto;
             dial.rto *= 2;
-            wire.plan(at, Due::Syn(id));
+            wire.schedule(at, TcpEvent::Syn(id));
             return;
         }
-        let back = wire.now + wire.delay();
-        dial.outcome = Some(match listening {
+        let reply_at = wire.now + wire.delay();
+        dial.outcome = Some(match listener {
             None => Err(ErrorKind::ConnectionRefused),
-            Some(listening) if listening.tls != dial.tls => Err(ErrorKind::InvalidData),
-            Some(listening) => {
-                self.made += 1;
-                let mut conn = Conn::new([dial.from, listening.owner]);
-                conn.pipes[1].hold_until(back);
-                if wire.chance.hit(wire.break_ppm) {
-                    conn.breaks_after = Some(wire.chance.below(BREAKS_WITHIN));
+            Some(listener) if listener.tls != dial.tls => Err(ErrorKind::InvalidData),
+            Some(listener) => {
+                self.last_id += 1;
+                let mut conn = Conn::new([dial.from, listener.owner]);
+                conn.pipes[1].hold_until(reply_at);
+                if wire.rng.hit_ppm(wire.reset_ppm) {
+                    conn.reset_after = Some(wire.rng.below(MAX_RESET_SEGMENTS));
                 }
-                self.conns.insert(self.made, conn);
-                let socket = Socket { conn: self.made, side: 0 };
-                listening.queue.push_back(socket.peer());
-                if let Some(waker) = listening.waker.take() {
+                self.conns.insert(self.last_id, conn);
+                let socket = Socket { conn: self.last_id, side: 0 };
+                listener.queue.push_back(socket.peer());
+                if let Some(waker) = listener.waker.take() {
                     waker.wake();
                 }
                 Ok(socket)
             }
         });
-        wire.plan(back, Due::Dialled(id));
+        wire.schedule(reply_at, TcpEvent::SynAck(id));
     }
 
-    pub(super) fn dialled(&mut self, id: DialId) {
+    pub(super) fn on_syn_ack(&mut self, id: DialId) {
         let Some(dial) = self.dials.get_mut(&id) else { return };
-        dial.told = true;
+        dial.complete = true;
         if let Some(waker) = dial.waker.take() {
             waker.wake();
         }
@@ -128,20 +129,20 @@ impl Tcp {
     pub(super) fn listen(&mut self, owner: Process, port: u16, tls: bool) -> bool {
         let free = !self.listeners.contains_key(&(owner.host, port));
         if free {
-            let listening = Listening { owner, tls, queue: VecDeque::new(), waker: None };
-            self.listeners.insert((owner.host, port), listening);
+            let listener = ListenState { owner, tls, queue: VecDeque::new(), waker: None };
+            self.listeners.insert((owner.host, port), listener);
         }
         free
     }
 
     /// Waits for the next connection to a port.
     pub(super) fn poll_accept(&mut self, owner: Process, port: u16, waker: &Waker) -> Poll<Socket> {
-        let listening = self.listeners.get_mut(&(owner.host, port));
-        let Some(listening) = listening.filter(|l| l.owner == owner) else { return Poll::Pending };
-        match listening.queue.pop_front() {
+        let listener = self.listeners.get_mut(&(owner.host, port));
+        let Some(listener) = listener.filter(|l| l.owner == owner) else { return Poll::Pending };
+        match listener.queue.pop_front() {
             Some(socket) => Poll::Ready(socket),
             None => {
-                listening.waker = Some(waker.clone());
+                listener.waker = Some(waker.clone());
                 Poll::Pending
             }
         }
@@ -150,9 +151,9 @@ impl Tcp {
     /// Stops listening, and closes the connections that were not accepted.
     pub(super) fn unlisten(&mut self, wire: &mut Wire<'_>, owner: Process, port: u16) {
         if self.listeners.get(&(owner.host, port)).is_some_and(|l| l.owner == owner)
-            && let Some(listening) = self.listeners.remove(&(owner.host, port))
+            && let Some(listener) = self.listeners.remove(&(owner.host, port))
         {
-            for socket in listening.queue {
+            for socket in listener.queue {
                 self.close(wire, socket);
             }
         }

@@ -2,22 +2,22 @@
 
 use std::io;
 
-use quorate_core::base::tls::Failure;
-use quorate_shell::Caller;
+use quorate_core::base::tls::HandshakeError;
+use quorate_shell::ConnectInfo;
 
 use super::super::process::Process;
 use super::super::state::World;
-use super::Stream;
+use super::SimStream;
 
 /// A port on which a process listens, until this value is dropped.
-pub(in super::super) struct Bound {
+pub(in super::super) struct SimListener {
     world: World,
     owner: Process,
     port: u16,
     tls: bool,
 }
 
-impl Bound {
+impl SimListener {
     /// Listens on a port; `None` if the port is in use.
     pub(in super::super) fn new(
         world: &World,
@@ -30,46 +30,50 @@ impl Bound {
     }
 }
 
-impl quorate_shell::Listener for Bound {
-    type Pending = Accepted;
+impl quorate_shell::Listener for SimListener {
+    type Pending = SimIncoming;
 
-    async fn accept(&mut self) -> io::Result<Accepted> {
+    async fn accept(&mut self) -> io::Result<SimIncoming> {
         let Self { world, owner, port, tls } = self;
-        if world.lock().hosts[owner.host].files.has_no_files() {
+        if world.lock().hosts[owner.host].files.is_out_of_fds() {
             return Err(io::Error::other("too many open files"));
         }
         let accepted = |cx: &mut std::task::Context<'_>| {
             world.lock().tcp.poll_accept(*owner, *port, cx.waker())
         };
         let socket = std::future::poll_fn(accepted).await;
-        Ok(Accepted { stream: Stream::new(world.clone(), socket), host: owner.host, tls: *tls })
+        Ok(SimIncoming {
+            stream: SimStream::new(world.clone(), socket),
+            host: owner.host,
+            tls: *tls,
+        })
     }
 }
 
 /// An incoming connection. If only one side speaks TLS, the connection has failed earlier.
-pub(in super::super) struct Accepted {
-    stream: Stream,
+pub(in super::super) struct SimIncoming {
+    stream: SimStream,
     host: usize,
     tls: bool,
 }
 
-impl quorate_shell::Pending for Accepted {
-    type Stream = Stream;
+impl quorate_shell::PendingConnection for SimIncoming {
+    type Stream = SimStream;
 
     fn origin(&self) -> &str {
         "a simulated host"
     }
 
     /// With TLS, both sides show their certificates.
-    async fn establish(self) -> Result<(Stream, Caller), Failure> {
+    async fn establish(self) -> Result<(SimStream, ConnectInfo), HandshakeError> {
         let Self { stream, host, tls } = self;
-        let caller = if tls { stream.shakes_hands(host)? } else { Caller::default() };
+        let caller = if tls { stream.handshake(host)? } else { ConnectInfo::default() };
         Ok((stream, caller))
     }
 }
 
-impl Drop for Bound {
+impl Drop for SimListener {
     fn drop(&mut self) {
-        self.world.lock().wired(|tcp, wire| tcp.unlisten(wire, self.owner, self.port));
+        self.world.lock().with_tcp(|tcp, wire| tcp.unlisten(wire, self.owner, self.port));
     }
 }

@@ -18,7 +18,7 @@ pub(super) enum Payload {
     /// Bytes.
     Data(Bytes),
     /// The end of the data.
-    End,
+    Fin,
 }
 
 #[derive(Debug)]
@@ -32,67 +32,67 @@ struct Segment {
 /// One direction of a connection: the bytes on their way, and those that have arrived.
 #[derive(Debug, Default)]
 pub(super) struct Pipe {
-    flight: VecDeque<Segment>,
+    in_flight: VecDeque<Segment>,
     /// The next segment arrives later than this.
-    last: u64,
+    last_due: u64,
     /// Bytes written and not yet read.
     outstanding: usize,
     received: VecDeque<Bytes>,
     /// Whether the writer has closed this direction.
-    pub(super) finished: bool,
+    pub(super) fin_sent: bool,
     /// Whether the reader knows that.
-    pub(super) ended: bool,
+    pub(super) fin_received: bool,
     /// Whether a window update is on its way to the writer.
-    pub(super) announced: bool,
+    pub(super) window_sent: bool,
 }
 
 impl Pipe {
     /// How many bytes may be written now.
-    pub(super) const fn room(&self) -> usize {
+    pub(super) const fn window(&self) -> usize {
         WINDOW - self.outstanding
     }
 
     /// Delays all segments until after `time`.
     pub(super) const fn hold_until(&mut self, time: u64) {
-        self.last = time;
+        self.last_due = time;
     }
 
     /// Sends a segment, which arrives at `due` or after the one before it. Returns the time of its
     /// arrival if no other segment is on its way.
     pub(super) fn send(&mut self, due: u64, payload: Payload) -> Option<u64> {
-        let due = due.max(self.last + 1);
-        self.last = due;
+        let due = due.max(self.last_due + 1);
+        self.last_due = due;
         if let Payload::Data(bytes) = &payload {
             self.outstanding += bytes.len();
         }
-        self.flight.push_back(Segment { due, rto: SEGMENT_RTO, payload });
-        (self.flight.len() == 1).then_some(due)
+        self.in_flight.push_back(Segment { due, rto: SEGMENT_RTO, payload });
+        (self.in_flight.len() == 1).then_some(due)
     }
 
     /// When the first segment on its way arrives.
     pub(super) fn next_due(&self) -> Option<u64> {
-        self.flight.front().map(|segment| segment.due)
+        self.in_flight.front().map(|segment| segment.due)
     }
 
     /// Schedules the retransmission of the first segment, which did not get through.
-    pub(super) fn put_off(&mut self, now: u64) {
-        if let Some(segment) = self.flight.front_mut() {
+    pub(super) fn back_off(&mut self, now: u64) {
+        if let Some(segment) = self.in_flight.front_mut() {
             segment.due = now + segment.rto;
             segment.rto = (segment.rto * 2).min(MAX_RTO);
-            self.last = self.last.max(segment.due);
+            self.last_due = self.last_due.max(segment.due);
         }
     }
 
     /// Removes the first segment from the wire.
     pub(super) fn take(&mut self) -> Option<Payload> {
-        self.flight.pop_front().map(|segment| segment.payload)
+        self.in_flight.pop_front().map(|segment| segment.payload)
     }
 
     /// Delivers a segment to the reader.
     pub(super) fn receive(&mut self, payload: Payload) {
         match payload {
             Payload::Data(bytes) => self.received.push_back(bytes),
-            Payload::End => self.ended = true,
+            Payload::Fin => self.fin_received = true,
         }
     }
 
@@ -101,9 +101,9 @@ impl Pipe {
         self.received.iter().map(Bytes::len).sum()
     }
 
-    /// Reads at most `most` bytes.
-    pub(super) fn read(&mut self, buffer: &mut ReadBuf<'_>, most: usize) {
-        let mut left = most.min(buffer.remaining());
+    /// Reads at most `max` bytes.
+    pub(super) fn read(&mut self, buffer: &mut ReadBuf<'_>, max: usize) {
+        let mut left = max.min(buffer.remaining());
         while left > 0
             && let Some(first) = self.received.front_mut()
         {
@@ -119,8 +119,8 @@ impl Pipe {
     }
 
     /// Drops everything that is on its way, for good.
-    pub(super) fn lose_flight(&mut self) {
-        for segment in self.flight.drain(..) {
+    pub(super) fn drop_in_flight(&mut self) {
+        for segment in self.in_flight.drain(..) {
             if let Payload::Data(bytes) = segment.payload {
                 self.outstanding -= bytes.len();
             }

@@ -4,8 +4,8 @@ use std::io::{self, IoSlice};
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
-use quorate_core::base::tls::Failure;
-use quorate_shell::Caller;
+use quorate_core::base::tls::HandshakeError;
+use quorate_shell::ConnectInfo;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use super::super::state::World;
@@ -13,65 +13,65 @@ use super::{DialId, Socket};
 use crate::members::host_address;
 
 /// A connection. Dropping it closes it.
-pub(in super::super) struct Stream {
+pub(in super::super) struct SimStream {
     world: World,
     socket: Socket,
 }
 
-impl Stream {
+impl SimStream {
     pub(super) const fn new(world: World, socket: Socket) -> Self {
         Self { world, socket }
     }
 
     /// Waits for the result of an attempt to connect. Dropping the future cancels the attempt.
-    pub(in super::super) async fn dialled(world: World, id: DialId) -> io::Result<Self> {
-        let dialling = Dialling { world, id };
-        let world = &dialling.world;
+    pub(in super::super) async fn connect(world: World, id: DialId) -> io::Result<Self> {
+        let guard = DialGuard { world, id };
+        let world = &guard.world;
         let socket = std::future::poll_fn(|cx| world.lock().tcp.poll_dial(id, cx.waker())).await?;
         Ok(Self::new(world.clone(), socket))
     }
 }
 
-impl Stream {
+impl SimStream {
     /// The TLS handshake, as the host sees it that accepts the connection. The other end checks its
     /// side separately.
     ///
     /// # Errors
     /// The failed check of either side.
-    pub(super) fn shakes_hands(&self, host: usize) -> Result<Caller, Failure> {
+    pub(super) fn handshake(&self, host: usize) -> Result<ConnectInfo, HandshakeError> {
         let mut state = self.world.lock();
-        let gone = || Failure::Other("the connection is gone".to_owned());
-        let from = state.tcp.dialler(self.socket).ok_or_else(gone)?;
-        let caller = state.certificates.caller(from, host);
+        let gone = || HandshakeError::Other("the connection is gone".to_owned());
+        let from = state.tcp.client_host(self.socket).ok_or_else(gone)?;
+        let caller = state.certificates.accept(from, host);
         state.stats.handshakes_failed += u64::from(caller.is_err());
         let certificate = Some(caller?);
-        Ok(Caller { address: Some(host_address(from)), secure: true, certificate })
+        Ok(ConnectInfo { address: Some(host_address(from)), secure: true, certificate })
     }
 }
 
-struct Dialling {
+struct DialGuard {
     world: World,
     id: DialId,
 }
 
-impl Drop for Dialling {
+impl Drop for DialGuard {
     fn drop(&mut self) {
-        self.world.lock().wired(|tcp, wire| tcp.hang_up(wire, self.id));
+        self.world.lock().with_tcp(|tcp, wire| tcp.cancel_dial(wire, self.id));
     }
 }
 
-impl AsyncRead for Stream {
+impl AsyncRead for SimStream {
     fn poll_read(
         self: Pin<&mut Self>,
         cx: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         let mut state = self.world.lock();
-        state.wired(|tcp, wire| tcp.poll_read(wire, self.socket, buffer, cx.waker()))
+        state.with_tcp(|tcp, wire| tcp.poll_read(wire, self.socket, buffer, cx.waker()))
     }
 }
 
-impl AsyncWrite for Stream {
+impl AsyncWrite for SimStream {
     fn poll_write(
         self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -86,7 +86,7 @@ impl AsyncWrite for Stream {
         slices: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         let mut state = self.world.lock();
-        state.wired(|tcp, wire| tcp.poll_write(wire, self.socket, slices, cx.waker()))
+        state.with_tcp(|tcp, wire| tcp.poll_write(wire, self.socket, slices, cx.waker()))
     }
 
     fn is_write_vectored(&self) -> bool {
@@ -98,13 +98,13 @@ impl AsyncWrite for Stream {
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
-        self.world.lock().wired(|tcp, wire| tcp.finish(wire, self.socket));
+        self.world.lock().with_tcp(|tcp, wire| tcp.shutdown(wire, self.socket));
         Poll::Ready(Ok(()))
     }
 }
 
-impl Drop for Stream {
+impl Drop for SimStream {
     fn drop(&mut self) {
-        self.world.lock().wired(|tcp, wire| tcp.close(wire, self.socket));
+        self.world.lock().with_tcp(|tcp, wire| tcp.close(wire, self.socket));
     }
 }

@@ -9,89 +9,89 @@ use tokio::io::ReadBuf;
 
 use super::pipe::WINDOW;
 use super::*;
-use crate::chance::Stream;
 use crate::options::Options;
+use crate::rng::RngStream;
 
 const MS: u64 = 1_000_000;
 const CLIENT: Process = Process { host: 0, boot: 0 };
 const SERVER: Process = Process { host: 1, boot: 0 };
 const PORT: u16 = 80;
 
-struct Flag(AtomicBool);
+struct WakeFlag(AtomicBool);
 
-impl Wake for Flag {
+impl Wake for WakeFlag {
     fn wake(self: Arc<Self>) {
         self.0.store(true, Ordering::SeqCst);
     }
 }
 
-struct Lab {
+struct Harness {
     now: u64,
     tcp: Tcp,
-    agenda: Agenda,
+    scheduler: Scheduler,
     network: Network,
-    chance: Chance,
+    rng: SimRng,
     stats: Stats,
-    break_ppm: u64,
+    reset_ppm: u64,
 }
 
-impl Lab {
+impl Harness {
     fn new(options: &Options) -> Self {
         Self {
             now: 0,
             tcp: Tcp::new(2),
-            agenda: Agenda::default(),
+            scheduler: Scheduler::default(),
             network: Network::new(2, options),
-            chance: Chance::new(1, Stream::Network),
+            rng: SimRng::new(1, RngStream::Network),
             stats: Stats::default(),
-            break_ppm: 0,
+            reset_ppm: 0,
         }
     }
 
     /// A network on which every message takes a millisecond.
-    fn calm() -> Self {
+    fn reliable() -> Self {
         Self::new(&Options { delay_min_us: 1000, ..Options::default() })
     }
 
-    fn wired<T>(&mut self, work: impl FnOnce(&mut Tcp, &mut Wire<'_>) -> T) -> T {
-        let Self { now, tcp, agenda, network, chance, stats, break_ppm } = self;
-        let (now, break_ppm) = (*now, *break_ppm);
-        work(tcp, &mut Wire { now, agenda, network, chance, stats, break_ppm })
+    fn with_tcp<T>(&mut self, work: impl FnOnce(&mut Tcp, &mut Wire<'_>) -> T) -> T {
+        let Self { now, tcp, scheduler, network, rng, stats, reset_ppm } = self;
+        let (now, reset_ppm) = (*now, *reset_ppm);
+        work(tcp, &mut Wire { now, scheduler, network, rng, stats, reset_ppm })
     }
 
     /// Lets time pass.
-    fn run(&mut self, until: u64) {
-        while let Some(at) = self.agenda.wait(Waker::noop()).filter(|at| *at <= until) {
+    fn run_until(&mut self, until: u64) {
+        while let Some(at) = self.scheduler.register(Waker::noop()).filter(|at| *at <= until) {
             self.now = at;
-            if let Some(Event::Tcp(due)) = self.agenda.pop(at) {
-                self.wired(|tcp, wire| tcp.due(wire, due));
+            if let Some(Event::Tcp(event)) = self.scheduler.pop(at) {
+                self.with_tcp(|tcp, wire| tcp.handle(wire, event));
             }
         }
         self.now = until;
     }
 
-    fn pass(&mut self, time: u64) {
-        self.run(self.now + time);
+    fn advance(&mut self, time: u64) {
+        self.run_until(self.now + time);
     }
 
     fn dial(&mut self) -> DialId {
-        self.wired(|tcp, wire| tcp.dial(wire, CLIENT, (Some(SERVER.host), PORT), false))
+        self.with_tcp(|tcp, wire| tcp.dial(wire, CLIENT, (Some(SERVER.host), PORT), false))
     }
 
-    fn dialled(&mut self, id: DialId) -> Poll<io::Result<Socket>> {
+    fn poll_dial(&mut self, id: DialId) -> Poll<io::Result<Socket>> {
         self.tcp.poll_dial(id, Waker::noop())
     }
 
     /// A connection from the client to the server.
-    fn connected(&mut self) -> (Socket, Socket) {
+    fn connect(&mut self) -> (Socket, Socket) {
         self.tcp.listen(SERVER, PORT, false);
         let id = self.dial();
-        self.pass(10 * MS);
-        let Poll::Ready(Ok(near)) = self.dialled(id) else { panic!("not connected") };
-        let Poll::Ready(far) = self.tcp.poll_accept(SERVER, PORT, Waker::noop()) else {
+        self.advance(10 * MS);
+        let Poll::Ready(Ok(client)) = self.poll_dial(id) else { panic!("not connected") };
+        let Poll::Ready(server) = self.tcp.poll_accept(SERVER, PORT, Waker::noop()) else {
             panic!("nothing to accept");
         };
-        (near, far)
+        (client, server)
     }
 
     fn write_with(
@@ -101,7 +101,7 @@ impl Lab {
         waker: &Waker,
     ) -> Poll<io::Result<usize>> {
         let slices = [IoSlice::new(bytes)];
-        self.wired(|tcp, wire| tcp.poll_write(wire, socket, &slices, waker))
+        self.with_tcp(|tcp, wire| tcp.poll_write(wire, socket, &slices, waker))
     }
 
     fn write(&mut self, socket: Socket, bytes: &[u8]) -> Poll<io::Result<usize>> {
@@ -120,7 +120,7 @@ impl Lab {
         let mut space = [0; 1000];
         let mut buffer = ReadBuf::new(&mut space);
         let waker = Waker::noop();
-        let read = self.wired(|tcp, wire| tcp.poll_read(wire, socket, &mut buffer, waker));
+        let read = self.with_tcp(|tcp, wire| tcp.poll_read(wire, socket, &mut buffer, waker));
         read.map_ok(|()| buffer.filled().to_vec())
     }
 
@@ -148,81 +148,81 @@ fn kind<T>(poll: &Poll<io::Result<T>>) -> Option<ErrorKind> {
     }
 }
 
-fn is_end(poll: &Poll<io::Result<Vec<u8>>>) -> bool {
+fn is_eof(poll: &Poll<io::Result<Vec<u8>>>) -> bool {
     matches!(poll, Poll::Ready(Ok(bytes)) if bytes.is_empty())
 }
 
 #[test]
-fn nobody_listens_is_refused_and_nobody_answers_is_waited_for() {
-    let mut lab = Lab::calm();
-    let refused = lab.dial();
-    lab.pass(10 * MS);
-    assert_eq!(kind(&lab.dialled(refused)), Some(ErrorKind::ConnectionRefused));
-    lab.tcp.listen(SERVER, PORT, false);
+fn connect_is_refused_without_listener_and_hangs_on_a_cut_link() {
+    let mut net = Harness::reliable();
+    let refused = net.dial();
+    net.advance(10 * MS);
+    assert_eq!(kind(&net.poll_dial(refused)), Some(ErrorKind::ConnectionRefused));
+    net.tcp.listen(SERVER, PORT, false);
     for direction in [(0, 1), (1, 0)] {
-        let number = lab.cut(&[direction]);
-        let hangs = lab.dial();
-        lab.pass(30_000 * MS);
-        assert!(lab.dialled(hangs).is_pending());
-        lab.network.heal(number);
-        lab.pass(100 * MS);
-        assert!(lab.dialled(hangs).is_pending(), "the SYN is not sent again so soon");
-        lab.pass(64_000 * MS);
-        assert!(matches!(lab.dialled(hangs), Poll::Ready(Ok(_))));
+        let number = net.cut(&[direction]);
+        let pending = net.dial();
+        net.advance(30_000 * MS);
+        assert!(net.poll_dial(pending).is_pending());
+        net.network.heal(number);
+        net.advance(100 * MS);
+        assert!(net.poll_dial(pending).is_pending(), "the SYN is not sent again so soon");
+        net.advance(64_000 * MS);
+        assert!(matches!(net.poll_dial(pending), Poll::Ready(Ok(_))));
     }
 }
 
 #[test]
-fn an_address_that_nobody_has_never_answers() {
-    let mut lab = Lab::calm();
-    lab.tcp.listen(SERVER, PORT, false);
-    let hangs = lab.wired(|tcp, wire| tcp.dial(wire, CLIENT, (None, PORT), false));
-    lab.pass(600_000 * MS);
-    assert!(lab.dialled(hangs).is_pending());
+fn connect_to_unassigned_address_hangs() {
+    let mut net = Harness::reliable();
+    net.tcp.listen(SERVER, PORT, false);
+    let pending = net.with_tcp(|tcp, wire| tcp.dial(wire, CLIENT, (None, PORT), false));
+    net.advance(600_000 * MS);
+    assert!(net.poll_dial(pending).is_pending());
 }
 
 #[test]
-fn a_machine_without_power_does_not_answer() {
-    let mut lab = Lab::calm();
-    lab.tcp.listen(SERVER, PORT, false);
-    lab.tcp.lose_power(SERVER.host);
-    let hangs = lab.dial();
-    lab.pass(2000 * MS);
-    assert!(lab.dialled(hangs).is_pending());
-    lab.tcp.power_up(SERVER.host);
-    lab.pass(10_000 * MS);
-    assert_eq!(kind(&lab.dialled(hangs)), Some(ErrorKind::ConnectionRefused));
+fn connect_hangs_while_host_is_powered_off() {
+    let mut net = Harness::reliable();
+    net.tcp.listen(SERVER, PORT, false);
+    net.tcp.lose_power(SERVER.host);
+    let pending = net.dial();
+    net.advance(2000 * MS);
+    assert!(net.poll_dial(pending).is_pending());
+    net.tcp.power_up(SERVER.host);
+    net.advance(10_000 * MS);
+    assert_eq!(kind(&net.poll_dial(pending)), Some(ErrorKind::ConnectionRefused));
 }
 
 #[test]
-fn whoever_hangs_up_leaves_nothing_behind() {
-    let mut lab = Lab::calm();
-    lab.tcp.listen(SERVER, PORT, false);
-    let id = lab.dial();
-    lab.run(1500 * MS / 1000);
-    lab.wired(|tcp, wire| tcp.hang_up(wire, id));
-    lab.pass(100 * MS);
-    let Poll::Ready(far) = lab.tcp.poll_accept(SERVER, PORT, Waker::noop()) else {
+fn cancelled_connect_leaks_nothing() {
+    let mut net = Harness::reliable();
+    net.tcp.listen(SERVER, PORT, false);
+    let id = net.dial();
+    net.run_until(1500 * MS / 1000);
+    net.with_tcp(|tcp, wire| tcp.cancel_dial(wire, id));
+    net.advance(100 * MS);
+    let Poll::Ready(server) = net.tcp.poll_accept(SERVER, PORT, Waker::noop()) else {
         panic!("the SYN had arrived");
     };
-    let end = lab.read(far);
-    assert!(is_end(&end), "{end:?}");
-    lab.wired(|tcp, wire| tcp.close(wire, far));
-    assert!(lab.tcp.conns.is_empty() && lab.tcp.dials.is_empty());
+    let end = net.read(server);
+    assert!(is_eof(&end), "{end:?}");
+    net.with_tcp(|tcp, wire| tcp.close(wire, server));
+    assert!(net.tcp.conns.is_empty() && net.tcp.dials.is_empty());
 }
 
 #[test]
-fn sides_that_differ_about_tls_do_not_connect() {
-    let mut lab = Lab::calm();
-    lab.tcp.listen(SERVER, PORT, true);
-    let id = lab.dial();
-    lab.pass(10 * MS);
-    assert_eq!(kind(&lab.dialled(id)), Some(ErrorKind::InvalidData));
-    assert!(lab.tcp.poll_accept(SERVER, PORT, Waker::noop()).is_pending());
+fn connect_fails_on_tls_mismatch() {
+    let mut net = Harness::reliable();
+    net.tcp.listen(SERVER, PORT, true);
+    let id = net.dial();
+    net.advance(10 * MS);
+    assert_eq!(kind(&net.poll_dial(id)), Some(ErrorKind::InvalidData));
+    assert!(net.tcp.poll_accept(SERVER, PORT, Waker::noop()).is_pending());
 }
 
 #[test]
-fn bytes_keep_their_order_whatever_the_network_does() {
+fn bytes_stay_in_order_despite_loss_and_delay() {
     let options = Options {
         delay_min_us: 50,
         delay_mean_us: 5000,
@@ -230,194 +230,194 @@ fn bytes_keep_their_order_whatever_the_network_does() {
         slow_ppm: 5000,
         ..Options::default()
     };
-    let mut lab = Lab::new(&options);
-    lab.tcp.listen(SERVER, PORT, false);
-    let id = lab.dial();
-    lab.run(60_000 * MS);
-    let Poll::Ready(Ok(near)) = lab.dialled(id) else { panic!("not connected") };
-    let Poll::Ready(far) = lab.tcp.poll_accept(SERVER, PORT, Waker::noop()) else {
+    let mut net = Harness::new(&options);
+    net.tcp.listen(SERVER, PORT, false);
+    let id = net.dial();
+    net.run_until(60_000 * MS);
+    let Poll::Ready(Ok(client)) = net.poll_dial(id) else { panic!("not connected") };
+    let Poll::Ready(server) = net.tcp.poll_accept(SERVER, PORT, Waker::noop()) else {
         panic!("nothing to accept");
     };
     let (mut sent, mut received) = (Vec::new(), Vec::new());
     for round in 0..500u32 {
         let bytes = round.to_le_bytes().repeat(5);
-        lab.write_all(near, &bytes);
+        net.write_all(client, &bytes);
         sent.extend(bytes);
-        lab.pass(3 * MS);
-        received.extend(lab.read_all(far));
+        net.advance(3 * MS);
+        received.extend(net.read_all(server));
     }
-    lab.pass(600_000 * MS);
-    received.extend(lab.read_all(far));
-    assert!(lab.stats.lost > 10 && lab.stats.slow > 0);
+    net.advance(600_000 * MS);
+    received.extend(net.read_all(server));
+    assert!(net.stats.lost > 10 && net.stats.slow > 0);
     assert!(sent == received, "{} and {} bytes", sent.len(), received.len());
 }
 
 #[test]
-fn a_cut_stalls_a_connection_which_goes_on_some_time_after_it_has_healed() {
-    let mut lab = Lab::calm();
-    let (near, far) = lab.connected();
-    let number = lab.cut(&[(0, 1)]);
-    lab.write_all(near, b"late");
-    lab.write_all(far, b"back");
-    lab.pass(5000 * MS);
-    assert_eq!(lab.read_all(near), b"back", "the other direction works");
-    assert!(lab.read(far).is_pending());
-    lab.network.heal(number);
-    lab.pass(10 * MS);
-    assert!(lab.read(far).is_pending(), "healed is not reachable");
-    lab.pass(10_000 * MS);
-    assert_eq!(lab.read_all(far), b"late");
+fn cut_stalls_connection_until_retransmission_after_heal() {
+    let mut net = Harness::reliable();
+    let (client, server) = net.connect();
+    let number = net.cut(&[(0, 1)]);
+    net.write_all(client, b"late");
+    net.write_all(server, b"back");
+    net.advance(5000 * MS);
+    assert_eq!(net.read_all(client), b"back", "the other direction works");
+    assert!(net.read(server).is_pending());
+    net.network.heal(number);
+    net.advance(10 * MS);
+    assert!(net.read(server).is_pending(), "healed is not reachable");
+    net.advance(10_000 * MS);
+    assert_eq!(net.read_all(server), b"late");
 }
 
 #[test]
-fn half_of_a_connection_can_be_closed() {
-    let mut lab = Lab::calm();
-    let (near, far) = lab.connected();
-    lab.write_all(near, b"question");
-    lab.wired(|tcp, wire| tcp.finish(wire, near));
-    assert_eq!(kind(&lab.write(near, b"more")), Some(ErrorKind::BrokenPipe));
-    lab.pass(10 * MS);
-    assert_eq!(lab.read_all(far), b"question");
-    let end = lab.read(far);
-    assert!(is_end(&end), "{end:?}");
-    lab.write_all(far, b"answer");
-    lab.wired(|tcp, wire| tcp.close(wire, far));
-    lab.pass(10 * MS);
-    assert_eq!(lab.read_all(near), b"answer");
-    let end = lab.read(near);
-    assert!(is_end(&end), "{end:?}");
+fn connection_can_be_half_closed() {
+    let mut net = Harness::reliable();
+    let (client, server) = net.connect();
+    net.write_all(client, b"question");
+    net.with_tcp(|tcp, wire| tcp.shutdown(wire, client));
+    assert_eq!(kind(&net.write(client, b"more")), Some(ErrorKind::BrokenPipe));
+    net.advance(10 * MS);
+    assert_eq!(net.read_all(server), b"question");
+    let end = net.read(server);
+    assert!(is_eof(&end), "{end:?}");
+    net.write_all(server, b"answer");
+    net.with_tcp(|tcp, wire| tcp.close(wire, server));
+    net.advance(10 * MS);
+    assert_eq!(net.read_all(client), b"answer");
+    let end = net.read(client);
+    assert!(is_eof(&end), "{end:?}");
 }
 
 #[test]
-fn a_writer_waits_for_a_reader_that_does_not_read() {
-    let mut lab = Lab::calm();
-    let (near, far) = lab.connected();
-    let flag = Arc::new(Flag(AtomicBool::new(false)));
+fn writer_blocks_while_the_window_is_full() {
+    let mut net = Harness::reliable();
+    let (client, server) = net.connect();
+    let flag = Arc::new(WakeFlag(AtomicBool::new(false)));
     let waker = Waker::from(Arc::clone(&flag));
     let mut written = 0;
-    while let Poll::Ready(Ok(count)) = lab.write_with(near, &[7; 5000], &waker) {
+    while let Poll::Ready(Ok(count)) = net.write_with(client, &[7; 5000], &waker) {
         written += count;
-        lab.pass(MS);
+        net.advance(MS);
     }
     assert_eq!(written, WINDOW);
-    lab.pass(1000 * MS);
+    net.advance(1000 * MS);
     assert!(!flag.0.load(Ordering::SeqCst));
-    let read = lab.read_all(far).len();
+    let read = net.read_all(server).len();
     assert!(read == WINDOW && !flag.0.load(Ordering::SeqCst), "the news has to get there");
-    lab.pass(10 * MS);
+    net.advance(10 * MS);
     assert!(flag.0.load(Ordering::SeqCst));
-    assert!(lab.write(near, &[7; 5000]).is_ready());
+    assert!(net.write(client, &[7; 5000]).is_ready());
 }
 
 #[test]
-fn reads_and_writes_sometimes_take_a_part() {
-    let mut lab = Lab::calm();
-    let (near, far) = lab.connected();
+fn reads_and_writes_are_sometimes_partial() {
+    let mut net = Harness::reliable();
+    let (client, server) = net.connect();
     let (mut parts_written, mut parts_read) = (0, 0);
     for _ in 0..200 {
-        let Poll::Ready(Ok(count)) = lab.write(near, &[1; 100]) else { panic!("no room") };
+        let Poll::Ready(Ok(count)) = net.write(client, &[1; 100]) else { panic!("no room") };
         parts_written += u32::from(count < 100);
-        lab.pass(5 * MS);
-        let Poll::Ready(Ok(read)) = lab.read(far) else { panic!("nothing there") };
+        net.advance(5 * MS);
+        let Poll::Ready(Ok(read)) = net.read(server) else { panic!("nothing there") };
         parts_read += u32::from(read.len() < count);
-        lab.read_all(far);
+        net.read_all(server);
     }
     assert!((2..40).contains(&parts_written) && (2..40).contains(&parts_read));
 }
 
 #[test]
-fn a_killed_process_has_its_connections_closed() {
-    let mut lab = Lab::calm();
-    let (near, far) = lab.connected();
-    lab.write_all(far, b"last words");
-    lab.wired(|tcp, wire| tcp.end_process(wire, SERVER));
+fn kill_closes_the_connections_of_a_process() {
+    let mut net = Harness::reliable();
+    let (client, server) = net.connect();
+    net.write_all(server, b"last words");
+    net.with_tcp(|tcp, wire| tcp.close_process(wire, SERVER));
     // The dying task closes its connection too, which has no effect any more.
-    lab.wired(|tcp, wire| tcp.close(wire, far));
-    lab.pass(10 * MS);
-    assert_eq!(lab.read_all(near), b"last words");
-    let end = lab.read(near);
-    assert!(is_end(&end), "{end:?}");
-    lab.write_all(near, b"anybody there?");
-    lab.pass(10 * MS);
-    assert_eq!(kind(&lab.write(near, b"?")), Some(ErrorKind::ConnectionReset));
-    let refused = lab.dial();
-    lab.pass(10 * MS);
-    assert_eq!(kind(&lab.dialled(refused)), Some(ErrorKind::ConnectionRefused));
+    net.with_tcp(|tcp, wire| tcp.close(wire, server));
+    net.advance(10 * MS);
+    assert_eq!(net.read_all(client), b"last words");
+    let end = net.read(client);
+    assert!(is_eof(&end), "{end:?}");
+    net.write_all(client, b"anybody there?");
+    net.advance(10 * MS);
+    assert_eq!(kind(&net.write(client, b"?")), Some(ErrorKind::ConnectionReset));
+    let refused = net.dial();
+    net.advance(10 * MS);
+    assert_eq!(kind(&net.poll_dial(refused)), Some(ErrorKind::ConnectionRefused));
 }
 
 #[test]
-fn closing_on_unread_bytes_resets() {
-    let mut lab = Lab::calm();
-    let (near, far) = lab.connected();
-    lab.write_all(near, b"unread");
-    lab.pass(10 * MS);
-    lab.wired(|tcp, wire| tcp.close(wire, far));
-    lab.pass(10 * MS);
-    assert_eq!(kind(&lab.read(near)), Some(ErrorKind::ConnectionReset));
+fn close_with_unread_bytes_sends_a_reset() {
+    let mut net = Harness::reliable();
+    let (client, server) = net.connect();
+    net.write_all(client, b"unread");
+    net.advance(10 * MS);
+    net.with_tcp(|tcp, wire| tcp.close(wire, server));
+    net.advance(10 * MS);
+    assert_eq!(kind(&net.read(client)), Some(ErrorKind::ConnectionReset));
 }
 
 #[test]
-fn a_loss_of_power_is_noticed_only_by_writing_to_the_machine_once_it_is_back() {
-    let mut lab = Lab::calm();
-    let (near, far) = lab.connected();
-    lab.tcp.lose_power(SERVER.host);
-    lab.wired(|tcp, wire| tcp.close(wire, far));
-    lab.pass(60_000 * MS);
-    assert!(lab.read(near).is_pending(), "nobody says anything");
-    lab.tcp.power_up(SERVER.host);
-    lab.pass(60_000 * MS);
-    assert!(lab.read(near).is_pending(), "not even now");
-    lab.write_all(near, b"hello?");
-    lab.pass(10 * MS);
-    assert_eq!(kind(&lab.read(near)), Some(ErrorKind::ConnectionReset));
+fn power_loss_is_noticed_only_by_a_write_after_reboot() {
+    let mut net = Harness::reliable();
+    let (client, server) = net.connect();
+    net.tcp.lose_power(SERVER.host);
+    net.with_tcp(|tcp, wire| tcp.close(wire, server));
+    net.advance(60_000 * MS);
+    assert!(net.read(client).is_pending(), "nobody says anything");
+    net.tcp.power_up(SERVER.host);
+    net.advance(60_000 * MS);
+    assert!(net.read(client).is_pending(), "not even now");
+    net.write_all(client, b"hello?");
+    net.advance(10 * MS);
+    assert_eq!(kind(&net.read(client)), Some(ErrorKind::ConnectionReset));
 }
 
 #[test]
-fn what_the_machine_had_to_send_again_is_lost_with_its_power() {
-    let mut lab = Lab::calm();
-    let (near, far) = lab.connected();
-    lab.write_all(far, b"under way");
-    lab.tcp.lose_power(SERVER.host);
-    lab.pass(10 * MS);
-    assert_eq!(lab.read_all(near), b"under way");
+fn power_loss_drops_pending_retransmissions() {
+    let mut net = Harness::reliable();
+    let (client, server) = net.connect();
+    net.write_all(server, b"under way");
+    net.tcp.lose_power(SERVER.host);
+    net.advance(10 * MS);
+    assert_eq!(net.read_all(client), b"under way");
 
-    let mut lab = Lab::calm();
-    let (near, far) = lab.connected();
-    let number = lab.cut(&[(1, 0)]);
-    lab.write_all(far, b"lost");
-    lab.tcp.lose_power(SERVER.host);
-    lab.pass(10 * MS);
-    lab.network.heal(number);
-    lab.tcp.power_up(SERVER.host);
-    lab.pass(600_000 * MS);
-    assert!(lab.read(near).is_pending());
+    let mut net = Harness::reliable();
+    let (client, server) = net.connect();
+    let number = net.cut(&[(1, 0)]);
+    net.write_all(server, b"lost");
+    net.tcp.lose_power(SERVER.host);
+    net.advance(10 * MS);
+    net.network.heal(number);
+    net.tcp.power_up(SERVER.host);
+    net.advance(600_000 * MS);
+    assert!(net.read(client).is_pending());
 }
 
 #[test]
-fn something_on_the_way_may_reset_a_connection() {
-    let mut lab = Lab::calm();
-    lab.break_ppm = 1_000_000;
-    let (near, far) = lab.connected();
+fn network_may_reset_a_connection() {
+    let mut net = Harness::reliable();
+    net.reset_ppm = 1_000_000;
+    let (client, server) = net.connect();
     for _ in 0..100 {
-        if kind(&lab.write(near, b"x")).is_some() {
+        if kind(&net.write(client, b"x")).is_some() {
             break;
         }
-        lab.pass(5 * MS);
-        lab.read_all(far);
+        net.advance(5 * MS);
+        net.read_all(server);
     }
-    assert_eq!(kind(&lab.read(near)), Some(ErrorKind::ConnectionReset));
-    assert_eq!(kind(&lab.read(far)), Some(ErrorKind::ConnectionReset));
-    assert_eq!(lab.stats.http_failed, 1);
+    assert_eq!(kind(&net.read(client)), Some(ErrorKind::ConnectionReset));
+    assert_eq!(kind(&net.read(server)), Some(ErrorKind::ConnectionReset));
+    assert_eq!(net.stats.http_failed, 1);
 }
 
 #[test]
-fn a_port_is_taken_until_its_process_has_ended() {
-    let mut lab = Lab::calm();
-    assert!(lab.tcp.listen(SERVER, PORT, false));
-    assert!(!lab.tcp.listen(SERVER, PORT, false));
+fn port_stays_bound_until_its_process_exits() {
+    let mut net = Harness::reliable();
+    assert!(net.tcp.listen(SERVER, PORT, false));
+    assert!(!net.tcp.listen(SERVER, PORT, false));
     let next = Process { boot: 1, ..SERVER };
-    lab.wired(|tcp, wire| tcp.unlisten(wire, next, PORT));
-    assert!(!lab.tcp.listen(next, PORT, false), "only its own process gives it back");
-    lab.wired(|tcp, wire| tcp.end_process(wire, SERVER));
-    assert!(lab.tcp.listen(next, PORT, false));
+    net.with_tcp(|tcp, wire| tcp.unlisten(wire, next, PORT));
+    assert!(!net.tcp.listen(next, PORT, false), "only its own process gives it back");
+    net.with_tcp(|tcp, wire| tcp.close_process(wire, SERVER));
+    assert!(net.tcp.listen(next, PORT, false));
 }

@@ -7,7 +7,7 @@ use bytes::BytesMut;
 use tokio::io::ReadBuf;
 
 use super::pipe::{Payload, WINDOW};
-use super::{Due, EndState, SEGMENT_RTO, Socket, Tcp, Wire};
+use super::{EndState, SEGMENT_RTO, Socket, Tcp, TcpEvent, Wire};
 
 impl Tcp {
     /// Writes as much of `slices` as there is room for, or less.
@@ -20,21 +20,21 @@ impl Tcp {
     ) -> Poll<io::Result<usize>> {
         let Some(conn) = self.conns.get_mut(&socket.conn) else { return not_open() };
         let (end, pipe) = (&mut conn.ends[socket.side], &conn.pipes[socket.side]);
-        if let Some(kind) = end.failed {
+        if let Some(kind) = end.error {
             return Poll::Ready(Err(kind.into()));
         }
-        if pipe.finished {
+        if pipe.fin_sent {
             return Poll::Ready(Err(ErrorKind::BrokenPipe.into()));
         }
         let offered: usize = slices.iter().map(|slice| slice.len()).sum();
         if offered == 0 {
             return Poll::Ready(Ok(0));
         }
-        if pipe.room() == 0 {
+        if pipe.window() == 0 {
             end.writer = Some(waker.clone());
             return Poll::Pending;
         }
-        let count = wire.part(offered.min(pipe.room()));
+        let count = wire.partial_len(offered.min(pipe.window()));
         let mut bytes = BytesMut::with_capacity(count);
         for slice in slices {
             let left = count - bytes.len();
@@ -45,11 +45,11 @@ impl Tcp {
     }
 
     /// Closes the direction in which this end writes. It can still read.
-    pub(super) fn finish(&mut self, wire: &mut Wire<'_>, socket: Socket) {
+    pub(super) fn shutdown(&mut self, wire: &mut Wire<'_>, socket: Socket) {
         let Some(conn) = self.conns.get_mut(&socket.conn) else { return };
-        let failed = conn.ends[socket.side].failed.is_some();
-        if !failed && !std::mem::replace(&mut conn.pipes[socket.side].finished, true) {
-            self.send(wire, socket, Payload::End);
+        let failed = conn.ends[socket.side].error.is_some();
+        if !failed && !std::mem::replace(&mut conn.pipes[socket.side].fin_sent, true) {
+            self.send(wire, socket, Payload::Fin);
         }
     }
 
@@ -62,44 +62,44 @@ impl Tcp {
             rto *= 2;
         }
         if let Some(due) = conn.pipes[socket.side].send(due, payload) {
-            wire.plan(due, Due::Segment(socket));
+            wire.schedule(due, TcpEvent::Segment(socket));
         }
     }
 
     /// Delivers the segments of an end that are due, or schedules their retransmission.
-    pub(super) fn segment(&mut self, wire: &mut Wire<'_>, socket: Socket) {
+    pub(super) fn on_segment(&mut self, wire: &mut Wire<'_>, socket: Socket) {
         let side = socket.side;
         let Some(conn) = self.conns.get_mut(&socket.conn) else { return };
         while let Some(due) = conn.pipes[side].next_due() {
             if due > wire.now {
-                wire.plan(due, Due::Segment(socket));
+                wire.schedule(due, TcpEvent::Segment(socket));
                 return;
             }
             let (from, to) = (conn.ends[side].owner.host, conn.ends[1 - side].owner.host);
-            if wire.network.is_cut(from, to) || !self.up[to] {
-                if conn.ends[side].standing == EndState::Gone {
+            if wire.network.is_cut(from, to) || !self.powered[to] {
+                if conn.ends[side].state == EndState::Gone {
                     // The machine that would send it again has lost power.
-                    conn.pipes[side].lose_flight();
+                    conn.pipes[side].drop_in_flight();
                     return;
                 }
                 wire.stats.unreachable += 1;
-                conn.pipes[side].put_off(wire.now);
+                conn.pipes[side].back_off(wire.now);
                 continue;
             }
-            if conn.breaks_after == Some(0) {
+            if conn.reset_after == Some(0) {
                 wire.stats.http_failed += 1;
                 self.fail(socket, ErrorKind::ConnectionReset);
                 self.fail(socket.peer(), ErrorKind::ConnectionReset);
                 return;
             }
-            conn.breaks_after = conn.breaks_after.map(|left| left - 1);
+            conn.reset_after = conn.reset_after.map(|left| left - 1);
             let Some(payload) = conn.pipes[side].take() else { return };
-            let known = conn.ends[1 - side].standing;
-            if known == EndState::Gone
-                || known == EndState::Closed && matches!(payload, Payload::Data(_))
+            let peer_state = conn.ends[1 - side].state;
+            if peer_state == EndState::Gone
+                || peer_state == EndState::Closed && matches!(payload, Payload::Data(_))
             {
-                conn.pipes[side].lose_flight();
-                self.reset_later(wire, socket);
+                conn.pipes[side].drop_in_flight();
+                self.send_reset(wire, socket);
                 return;
             }
             wire.stats.delivered += 1;
@@ -120,22 +120,22 @@ impl Tcp {
     ) -> Poll<io::Result<()>> {
         let Some(conn) = self.conns.get_mut(&socket.conn) else { return not_open() };
         let pipe = &mut conn.pipes[1 - socket.side];
-        let most = pipe.readable().min(buffer.remaining());
-        if most > 0 {
-            pipe.read(buffer, wire.part(most));
-            let waits = conn.ends[1 - socket.side].writer.is_some();
-            if waits && !pipe.announced && pipe.room() >= WINDOW / 4 {
-                pipe.announced = true;
+        let max = pipe.readable().min(buffer.remaining());
+        if max > 0 {
+            pipe.read(buffer, wire.partial_len(max));
+            let writer_blocked = conn.ends[1 - socket.side].writer.is_some();
+            if writer_blocked && !pipe.window_sent && pipe.window() >= WINDOW / 4 {
+                pipe.window_sent = true;
                 let at = wire.now + wire.delay();
-                wire.plan(at, Due::Window(socket.peer()));
+                wire.schedule(at, TcpEvent::Window(socket.peer()));
             }
             return Poll::Ready(Ok(()));
         }
         let end = &mut conn.ends[socket.side];
-        if let Some(kind) = end.failed {
+        if let Some(kind) = end.error {
             return Poll::Ready(Err(kind.into()));
         }
-        if pipe.ended || buffer.remaining() == 0 {
+        if pipe.fin_received || buffer.remaining() == 0 {
             return Poll::Ready(Ok(()));
         }
         end.reader = Some(waker.clone());
@@ -143,15 +143,15 @@ impl Tcp {
     }
 
     /// Delivers a window update to a waiting writer.
-    pub(super) fn window(&mut self, wire: &mut Wire<'_>, socket: Socket) {
+    pub(super) fn on_window(&mut self, wire: &mut Wire<'_>, socket: Socket) {
         let Some(conn) = self.conns.get_mut(&socket.conn) else { return };
         let [writer, reader] =
             [socket.side, 1 - socket.side].map(|side| conn.ends[side].owner.host);
         if wire.network.is_cut(reader, writer) {
-            wire.plan(wire.now + SEGMENT_RTO, Due::Window(socket));
+            wire.schedule(wire.now + SEGMENT_RTO, TcpEvent::Window(socket));
             return;
         }
-        conn.pipes[socket.side].announced = false;
+        conn.pipes[socket.side].window_sent = false;
         if let Some(writer) = conn.ends[socket.side].writer.take() {
             writer.wake();
         }

@@ -4,71 +4,75 @@ use std::io;
 use std::net::{SocketAddr, TcpStream};
 use std::time::Instant;
 
-use super::{Connection, Event, Http2, Over};
-use crate::request::What;
+use super::{FinishedRequest, Http2Client, LoadConnection, StreamEvent};
+use crate::request::RequestKind;
 
 /// A connection of the v3 API.
-pub(crate) struct Grpc {
-    http: Http2,
-    calls: Vec<Call>,
+pub(crate) struct GrpcConnection {
+    http: Http2Client,
+    calls: Vec<InFlightCall>,
     /// The ID of the next call.
-    next: u32,
+    next_id: u32,
 }
 
-struct Call {
+struct InFlightCall {
     id: u32,
-    since: Instant,
+    sent_at: Instant,
     /// Whether there is an answer. A call that fails has only headers.
-    has_answer: bool,
+    has_response: bool,
 }
 
-impl Grpc {
+impl GrpcConnection {
     /// Whether another call may be added.
-    pub(crate) const fn has_room(&self) -> bool {
-        self.calls.len() < Self::AT_ONCE
+    pub(crate) const fn has_capacity(&self) -> bool {
+        self.calls.len() < Self::MAX_IN_FLIGHT
     }
 }
 
-impl Connection for Grpc {
-    const AT_ONCE: usize = 16;
+impl LoadConnection for GrpcConnection {
+    const MAX_IN_FLIGHT: usize = 16;
 
-    fn connect(address: SocketAddr, what: What) -> io::Result<Self> {
-        let http = Http2::connect(address, what.path())?;
+    fn connect(address: SocketAddr, kind: RequestKind) -> io::Result<Self> {
+        let http = Http2Client::connect(address, kind.path())?;
         http.socket().set_nonblocking(true)?;
-        Ok(Self { http, calls: Vec::with_capacity(Self::AT_ONCE), next: 1 })
+        Ok(Self { http, calls: Vec::with_capacity(Self::MAX_IN_FLIGHT), next_id: 1 })
     }
 
     fn socket(&self) -> &TcpStream {
         self.http.socket()
     }
 
-    fn add(&mut self, request: &[u8], now: Instant) {
-        let id = self.next;
-        self.next += 2;
-        self.http.call(id);
-        self.http.part(id, request, true);
-        self.calls.push(Call { id, since: now, has_answer: false });
+    fn enqueue(&mut self, request: &[u8], now: Instant) {
+        let id = self.next_id;
+        self.next_id += 2;
+        self.http.open_stream(id);
+        self.http.send_data(id, request, true);
+        self.calls.push(InFlightCall { id, sent_at: now, has_response: false });
     }
 
-    fn send(&mut self) -> io::Result<()> {
-        self.http.send()
+    fn flush(&mut self) -> io::Result<()> {
+        self.http.flush()
     }
 
-    fn receive(&mut self, buffer: &mut [u8], over: &mut Vec<Over>) -> io::Result<()> {
+    fn receive(
+        &mut self,
+        buffer: &mut [u8],
+        finished: &mut Vec<FinishedRequest>,
+    ) -> io::Result<()> {
         let Self { http, calls, .. } = self;
-        let mut see = |event: Event<'_>| match event {
-            Event::Part(id, _) => {
+        let mut on_event = |event: StreamEvent<'_>| match event {
+            StreamEvent::Data(id, _) => {
                 let call = calls.iter_mut().find(|call| call.id == id);
-                call.into_iter().for_each(|call| call.has_answer = true);
+                call.into_iter().for_each(|call| call.has_response = true);
             }
-            Event::End(id) => {
+            StreamEvent::End(id) => {
                 if let Some(at) = calls.iter().position(|call| call.id == id) {
-                    let Call { since, has_answer, .. } = calls.swap_remove(at);
-                    over.push(Over { since, succeeded: has_answer });
+                    let InFlightCall { sent_at, has_response, .. } = calls.swap_remove(at);
+                    finished.push(FinishedRequest { sent_at, succeeded: has_response });
                 }
             }
         };
-        while http.receive(buffer, &mut see)? {}
+        while http.receive(buffer, &mut on_event)? {}
         Ok(())
     }
 }

@@ -4,59 +4,63 @@ use std::io::{self, Write as _};
 use std::net::{SocketAddr, TcpStream};
 use std::time::Instant;
 
-use super::{Connection, Over};
-use crate::request::{Answer, What};
+use super::{FinishedRequest, LoadConnection};
+use crate::request::{RequestKind, ResponseLayout};
 
 /// A connection of the v2 API.
-pub(crate) struct Http1 {
+pub(crate) struct Http1Client {
     socket: TcpStream,
-    since: Instant,
-    next: Vec<u8>,
+    sent_at: Instant,
+    write_buffer: Vec<u8>,
     /// The beginning of an answer that did not come in one piece.
-    begun: Vec<u8>,
+    partial: Vec<u8>,
 }
 
-impl Connection for Http1 {
-    const AT_ONCE: usize = 1;
+impl LoadConnection for Http1Client {
+    const MAX_IN_FLIGHT: usize = 1;
 
-    fn connect(address: SocketAddr, _: What) -> io::Result<Self> {
+    fn connect(address: SocketAddr, _: RequestKind) -> io::Result<Self> {
         let socket = super::connect(address)?;
         socket.set_nonblocking(true)?;
-        Ok(Self { socket, since: Instant::now(), next: Vec::new(), begun: Vec::new() })
+        Ok(Self { socket, sent_at: Instant::now(), write_buffer: Vec::new(), partial: Vec::new() })
     }
 
     fn socket(&self) -> &TcpStream {
         &self.socket
     }
 
-    fn add(&mut self, request: &[u8], now: Instant) {
-        self.since = now;
-        self.next.extend_from_slice(request);
+    fn enqueue(&mut self, request: &[u8], now: Instant) {
+        self.sent_at = now;
+        self.write_buffer.extend_from_slice(request);
     }
 
-    fn send(&mut self) -> io::Result<()> {
-        if !self.next.is_empty() {
-            self.socket.write_all(&self.next)?;
-            self.next.clear();
+    fn flush(&mut self) -> io::Result<()> {
+        if !self.write_buffer.is_empty() {
+            self.socket.write_all(&self.write_buffer)?;
+            self.write_buffer.clear();
         }
         Ok(())
     }
 
-    fn receive(&mut self, buffer: &mut [u8], over: &mut Vec<Over>) -> io::Result<()> {
+    fn receive(
+        &mut self,
+        buffer: &mut [u8],
+        finished: &mut Vec<FinishedRequest>,
+    ) -> io::Result<()> {
         while let Some(read) = super::read(&self.socket, buffer)? {
             let arrived = &buffer[..read];
-            let ended = if self.begun.is_empty() {
-                ended(arrived)?
+            let outcome = if self.partial.is_empty() {
+                parse_outcome(arrived)?
             } else {
-                self.begun.extend_from_slice(arrived);
-                ended(&self.begun)?
+                self.partial.extend_from_slice(arrived);
+                parse_outcome(&self.partial)?
             };
-            match ended {
+            match outcome {
                 Some(succeeded) => {
-                    self.begun.clear();
-                    over.push(Over { since: self.since, succeeded });
+                    self.partial.clear();
+                    finished.push(FinishedRequest { sent_at: self.sent_at, succeeded });
                 }
-                None if self.begun.is_empty() => self.begun.extend_from_slice(arrived),
+                None if self.partial.is_empty() => self.partial.extend_from_slice(arrived),
                 None => {}
             }
             if read < buffer.len() {
@@ -68,9 +72,9 @@ impl Connection for Http1 {
 }
 
 /// Whether the answer is a success, once it is complete.
-fn ended(text: &[u8]) -> io::Result<Option<bool>> {
-    let Some(answer) = Answer::read(text) else { return Ok(None) };
-    let unclear = || io::Error::other("an answer has no length");
-    let end = answer.end.ok_or_else(unclear)?;
-    Ok((text.len() >= end).then_some(answer.succeeded))
+fn parse_outcome(text: &[u8]) -> io::Result<Option<bool>> {
+    let Some(head) = ResponseLayout::read(text) else { return Ok(None) };
+    let no_length = || io::Error::other("an answer has no length");
+    let end = head.end.ok_or_else(no_length)?;
+    Ok((text.len() >= end).then_some(head.succeeded))
 }

@@ -20,23 +20,23 @@ const ACK: u8 = 1;
 const END_HEADERS: u8 = 4;
 
 /// The head of a frame, in bytes.
-const HEAD: usize = 9;
+const FRAME_HEAD_BYTES: usize = 9;
 /// The bytes that a server may send for each call, and the most for all.
-const WINDOW: u32 = (1 << 31) - 1;
+const MAX_WINDOW: u32 = (1 << 31) - 1;
 /// What either side may send at first for all calls.
-const FIRST_WINDOW: u32 = (1 << 16) - 1;
+const DEFAULT_WINDOW: u32 = (1 << 16) - 1;
 
 /// A connection that carries calls of one method.
-pub(crate) struct Http2 {
+pub(crate) struct Http2Client {
     socket: TcpStream,
     path: &'static str,
-    next: Vec<u8>,
+    write_buffer: Vec<u8>,
     /// The beginning of a frame.
-    held: Vec<u8>,
+    partial: Vec<u8>,
     /// The frame of data whose rest is awaited, and how much that is.
-    open: (u32, usize),
+    open_frame: (u32, usize),
     /// Whether the headers of a call are known to the server.
-    is_known: bool,
+    has_sent_headers: bool,
     /// What the server has sent since it was told that it may send more.
     received: u32,
     /// The bytes that may still be sent for all calls.
@@ -46,34 +46,34 @@ pub(crate) struct Http2 {
 }
 
 /// Something that the server has sent.
-pub(crate) enum Event<'a> {
+pub(crate) enum StreamEvent<'a> {
     /// A part of the answer to a call.
-    Part(u32, &'a [u8]),
+    Data(u32, &'a [u8]),
     /// The end of a call.
     End(u32),
 }
 
-impl Http2 {
+impl Http2Client {
     /// Connects to a server, to call the method with this path.
     pub(crate) fn connect(address: SocketAddr, path: &'static str) -> io::Result<Self> {
         const INITIAL_WINDOW_SIZE: u8 = 4;
         let socket = super::connect(address)?;
-        let (next, held) = (b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".to_vec(), Vec::new());
+        let (write_buffer, partial) = (b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".to_vec(), Vec::new());
         let mut this = Self {
             socket,
             path,
-            next,
-            held,
-            open: (0, 0),
-            is_known: false,
+            write_buffer,
+            partial,
+            open_frame: (0, 0),
+            has_sent_headers: false,
             received: 0,
-            send_window: FIRST_WINDOW as usize,
+            send_window: DEFAULT_WINDOW as usize,
             blocked: VecDeque::new(),
         };
         let mut setting = vec![0, INITIAL_WINDOW_SIZE];
-        setting.extend_from_slice(&WINDOW.to_be_bytes());
-        this.frame(SETTINGS, 0, 0, &setting);
-        this.frame(WINDOW_UPDATE, 0, 0, &(WINDOW - FIRST_WINDOW).to_be_bytes());
+        setting.extend_from_slice(&MAX_WINDOW.to_be_bytes());
+        this.write_frame(SETTINGS, 0, 0, &setting);
+        this.write_frame(WINDOW_UPDATE, 0, 0, &(MAX_WINDOW - DEFAULT_WINDOW).to_be_bytes());
         Ok(this)
     }
 
@@ -83,13 +83,13 @@ impl Http2 {
     }
 
     /// Begins a call.
-    pub(crate) fn call(&mut self, id: u32) {
+    pub(crate) fn open_stream(&mut self, id: u32) {
         /// POST and http, then the four headers that the server has kept: RFC 7541, appendix A.
-        const KNOWN: [u8; 6] = [0x83, 0x86, 0xc1, 0xc0, 0xbf, 0xbe];
-        if self.is_known {
-            return self.frame(HEADERS, END_HEADERS, id, &KNOWN);
+        const INDEXED_HEADERS: [u8; 6] = [0x83, 0x86, 0xc1, 0xc0, 0xbf, 0xbe];
+        if self.has_sent_headers {
+            return self.write_frame(HEADERS, END_HEADERS, id, &INDEXED_HEADERS);
         }
-        let mut headers = KNOWN[..2].to_vec();
+        let mut headers = INDEXED_HEADERS[..2].to_vec();
         let texts = [
             (&[0x44][..], self.path),
             (&[0x41], "bench"),
@@ -101,29 +101,29 @@ impl Http2 {
             headers.push(value.len() as u8);
             headers.extend_from_slice(value.as_bytes());
         }
-        self.frame(HEADERS, END_HEADERS, id, &headers);
-        self.is_known = true;
+        self.write_frame(HEADERS, END_HEADERS, id, &headers);
+        self.has_sent_headers = true;
     }
 
     /// Adds a part of a call. Calls are small, so only the window of the connection can be exhausted.
-    pub(crate) fn part(&mut self, id: u32, part: &[u8], is_last: bool) {
-        self.data(if is_last { END_STREAM } else { 0 }, id, part);
+    pub(crate) fn send_data(&mut self, id: u32, part: &[u8], is_last: bool) {
+        self.queue_data(if is_last { END_STREAM } else { 0 }, id, part);
     }
 
-    fn data(&mut self, flags: u8, id: u32, payload: &[u8]) {
+    fn queue_data(&mut self, flags: u8, id: u32, payload: &[u8]) {
         if self.blocked.is_empty() && payload.len() <= self.send_window {
             self.send_window -= payload.len();
-            self.frame(DATA, flags, id, payload);
+            self.write_frame(DATA, flags, id, payload);
         } else {
             self.blocked.push_back((flags, id, payload.to_vec()));
         }
     }
 
     /// Sends what was added.
-    pub(crate) fn send(&mut self) -> io::Result<()> {
-        if !self.next.is_empty() {
-            self.socket.write_all(&self.next)?;
-            self.next.clear();
+    pub(crate) fn flush(&mut self) -> io::Result<()> {
+        if !self.write_buffer.is_empty() {
+            self.socket.write_all(&self.write_buffer)?;
+            self.write_buffer.clear();
         }
         Ok(())
     }
@@ -132,60 +132,68 @@ impl Http2 {
     pub(crate) fn receive(
         &mut self,
         buffer: &mut [u8],
-        see: &mut impl FnMut(Event<'_>),
+        on_event: &mut impl FnMut(StreamEvent<'_>),
     ) -> io::Result<bool> {
         let Some(read) = super::read(&self.socket, buffer)? else { return Ok(false) };
         let arrived = &buffer[..read];
-        if self.held.is_empty() {
-            let taken = self.frames(arrived, see)?;
-            self.held.extend_from_slice(&arrived[taken..]);
+        if self.partial.is_empty() {
+            let consumed = self.parse_frames(arrived, on_event)?;
+            self.partial.extend_from_slice(&arrived[consumed..]);
         } else {
-            let mut held = mem::take(&mut self.held);
-            held.extend_from_slice(arrived);
-            let taken = self.frames(&held, see)?;
-            held.drain(..taken);
-            self.held = held;
+            let mut partial = mem::take(&mut self.partial);
+            partial.extend_from_slice(arrived);
+            let consumed = self.parse_frames(&partial, on_event)?;
+            partial.drain(..consumed);
+            self.partial = partial;
         }
         Ok(read == buffer.len())
     }
 
     /// Takes all frames that are complete, and the beginning of data. Returns how many bytes it took.
-    fn frames(&mut self, arrived: &[u8], see: &mut impl FnMut(Event<'_>)) -> io::Result<usize> {
+    fn parse_frames(
+        &mut self,
+        arrived: &[u8],
+        on_event: &mut impl FnMut(StreamEvent<'_>),
+    ) -> io::Result<usize> {
         let mut at = 0;
         loop {
-            let (id, open) = self.open;
-            let part = &arrived[at..][..open.min(arrived.len() - at)];
-            if !part.is_empty() {
-                see(Event::Part(id, part));
-                at += part.len();
-                self.open.1 -= part.len();
+            let (id, remaining) = self.open_frame;
+            let chunk = &arrived[at..][..remaining.min(arrived.len() - at)];
+            if !chunk.is_empty() {
+                on_event(StreamEvent::Data(id, chunk));
+                at += chunk.len();
+                self.open_frame.1 -= chunk.len();
             }
-            let Some([a, b, c, kind, flags, id @ ..]) = arrived[at..].first_chunk::<HEAD>() else {
+            let Some([a, b, c, kind, flags, id @ ..]) =
+                arrived[at..].first_chunk::<FRAME_HEAD_BYTES>()
+            else {
                 return Ok(at);
             };
             let (length, id) = (u32::from_be_bytes([0, *a, *b, *c]), u32::from_be_bytes(*id));
             if *kind == DATA {
-                at += HEAD;
-                self.open = (id, length as usize);
+                at += FRAME_HEAD_BYTES;
+                self.open_frame = (id, length as usize);
                 self.received += length;
-                if self.received > WINDOW / 2 {
+                if self.received > MAX_WINDOW / 2 {
                     let received = mem::take(&mut self.received);
-                    self.frame(WINDOW_UPDATE, 0, 0, &received.to_be_bytes());
+                    self.write_frame(WINDOW_UPDATE, 0, 0, &received.to_be_bytes());
                 }
                 continue;
             }
-            let Some(payload) = arrived[at + HEAD..].get(..length as usize) else { return Ok(at) };
-            at += HEAD + payload.len();
+            let Some(payload) = arrived[at + FRAME_HEAD_BYTES..].get(..length as usize) else {
+                return Ok(at);
+            };
+            at += FRAME_HEAD_BYTES + payload.len();
             match *kind {
-                HEADERS if flags & END_STREAM != 0 => see(Event::End(id)),
-                RST_STREAM => see(Event::End(id)),
-                SETTINGS if flags & ACK == 0 => self.frame(SETTINGS, ACK, 0, &[]),
-                PING if flags & ACK == 0 => self.frame(PING, ACK, 0, payload),
+                HEADERS if flags & END_STREAM != 0 => on_event(StreamEvent::End(id)),
+                RST_STREAM => on_event(StreamEvent::End(id)),
+                SETTINGS if flags & ACK == 0 => self.write_frame(SETTINGS, ACK, 0, &[]),
+                PING if flags & ACK == 0 => self.write_frame(PING, ACK, 0, payload),
                 WINDOW_UPDATE if id == 0 => {
                     let increment = payload.try_into().map_err(io::Error::other)?;
                     self.send_window += u32::from_be_bytes(increment) as usize;
                     for (flags, id, payload) in mem::take(&mut self.blocked) {
-                        self.data(flags, id, &payload);
+                        self.queue_data(flags, id, &payload);
                     }
                 }
                 GOAWAY => return Err(io::Error::other("the server ends the connection")),
@@ -194,10 +202,10 @@ impl Http2 {
         }
     }
 
-    fn frame(&mut self, kind: u8, flags: u8, id: u32, payload: &[u8]) {
+    fn write_frame(&mut self, kind: u8, flags: u8, id: u32, payload: &[u8]) {
         let [_, a, b, c] = (payload.len() as u32).to_be_bytes();
-        self.next.extend_from_slice(&[a, b, c, kind, flags]);
-        self.next.extend_from_slice(&id.to_be_bytes());
-        self.next.extend_from_slice(payload);
+        self.write_buffer.extend_from_slice(&[a, b, c, kind, flags]);
+        self.write_buffer.extend_from_slice(&id.to_be_bytes());
+        self.write_buffer.extend_from_slice(payload);
     }
 }

@@ -9,17 +9,17 @@ use std::thread::{self, sleep};
 use std::time::{Duration, Instant};
 use std::{fs, io};
 
-use super::{Experiment, Figures};
-use crate::ask::{call, metric};
+use super::{Experiment, MeasureResult};
+use crate::client::{call, metric};
 use crate::contender::{Contender, etcdctl, url};
-use crate::figure::{Goal, Row, Unit};
 use crate::load::Load;
+use crate::metric::{MetricGoal, MetricSpec, MetricUnit};
 use crate::process::{Process, anonymous_memory};
-use crate::request::{Call, LARGE_VALUE_BYTES, What};
-use crate::servers::Servers;
-use crate::settings::Settings;
+use crate::request::{LARGE_VALUE_BYTES, RequestKind, V3CallKind};
+use crate::servers::BenchCluster;
+use crate::settings::BenchSettings;
 
-const PUT: What = What::V3(Call::LargePut);
+const PUT: RequestKind = RequestKind::V3(V3CallKind::LargePut);
 const MEMBERS: usize = 3;
 /// The store that a member joins is so many times as large.
 const JOIN_FACTOR: u64 = 4;
@@ -30,33 +30,70 @@ const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// The number of snapshots that a member of etcd has received.
 const SNAPSHOTS_RECEIVED: &str = "etcd_snap_db_save_total_duration_seconds_count";
 
-type Fallible<T> = Result<T, Box<dyn Error>>;
+type BenchResult<T> = Result<T, Box<dyn Error>>;
 
-pub(super) fn all(settings: &Settings) -> [Experiment; 2] {
-    let title = |bytes: u64| format!("{} in values of 4 KiB", Unit::Bytes.text(bytes as f64));
+pub(super) fn all(settings: &BenchSettings) -> [Experiment; 2] {
+    let title =
+        |bytes: u64| format!("{} in values of 4 KiB", MetricUnit::Bytes.format(bytes as f64));
     let store =
         format!("{}, {MEMBERS} members: a stopped member catches up", title(settings.bytes));
     let growth = |what| {
-        Row::new(format!("{what}, against a tenth of the size"), Unit::Number, Goal::AtMost(12.0))
+        MetricSpec::new(
+            format!("{what}, against a tenth of the size"),
+            MetricUnit::Number,
+            MetricGoal::AtMost(12.0),
+        )
     };
     let store = vec![
-        Row::new(store, Unit::Seconds, Goal::LessThanEtcd(0.5)),
-        Row::new("peak anonymous memory of the sender", Unit::Bytes, Goal::LessThanEtcd(1.0)),
-        Row::new("anonymous memory at rest", Unit::Bytes, Goal::LessThanEtcd(0.7)),
-        Row::new("restart until the first read", Unit::Seconds, Goal::LessThanEtcd(0.3)),
-        Row::new("peak anonymous memory at a restart", Unit::Bytes, Goal::LessThanEtcd(1.0)),
-        Row::new("`etcdctl snapshot save`", Unit::Seconds, Goal::LessThanEtcd(1.0)),
-        Row::new("bytes written to disk per byte stored", Unit::Number, Goal::AtMost(2.3)),
+        MetricSpec::new(store, MetricUnit::Seconds, MetricGoal::LessThanEtcd(0.5)),
+        MetricSpec::new(
+            "peak anonymous memory of the sender",
+            MetricUnit::Bytes,
+            MetricGoal::LessThanEtcd(1.0),
+        ),
+        MetricSpec::new(
+            "anonymous memory at rest",
+            MetricUnit::Bytes,
+            MetricGoal::LessThanEtcd(0.7),
+        ),
+        MetricSpec::new(
+            "restart until the first read",
+            MetricUnit::Seconds,
+            MetricGoal::LessThanEtcd(0.3),
+        ),
+        MetricSpec::new(
+            "peak anonymous memory at a restart",
+            MetricUnit::Bytes,
+            MetricGoal::LessThanEtcd(1.0),
+        ),
+        MetricSpec::new(
+            "`etcdctl snapshot save`",
+            MetricUnit::Seconds,
+            MetricGoal::LessThanEtcd(1.0),
+        ),
+        MetricSpec::new(
+            "bytes written to disk per byte stored",
+            MetricUnit::Number,
+            MetricGoal::AtMost(2.3),
+        ),
         growth("time to catch up"),
         growth("time to restart"),
         growth("time of `etcdctl snapshot save`"),
     ];
     let join = format!("{}: a second member joins", title(JOIN_FACTOR * settings.bytes));
     let join = vec![
-        Row::new(join, Unit::Seconds, Goal::LESS),
-        Row::new("p99 latency of writes at 5 MB/s, before the join", Unit::Seconds, Goal::LESS),
-        Row::new("the same during the join", Unit::Seconds, Goal::LESS),
-        Row::new("the second against the first", Unit::Number, Goal::AtMost(2.0)),
+        MetricSpec::new(join, MetricUnit::Seconds, MetricGoal::LESS),
+        MetricSpec::new(
+            "p99 latency of writes at 5 MB/s, before the join",
+            MetricUnit::Seconds,
+            MetricGoal::LESS,
+        ),
+        MetricSpec::new("the same during the join", MetricUnit::Seconds, MetricGoal::LESS),
+        MetricSpec::new(
+            "the second against the first",
+            MetricUnit::Number,
+            MetricGoal::AtMost(2.0),
+        ),
     ];
     [
         Experiment::new("large-store", store, measure_store).without_v2(),
@@ -65,7 +102,7 @@ pub(super) fn all(settings: &Settings) -> [Experiment; 2] {
 }
 
 /// The figures of a store of one size, in seconds and bytes.
-struct StoreFigures {
+struct StoreMetrics {
     catch_up: f64,
     sender_memory: f64,
     memory_at_rest: f64,
@@ -75,7 +112,7 @@ struct StoreFigures {
     write_amplification: f64,
 }
 
-fn measure_store(contender: &Contender, settings: &Settings) -> Figures {
+fn measure_store(contender: &Contender, settings: &BenchSettings) -> MeasureResult {
     let full = measure_size(contender, settings, settings.bytes)?;
     let mut figures = vec![
         full.catch_up,
@@ -99,45 +136,49 @@ fn measure_store(contender: &Contender, settings: &Settings) -> Figures {
     Ok(figures)
 }
 
-fn measure_size(contender: &Contender, settings: &Settings, bytes: u64) -> Fallible<StoreFigures> {
-    let mut store = Store::start(contender, MEMBERS, bytes)?;
-    let away = (store.servers.leader()? + 1) % MEMBERS;
-    store.servers.stop(away)?;
+fn measure_size(
+    contender: &Contender,
+    settings: &BenchSettings,
+    bytes: u64,
+) -> BenchResult<StoreMetrics> {
+    let mut store = LargeStore::start(contender, MEMBERS, bytes)?;
+    let stopped = (store.servers.leader()? + 1) % MEMBERS;
+    store.servers.stop(stopped)?;
     let before = store.servers.usage()?;
     store.fill(settings)?;
     let written = (store.servers.usage()? - before).written / (MEMBERS - 1) as f64;
 
     let leader = store.servers.leader()?;
-    let sender = store.servers.id(leader)?;
+    let sender = store.servers.pid(leader)?;
     let memory_at_rest = anonymous_memory(sender)?;
     let (catch_up, sender_memory) = with_peak_memory(sender, || {
-        let begun = Instant::now();
-        store.servers.resume(away)?;
-        store.await_last_key(away, Call::SerializableGet, begun)
+        let start = Instant::now();
+        store.servers.resume(stopped)?;
+        store.await_last_key(stopped, V3CallKind::SerializableGet, start)
     })?;
     if store.servers.leader()? != leader {
         return Err("the leader changed while the member caught up".into());
     }
     if contender.is_etcd()
         && catch_up.is_finite()
-        && metric(store.servers.address(away), SNAPSHOTS_RECEIVED)? == 0.0
+        && metric(store.servers.address(stopped), SNAPSHOTS_RECEIVED)? == 0.0
     {
         return Err("etcd caught up without a snapshot: raise QUORATE_BENCH_MEGABYTES".into());
     }
 
-    store.settle(settings)?;
+    store.await_idle(settings)?;
     let snapshot_save = store.save_snapshot(leader)?;
 
     // This follower took the load, so it also has a log to replay.
-    let follower = (0..MEMBERS).find(|member| ![leader, away].contains(member));
+    let follower = (0..MEMBERS).find(|member| ![leader, stopped].contains(member));
     let follower = follower.ok_or("there is no third member")?;
     store.servers.stop(follower)?;
-    let begun = Instant::now();
+    let start = Instant::now();
     store.servers.resume(follower)?;
-    let (restart, restart_memory) = with_peak_memory(store.servers.id(follower)?, || {
-        store.await_last_key(follower, Call::SerializableGet, begun)
+    let (restart, restart_memory) = with_peak_memory(store.servers.pid(follower)?, || {
+        store.await_last_key(follower, V3CallKind::SerializableGet, start)
     })?;
-    Ok(StoreFigures {
+    Ok(StoreMetrics {
         catch_up,
         sender_memory,
         memory_at_rest,
@@ -150,57 +191,57 @@ fn measure_size(contender: &Contender, settings: &Settings, bytes: u64) -> Falli
 
 /// The cluster has only one member before the join, because each member needs the whole store on
 /// the same disk.
-fn measure_join(contender: &Contender, settings: &Settings) -> Figures {
+fn measure_join(contender: &Contender, settings: &BenchSettings) -> MeasureResult {
     let bytes = JOIN_FACTOR * settings.bytes;
-    let mut store = Store::start(contender, 1, bytes)?;
+    let mut store = LargeStore::start(contender, 1, bytes)?;
     store.fill(settings)?;
     let address = store.servers.address(0);
-    let load = Load { what: PUT, at_once: 256, keys: 0..store.keys };
-    let p99 = |is_over: &dyn Fn() -> bool| {
-        let outcome = load.run_at_rate(address, WRITE_RATE / LARGE_VALUE_BYTES as f64, is_over);
-        outcome.map(|outcome| outcome.within(0.99)).map_err(|error| error.to_string())
+    let load = Load { kind: PUT, concurrency: 256, keys: 0..store.keys };
+    let p99 = |is_done: &dyn Fn() -> bool| {
+        let outcome = load.run_at_rate(address, WRITE_RATE / LARGE_VALUE_BYTES as f64, is_done);
+        outcome.map(|outcome| outcome.quantile(0.99)).map_err(|error| error.to_string())
     };
     // Long enough to include checkpoints, as the join does.
-    let end = Instant::now() + 5 * settings.time;
+    let end = Instant::now() + 5 * settings.duration;
     let before = p99(&|| Instant::now() >= end)?;
     let (join, during) = concurrently(p99, || {
-        let begun = Instant::now();
+        let start = Instant::now();
         let member = store.servers.join(contender, &flags(bytes))?;
         // A linearizable read also waits for the writes that were made during the transfer.
-        store.await_last_key(member, Call::Get, begun)
+        store.await_last_key(member, V3CallKind::Get, start)
     })?;
     let during = during?;
     Ok(vec![join, before, during, during / before])
 }
 
 /// A cluster for a store of a given size.
-struct Store {
-    servers: Servers,
+struct LargeStore {
+    servers: BenchCluster,
     keys: u64,
     /// The timeout of an operation on the whole store.
     timeout: Duration,
 }
 
-impl Store {
-    fn start(contender: &Contender, members: usize, bytes: u64) -> Fallible<Self> {
-        let (mut servers, _) = Servers::start(contender, members, &flags(bytes))?;
-        servers.await_answers(PUT)?;
+impl LargeStore {
+    fn start(contender: &Contender, members: usize, bytes: u64) -> BenchResult<Self> {
+        let (mut servers, _) = BenchCluster::start(contender, members, &flags(bytes))?;
+        servers.await_serving(PUT)?;
         let timeout = Duration::from_secs(60 + bytes / 30_000_000);
         Ok(Self { servers, keys: bytes / LARGE_VALUE_BYTES as u64, timeout })
     }
 
-    fn fill(&self, settings: &Settings) -> Fallible<()> {
+    fn fill(&self, settings: &BenchSettings) -> BenchResult<()> {
         let leader = self.servers.address(self.servers.leader()?);
         let load = Load::fill(PUT, &[leader], 0..self.keys)?;
-        eprint!("(loaded in {}) ", Unit::Seconds.text(load.seconds));
-        self.settle(settings)
+        eprint!("(loaded in {}) ", MetricUnit::Seconds.format(load.seconds));
+        self.await_idle(settings)
     }
 
     /// Waits until the members have finished their writes in the background, but not for ever.
-    fn settle(&self, settings: &Settings) -> Fallible<()> {
+    fn await_idle(&self, settings: &BenchSettings) -> BenchResult<()> {
         for _ in 0..10 {
             let before = self.servers.usage()?;
-            sleep(settings.time);
+            sleep(settings.duration);
             if (self.servers.usage()? - before).written < 1e6 {
                 break;
             }
@@ -208,24 +249,29 @@ impl Store {
         Ok(())
     }
 
-    /// The seconds from `begun` until a member returns the value of the last key.
-    fn await_last_key(&mut self, member: usize, read: Call, begun: Instant) -> Fallible<f64> {
+    /// The seconds from `start` until a member returns the value of the last key.
+    fn await_last_key(
+        &mut self,
+        member: usize,
+        read: V3CallKind,
+        start: Instant,
+    ) -> BenchResult<f64> {
         let (address, last) = (self.servers.address(member), self.keys - 1);
-        seconds_until(begun, self.timeout, || {
+        seconds_until(start, self.timeout, || {
             self.servers.check_running(member)?;
             Ok(call(address, read, last).is_ok_and(|length| length > LARGE_VALUE_BYTES))
         })
     }
 
     /// The seconds that `etcdctl snapshot save` takes.
-    fn save_snapshot(&self, member: usize) -> Fallible<f64> {
+    fn save_snapshot(&self, member: usize) -> BenchResult<f64> {
         let (file, log) =
             (self.servers.data().join("saved"), self.servers.data().join("saved.log"));
         let mut command = Command::new(etcdctl());
         command.args(["--endpoints", &url(self.servers.address(member).port())]);
         command.args(["snapshot", "save"]).arg(&file);
         command.stdout(Stdio::null()).stderr(fs::File::create(&log)?);
-        let begun = Instant::now();
+        let start = Instant::now();
         let mut process = match Process::start(&mut command) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 eprint!("(LEFT OUT: there is no etcdctl) ");
@@ -233,7 +279,7 @@ impl Store {
             }
             started => started?,
         };
-        seconds_until(begun, self.timeout, || match process.ended()? {
+        seconds_until(start, self.timeout, || match process.try_wait()? {
             Some(status) if !status.success() => {
                 Err(format!("etcdctl: {status}: {}", fs::read_to_string(&log)?).into())
             }
@@ -249,27 +295,27 @@ fn flags(bytes: u64) -> [String; 2] {
     [format!("--quota-backend-bytes={quota}"), "--snapshot-count=10000".into()]
 }
 
-/// The seconds from `begun` until `is_done` returns true, or infinity after the timeout.
+/// The seconds from `start` until `is_done` returns true, or infinity after the timeout.
 fn seconds_until(
-    begun: Instant,
+    start: Instant,
     timeout: Duration,
-    mut is_done: impl FnMut() -> Fallible<bool>,
-) -> Fallible<f64> {
+    mut is_done: impl FnMut() -> BenchResult<bool>,
+) -> BenchResult<f64> {
     while !is_done()? {
-        if begun.elapsed() > timeout {
+        if start.elapsed() > timeout {
             eprint!("(timed out after {timeout:?}) ");
             return Ok(f64::INFINITY);
         }
         sleep(POLL_INTERVAL);
     }
-    Ok(begun.elapsed().as_secs_f64())
+    Ok(start.elapsed().as_secs_f64())
 }
 
 /// Returns the result of `work`, and the peak anonymous memory of a process during it.
-fn with_peak_memory(id: u32, work: impl FnOnce() -> Fallible<f64>) -> Fallible<(f64, f64)> {
-    let sample = |is_over: &dyn Fn() -> bool| {
+fn with_peak_memory(id: u32, work: impl FnOnce() -> BenchResult<f64>) -> BenchResult<(f64, f64)> {
+    let sample = |is_done: &dyn Fn() -> bool| {
         let mut peak = f64::NAN;
-        while !is_over() {
+        while !is_done() {
             sleep(POLL_INTERVAL);
             peak = anonymous_memory(id).map_or(peak, |memory| peak.max(memory));
         }
@@ -281,13 +327,13 @@ fn with_peak_memory(id: u32, work: impl FnOnce() -> Fallible<f64>) -> Fallible<(
 /// Runs `background` in a thread during `work`. Its argument tells it whether `work` has ended.
 fn concurrently<T: Send>(
     background: impl FnOnce(&dyn Fn() -> bool) -> T + Send,
-    work: impl FnOnce() -> Fallible<f64>,
-) -> Fallible<(f64, T)> {
-    let is_over = AtomicBool::new(false);
+    work: impl FnOnce() -> BenchResult<f64>,
+) -> BenchResult<(f64, T)> {
+    let is_done = AtomicBool::new(false);
     thread::scope(|scope| {
-        let thread = scope.spawn(|| background(&|| is_over.load(Ordering::Relaxed)));
+        let thread = scope.spawn(|| background(&|| is_done.load(Ordering::Relaxed)));
         let result = work();
-        is_over.store(true, Ordering::Relaxed);
+        is_done.store(true, Ordering::Relaxed);
         Ok((result?, thread.join().map_err(|_| "a thread panicked")?))
     })
 }

@@ -1,34 +1,42 @@
 //! What it costs a member to record itself. etcd cannot do that, so its figure shows how much they vary.
 
-use super::throughput::{KEYS, USUAL, WARMING};
-use super::{Experiment, Figures};
+use super::throughput::{CONCURRENCY, KEYS, WARMUP};
+use super::{Experiment, MeasureResult};
 use crate::cleanup;
 use crate::contender::Contender;
-use crate::figure::{Goal, Row, Unit};
-use crate::load::{Load, Until};
-use crate::request::What;
-use crate::servers::Servers;
-use crate::settings::Settings;
+use crate::load::{Load, LoadLimit};
+use crate::metric::{MetricGoal, MetricSpec, MetricUnit};
+use crate::request::RequestKind;
+use crate::servers::BenchCluster;
+use crate::settings::BenchSettings;
 
 pub(super) fn experiment() -> Experiment {
-    let title = format!("PUT/s, 1 member, {USUAL} connections");
+    let title = format!("PUT/s, 1 member, {CONCURRENCY} connections");
     let rows = vec![
-        Row::new(format!("{title}, while it is recorded"), Unit::Number, Goal::MORE),
-        Row::new(format!("{title}, against that"), Unit::Number, Goal::AtMost(1.05)),
+        MetricSpec::new(
+            format!("{title}, while it is recorded"),
+            MetricUnit::Number,
+            MetricGoal::MORE,
+        ),
+        MetricSpec::new(
+            format!("{title}, against that"),
+            MetricUnit::Number,
+            MetricGoal::AtMost(1.05),
+        ),
     ];
     Experiment::new("recording", rows, measure)
 }
 
-fn measure(contender: &Contender, settings: &Settings) -> Figures {
+fn measure(contender: &Contender, settings: &BenchSettings) -> MeasureResult {
     let directory = cleanup::directory()?;
     let record = format!("--record={}", directory.path().join("recording").display());
     let flags = if contender.is_quorate() { vec![record] } else { Vec::new() };
     let rate = |flags: &[String]| -> Result<f64, Box<dyn std::error::Error>> {
-        let (servers, _) = Servers::start(contender, 1, flags)?;
-        let load = Load { what: What::Put, at_once: USUAL, keys: 0..KEYS };
+        let (servers, _) = BenchCluster::start(contender, 1, flags)?;
+        let load = Load { kind: RequestKind::Put, concurrency: CONCURRENCY, keys: 0..KEYS };
         let addresses = servers.addresses();
-        load.run(&addresses, Until::Elapsed(WARMING))?;
-        Ok(load.run(&addresses, Until::Elapsed(settings.time))?.rate())
+        load.run(&addresses, LoadLimit::Elapsed(WARMUP))?;
+        Ok(load.run(&addresses, LoadLimit::Elapsed(settings.duration))?.rate())
     };
     let (without, with) = (rate(&[])?, rate(&flags)?);
     Ok(vec![with, without / with])

@@ -12,101 +12,110 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use super::{Experiment, Figures};
+use super::{Experiment, MeasureResult};
 use crate::contender::Contender;
-use crate::figure::{Goal, Row, Unit, digits};
-use crate::load::{Load, Outcome, Until};
-use crate::request::{VALUE_BYTES, What};
-use crate::servers::Servers;
-use crate::settings::Settings;
+use crate::load::{Load, LoadLimit, LoadResult};
+use crate::metric::{MetricGoal, MetricSpec, MetricUnit, format_number};
+use crate::request::{RequestKind, VALUE_BYTES};
+use crate::servers::BenchCluster;
+use crate::settings::BenchSettings;
 
 /// Few enough that the server is not busy all the time, as most servers are.
 const CONNECTIONS: usize = 16;
 /// The part of the writes that is judged.
-const PART: f64 = 0.999;
+const QUANTILE: f64 = 0.999;
 /// How long a snapshot may take.
-const PATIENCE: Duration = Duration::from_secs(120);
+const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(120);
 /// Between two looks at the files.
-const PAUSE: Duration = Duration::from_millis(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-pub(super) fn experiment(settings: &Settings) -> Experiment {
-    let keys = digits(settings.keys as f64);
+pub(super) fn experiment(settings: &BenchSettings) -> Experiment {
+    let keys = format_number(settings.keys as f64);
     let title = format!("p99.9 of writes with {keys} keys, {CONNECTIONS} connections");
     let rows = vec![
-        Row::new(&title, Unit::Seconds, Goal::LESS),
-        Row::new("the same during a snapshot", Unit::Seconds, Goal::LESS),
-        Row::new("the second against the first", Unit::Number, Goal::AtMost(1.5)),
+        MetricSpec::new(&title, MetricUnit::Seconds, MetricGoal::LESS),
+        MetricSpec::new("the same during a snapshot", MetricUnit::Seconds, MetricGoal::LESS),
+        MetricSpec::new(
+            "the second against the first",
+            MetricUnit::Number,
+            MetricGoal::AtMost(1.5),
+        ),
         // One long stall delays only one write of each connection, which no percentile shows.
-        Row::new("the slowest write during a snapshot", Unit::Seconds, Goal::LESS),
+        MetricSpec::new(
+            "the slowest write during a snapshot",
+            MetricUnit::Seconds,
+            MetricGoal::LESS,
+        ),
     ];
     Experiment::new("snapshot", rows, measure)
 }
 
-fn measure(contender: &Contender, settings: &Settings) -> Figures {
+fn measure(contender: &Contender, settings: &BenchSettings) -> MeasureResult {
     let keys = settings.keys;
-    let calm = keys / 10;
+    let quiet_writes = keys / 10;
     // Members write a few entries of their own, so the load changes a little earlier.
-    let (due, margin) = (keys + calm, calm / 20);
-    let (servers, _) = Servers::start(contender, 1, &[format!("--snapshot-count={due}")])?;
+    let (due, margin) = (keys + quiet_writes, quiet_writes / 20);
+    let (servers, _) = BenchCluster::start(contender, 1, &[format!("--snapshot-count={due}")])?;
     let addresses = servers.addresses();
-    Load::fill(What::Put, &addresses, 0..keys)?;
-    let load = Load { what: What::Put, at_once: CONNECTIONS, keys: 0..keys };
+    Load::fill(RequestKind::Put, &addresses, 0..keys)?;
+    let load = Load { kind: RequestKind::Put, concurrency: CONNECTIONS, keys: 0..keys };
     // Snapshots of fewer keys do not count.
     run_until(&load, &servers, |files| files.iter().all(|file| !file.is_open))?;
     let old = snapshots(&servers)?;
-    let is_new = |file: &Snapshot| old.iter().all(|old| old.path != file.path);
+    let is_new = |file: &SnapshotOnDisk| old.iter().all(|old| old.path != file.path);
     let without = if contender.is_quorate() {
         run_until(&load, &servers, |files| files.iter().any(is_new))?
     } else {
-        load.run(&addresses, Until::Answered(calm - margin))?
+        load.run(&addresses, LoadLimit::Completed(quiet_writes - margin))?
     };
-    let least = keys * VALUE_BYTES as u64;
-    let is_complete = |file: &Snapshot| is_new(file) && file.bytes >= least && !file.is_open;
+    let min_bytes = keys * VALUE_BYTES as u64;
+    let is_complete =
+        |file: &SnapshotOnDisk| is_new(file) && file.bytes >= min_bytes && !file.is_open;
     let during = run_until(&load, &servers, |files| files.iter().any(is_complete))?;
     eprint!("({} writes before the snapshot, {} during it) ", without.succeeded, during.succeeded);
     let (without, during, slowest) =
-        (without.within(PART), during.within(PART), during.within(1.0));
+        (without.quantile(QUANTILE), during.quantile(QUANTILE), during.quantile(1.0));
     Ok(vec![without, during, during / without, slowest])
 }
 
 /// Writes until the snapshots are as wanted.
 fn run_until(
     load: &Load,
-    servers: &Servers,
-    wanted: impl Fn(&[Snapshot]) -> bool + Sync,
-) -> Result<Outcome, Box<dyn Error>> {
-    let (begun, over) = (Instant::now(), AtomicBool::new(false));
+    servers: &BenchCluster,
+    condition: impl Fn(&[SnapshotOnDisk]) -> bool + Sync,
+) -> Result<LoadResult, Box<dyn Error>> {
+    let (started, done) = (Instant::now(), AtomicBool::new(false));
     let outcome = thread::scope(|scope| {
         scope.spawn(|| {
-            while !over.load(Ordering::Relaxed)
-                && !snapshots(servers).is_ok_and(|files| wanted(&files))
-                && begun.elapsed() < PATIENCE
+            while !done.load(Ordering::Relaxed)
+                && !snapshots(servers).is_ok_and(|files| condition(&files))
+                && started.elapsed() < SNAPSHOT_TIMEOUT
             {
-                thread::sleep(PAUSE);
+                thread::sleep(POLL_INTERVAL);
             }
-            over.store(true, Ordering::Relaxed);
+            done.store(true, Ordering::Relaxed);
         });
-        let outcome = load.run(&servers.addresses(), Until::Told(&over));
-        over.store(true, Ordering::Relaxed);
+        let outcome = load.run(&servers.addresses(), LoadLimit::Signaled(&done));
+        done.store(true, Ordering::Relaxed);
         outcome
     })?;
-    if begun.elapsed() >= PATIENCE {
+    if started.elapsed() >= SNAPSHOT_TIMEOUT {
         return Err("no snapshot was written".into());
     }
     Ok(outcome)
 }
 
 /// The file of a snapshot.
-struct Snapshot {
+struct SnapshotOnDisk {
     path: PathBuf,
     bytes: u64,
     /// Whether it is still being written.
     is_open: bool,
 }
 
-fn snapshots(servers: &Servers) -> io::Result<Vec<Snapshot>> {
+fn snapshots(servers: &BenchCluster) -> io::Result<Vec<SnapshotOnDisk>> {
     let mut open = Vec::new();
-    for id in servers.ids() {
+    for id in servers.pids() {
         let entries = fs::read_dir(format!("/proc/{id}/fd"))?;
         open.extend(entries.filter_map(|entry| fs::read_link(entry.ok()?.path()).ok()));
     }
@@ -114,21 +123,21 @@ fn snapshots(servers: &Servers) -> io::Result<Vec<Snapshot>> {
     each_file(servers.data(), &mut |path, bytes| {
         if path.extension().is_some_and(|extension| extension == "snap" || extension == "tmp") {
             let is_open = open.iter().any(|other| other == path);
-            found.push(Snapshot { path: path.to_owned(), bytes, is_open });
+            found.push(SnapshotOnDisk { path: path.to_owned(), bytes, is_open });
         }
     })?;
     Ok(found)
 }
 
-fn each_file(directory: &Path, see: &mut impl FnMut(&Path, u64)) -> io::Result<()> {
+fn each_file(directory: &Path, visit: &mut impl FnMut(&Path, u64)) -> io::Result<()> {
     for entry in fs::read_dir(directory)? {
         let entry = entry?;
         // A file may go while this looks at it.
-        let Ok(about) = entry.metadata() else { continue };
-        if !about.is_dir() {
-            see(&entry.path(), about.len());
+        let Ok(metadata) = entry.metadata() else { continue };
+        if !metadata.is_dir() {
+            visit(&entry.path(), metadata.len());
         } else if entry.file_name() != "wal" {
-            each_file(&entry.path(), see)?;
+            each_file(&entry.path(), visit)?;
         }
     }
     Ok(())

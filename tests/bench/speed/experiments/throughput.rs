@@ -2,132 +2,151 @@
 
 use std::time::Duration;
 
-use super::{Experiment, Figures};
+use super::{Experiment, MeasureResult};
 use crate::contender::Contender;
-use crate::figure::{Goal, Row, Unit};
 use crate::futexes;
-use crate::load::{Load, Until};
-use crate::process::Usage;
-use crate::request::{Call, What};
-use crate::servers::Servers;
-use crate::settings::Settings;
+use crate::load::{Load, LoadLimit};
+use crate::metric::{MetricGoal, MetricSpec, MetricUnit};
+use crate::process::ResourceUsage;
+use crate::request::{RequestKind, V3CallKind};
+use crate::servers::BenchCluster;
+use crate::settings::BenchSettings;
 
 /// How many keys the requests use, in turn.
 pub(super) const KEYS: u64 = 10_000;
 /// The connections at which the costs are measured.
-pub(super) const USUAL: usize = 256;
+pub(super) const CONCURRENCY: usize = 256;
 /// The first second of a cluster is not representative.
-pub(super) const WARMING: Duration = Duration::from_secs(1);
+pub(super) const WARMUP: Duration = Duration::from_secs(1);
 
 pub(super) fn all() -> Vec<Experiment> {
     let mut all = Vec::new();
-    for (members, goal) in [(1, Goal::MoreThanEtcd(2.8)), (3, Goal::MoreThanEtcd(2.5))] {
-        all.extend([64, USUAL, 1024].map(|connections| puts(members, connections, goal)));
+    for (members, goal) in [(1, MetricGoal::MoreThanEtcd(2.8)), (3, MetricGoal::MoreThanEtcd(2.5))]
+    {
+        all.extend([64, CONCURRENCY, 1024].map(|connections| puts(members, connections, goal)));
     }
     all.push(futex_calls());
-    for (members, goal) in [(1, Goal::MoreThanEtcd(2.5)), (3, Goal::MORE)] {
-        all.push(reads("get", "plain GET/s", What::Get, members, goal));
-        all.push(reads("quorum-get", "quorum GET/s", What::QuorumGet, members, goal));
+    for (members, goal) in [(1, MetricGoal::MoreThanEtcd(2.5)), (3, MetricGoal::MORE)] {
+        all.push(reads("get", "plain GET/s", RequestKind::Get, members, goal));
+        all.push(reads("quorum-get", "quorum GET/s", RequestKind::QuorumGet, members, goal));
     }
     all
 }
 
-fn puts(members: usize, connections: usize, goal: Goal) -> Experiment {
+fn puts(members: usize, connections: usize, goal: MetricGoal) -> Experiment {
     let cluster = cluster(members);
     let rate = format!("PUT/s, {cluster}, {connections} connections");
-    let mut rows = vec![Row::new(&rate, Unit::Number, goal)];
-    if connections == USUAL {
+    let mut rows = vec![MetricSpec::new(&rate, MetricUnit::Number, goal)];
+    if connections == CONCURRENCY {
         rows.extend([
-            Row::new(format!("median time of a PUT, {cluster}"), Unit::Seconds, Goal::LESS),
-            Row::new(
+            MetricSpec::new(
+                format!("median time of a PUT, {cluster}"),
+                MetricUnit::Seconds,
+                MetricGoal::LESS,
+            ),
+            MetricSpec::new(
                 format!("CPU for 100,000 PUTs, {cluster}"),
-                Unit::Seconds,
-                Goal::LessThanEtcd(0.35),
+                MetricUnit::Seconds,
+                MetricGoal::LessThanEtcd(0.35),
             ),
-            Row::new(
+            MetricSpec::new(
                 format!("bytes written per PUT, {cluster}"),
-                Unit::Bytes,
-                Goal::LessThanEtcd(0.8),
+                MetricUnit::Bytes,
+                MetricGoal::LessThanEtcd(0.8),
             ),
-            Row::new(format!("start to first write, {cluster}"), Unit::Seconds, Goal::LESS),
+            MetricSpec::new(
+                format!("start to first write, {cluster}"),
+                MetricUnit::Seconds,
+                MetricGoal::LESS,
+            ),
         ]);
         if members == 1 {
             let share = format!("{rate}, against the limit");
-            rows.push(Row::new(share, Unit::Number, Goal::OfLimit(0.75)));
+            rows.push(MetricSpec::new(share, MetricUnit::Number, MetricGoal::OfBaseline(0.75)));
         }
     }
     let count = rows.len();
-    let load = Load { what: What::Put, at_once: connections, keys: 0..KEYS };
-    let measure = move |contender: &Contender, settings: &Settings| {
-        let Measured { started, rate, median, used } =
+    let load = Load { kind: RequestKind::Put, concurrency: connections, keys: 0..KEYS };
+    let measure = move |contender: &Contender, settings: &BenchSettings| {
+        let LoadMetrics { startup, rate, median, usage } =
             measure(contender, settings, members, &load)?;
-        let mut figures = vec![rate, median, used.cpu * 1e5, used.written, started, rate];
+        let mut figures = vec![rate, median, usage.cpu * 1e5, usage.written, startup, rate];
         figures.truncate(count);
         Ok(figures)
     };
     let experiment = Experiment::new(format!("put-{members}-{connections}"), rows, measure);
-    if members == 1 { experiment.with_limit() } else { experiment }
+    if members == 1 { experiment.with_baseline() } else { experiment }
 }
 
-fn reads(name: &str, title: &str, what: What, members: usize, goal: Goal) -> Experiment {
-    let title = format!("{title}, {}, {USUAL} connections", cluster(members));
-    let rows = vec![Row::new(title, Unit::Number, goal)];
-    let load = Load { what, at_once: USUAL, keys: 0..KEYS };
-    let measure = move |contender: &Contender, settings: &Settings| {
+fn reads(
+    name: &str,
+    title: &str,
+    kind: RequestKind,
+    members: usize,
+    goal: MetricGoal,
+) -> Experiment {
+    let title = format!("{title}, {}, {CONCURRENCY} connections", cluster(members));
+    let rows = vec![MetricSpec::new(title, MetricUnit::Number, goal)];
+    let load = Load { kind, concurrency: CONCURRENCY, keys: 0..KEYS };
+    let measure = move |contender: &Contender, settings: &BenchSettings| {
         Ok(vec![measure(contender, settings, members, &load)?.rate])
     };
     let experiment = Experiment::new(format!("{name}-{members}"), rows, measure);
-    if members == 1 && what == What::Get { experiment.with_limit() } else { experiment }
+    if members == 1 && kind == RequestKind::Get { experiment.with_baseline() } else { experiment }
 }
 
 fn futex_calls() -> Experiment {
-    let title = format!("futex calls per PUT, 1 member, {USUAL} connections");
-    let rows = vec![Row::new(title, Unit::Number, Goal::LessThanEtcd(1.0))];
-    let measure = |contender: &Contender, settings: &Settings| -> Figures {
-        let (servers, _) = Servers::start(contender, 1, &[])?;
-        let load = Load { what: What::Put, at_once: USUAL, keys: 0..KEYS };
+    let title = format!("futex calls per PUT, 1 member, {CONCURRENCY} connections");
+    let rows = vec![MetricSpec::new(title, MetricUnit::Number, MetricGoal::LessThanEtcd(1.0))];
+    let measure = |contender: &Contender, settings: &BenchSettings| -> MeasureResult {
+        let (servers, _) = BenchCluster::start(contender, 1, &[])?;
+        let load = Load { kind: RequestKind::Put, concurrency: CONCURRENCY, keys: 0..KEYS };
         let addresses = servers.addresses();
-        load.run(&addresses, Until::Elapsed(WARMING))?;
-        let run = || load.run(&addresses, Until::Elapsed(settings.time));
-        let (calls, outcome) = futexes::count(&servers.ids(), servers.data(), run)?;
+        load.run(&addresses, LoadLimit::Elapsed(WARMUP))?;
+        let run = || load.run(&addresses, LoadLimit::Elapsed(settings.duration));
+        let (calls, outcome) = futexes::count(&servers.pids(), servers.data(), run)?;
         Ok(vec![calls / outcome.succeeded])
     };
-    Experiment::new("futex", rows, measure).with_limit()
+    Experiment::new("futex", rows, measure).with_baseline()
 }
 
 /// What a load has shown.
-pub(super) struct Measured {
+pub(super) struct LoadMetrics {
     /// Seconds from the start until all members had taken a write.
-    pub(super) started: f64,
+    pub(super) startup: f64,
     /// Requests a second.
     pub(super) rate: f64,
     /// The median time of a request in seconds.
     pub(super) median: f64,
     /// What each request cost all members together.
-    pub(super) used: Usage,
+    pub(super) usage: ResourceUsage,
 }
 
 pub(super) fn measure(
     contender: &Contender,
-    settings: &Settings,
+    settings: &BenchSettings,
     members: usize,
     load: &Load,
-) -> Result<Measured, Box<dyn std::error::Error>> {
-    let (servers, started) = Servers::start(contender, members, &[])?;
+) -> Result<LoadMetrics, Box<dyn std::error::Error>> {
+    let (servers, startup) = BenchCluster::start(contender, members, &[])?;
     let addresses = servers.addresses();
     // Reads need the keys.
-    let write = if load.what.is_v3() { What::V3(Call::Put) } else { What::Put };
+    let write = if load.kind.is_v3() { RequestKind::V3(V3CallKind::Put) } else { RequestKind::Put };
     Load::fill(write, &addresses, load.keys.clone())?;
-    load.run(&addresses, Until::Elapsed(WARMING.min(settings.time)))?;
-    let before = (servers.usage()?, Usage::of(std::process::id())?);
-    let outcome = load.run(&addresses, Until::Elapsed(settings.time))?;
-    let Usage { cpu, written } = servers.usage()? - before.0;
+    load.run(&addresses, LoadLimit::Elapsed(WARMUP.min(settings.duration)))?;
+    let before = (servers.usage()?, ResourceUsage::of(std::process::id())?);
+    let outcome = load.run(&addresses, LoadLimit::Elapsed(settings.duration))?;
+    let ResourceUsage { cpu, written } = servers.usage()? - before.0;
     // The load should cost much less than the server, or it is the load that is measured.
-    let own = Usage::of(std::process::id())? - before.1;
-    eprint!("({:.1} µs of CPU for each request of the load) ", own.cpu * 1e6 / outcome.succeeded);
-    let used = Usage { cpu: cpu / outcome.succeeded, written: written / outcome.succeeded };
-    let started = started.as_secs_f64();
-    Ok(Measured { started, rate: outcome.rate(), median: outcome.within(0.5), used })
+    let load_usage = ResourceUsage::of(std::process::id())? - before.1;
+    eprint!(
+        "({:.1} µs of CPU for each request of the load) ",
+        load_usage.cpu * 1e6 / outcome.succeeded
+    );
+    let usage =
+        ResourceUsage { cpu: cpu / outcome.succeeded, written: written / outcome.succeeded };
+    let startup = startup.as_secs_f64();
+    Ok(LoadMetrics { startup, rate: outcome.rate(), median: outcome.quantile(0.5), usage })
 }
 
 fn cluster(members: usize) -> String {

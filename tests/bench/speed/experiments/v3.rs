@@ -3,104 +3,128 @@
 use std::error::Error;
 use std::time::Instant;
 
-use super::throughput::{Measured, USUAL, measure};
-use super::{Experiment, Figures};
+use super::throughput::{CONCURRENCY, LoadMetrics, measure};
+use super::{Experiment, MeasureResult};
 use crate::contender::Contender;
-use crate::figure::{Goal, Row, Unit, digits};
-use crate::load::{Load, Until};
-use crate::request::{Call, PAGE, What};
-use crate::servers::Servers;
-use crate::settings::Settings;
-use crate::watches::Watches;
+use crate::load::{Load, LoadLimit};
+use crate::metric::{MetricGoal, MetricSpec, MetricUnit, format_number};
+use crate::request::{PAGE_KEYS, RequestKind, V3CallKind};
+use crate::servers::BenchCluster;
+use crate::settings::BenchSettings;
+use crate::watches::V3Watchers;
 
 /// Pages that are read of each store.
 const PAGES: u64 = 500;
 /// Writes in the measurement of watches.
 const WRITES: u64 = 20;
 
-pub(super) fn all(settings: &Settings) -> Vec<Experiment> {
+pub(super) fn all(settings: &BenchSettings) -> Vec<Experiment> {
     let mut all = Vec::from([
-        calls("v3-put", "put", Call::Put),
-        calls("v3-get", "linearizable get", Call::Get),
-        calls("v3-serializable-get", "serializable get", Call::SerializableGet),
-        calls("v3-range", "range of 1,000 keys", Call::Range),
-        calls("v3-txn", "transaction: compare, then put", Call::Txn),
+        calls("v3-put", "put", V3CallKind::Put),
+        calls("v3-get", "linearizable get", V3CallKind::Get),
+        calls("v3-serializable-get", "serializable get", V3CallKind::SerializableGet),
+        calls("v3-range", "range of 1,000 keys", V3CallKind::Range),
+        calls("v3-txn", "transaction: compare, then put", V3CallKind::Txn),
     ]);
-    let watches = format!("{} watches on one stream", digits(settings.watchers as f64));
-    let told = Row::new(
+    let watches = format!("{} watches on one stream", format_number(settings.watchers as f64));
+    let row = MetricSpec::new(
         format!("v3, {watches}: all have the event"),
-        Unit::Seconds,
-        Goal::LessThanEtcd(0.5),
+        MetricUnit::Seconds,
+        MetricGoal::LessThanEtcd(0.5),
     );
-    all.push(Experiment::new("v3-watch", vec![told], watch));
-    let keys = digits(settings.keys as f64);
-    let memory = Row::new(
+    all.push(Experiment::new("v3-watch", vec![row], watch));
+    let keys = format_number(settings.keys as f64);
+    let memory = MetricSpec::new(
         format!("v3, memory with {keys} small keys"),
-        Unit::Bytes,
-        Goal::LessThanEtcd(0.5),
+        MetricUnit::Bytes,
+        MetricGoal::LessThanEtcd(0.5),
     );
-    all.push(Experiment::new("v3-memory", vec![memory], memory_of_keys));
+    all.push(Experiment::new("v3-memory", vec![memory], measure_memory));
     let pages = vec![
-        Row::new(format!("v3, page of {PAGE} of {keys} keys"), Unit::Seconds, Goal::LESS),
-        Row::new("times that of a hundredth of the keys", Unit::Number, Goal::AtMost(1.5)),
+        MetricSpec::new(
+            format!("v3, page of {PAGE_KEYS} of {keys} keys"),
+            MetricUnit::Seconds,
+            MetricGoal::LESS,
+        ),
+        MetricSpec::new(
+            "times that of a hundredth of the keys",
+            MetricUnit::Number,
+            MetricGoal::AtMost(1.5),
+        ),
     ];
-    all.push(Experiment::new("v3-pages", pages, pages_of_keys));
+    all.push(Experiment::new("v3-pages", pages, measure_pages));
     all
 }
 
-fn calls(name: &str, title: &str, call: Call) -> Experiment {
-    let title = format!("v3, {title}, {USUAL} at once");
+fn calls(name: &str, title: &str, call: V3CallKind) -> Experiment {
+    let title = format!("v3, {title}, {CONCURRENCY} at once");
     let rows = vec![
-        Row::new(format!("{title}, calls/s"), Unit::Number, Goal::MoreThanEtcd(2.0)),
-        Row::new(format!("{title}, median time"), Unit::Seconds, Goal::LessThanEtcd(0.5)),
+        MetricSpec::new(
+            format!("{title}, calls/s"),
+            MetricUnit::Number,
+            MetricGoal::MoreThanEtcd(2.0),
+        ),
+        MetricSpec::new(
+            format!("{title}, median time"),
+            MetricUnit::Seconds,
+            MetricGoal::LessThanEtcd(0.5),
+        ),
     ];
-    let load = Load { what: What::V3(call), at_once: USUAL, keys: 0..super::throughput::KEYS };
-    Experiment::new(name, rows, move |contender: &Contender, settings: &Settings| {
-        let Measured { rate, median, .. } = measure(contender, settings, 1, &load)?;
+    let load = Load {
+        kind: RequestKind::V3(call),
+        concurrency: CONCURRENCY,
+        keys: 0..super::throughput::KEYS,
+    };
+    Experiment::new(name, rows, move |contender: &Contender, settings: &BenchSettings| {
+        let LoadMetrics { rate, median, .. } = measure(contender, settings, 1, &load)?;
         Ok(vec![rate, median])
     })
 }
 
-fn watch(contender: &Contender, settings: &Settings) -> Figures {
-    let (servers, _) = Servers::start(contender, 1, &[])?;
+fn watch(contender: &Contender, settings: &BenchSettings) -> MeasureResult {
+    let (servers, _) = BenchCluster::start(contender, 1, &[])?;
     let addresses = servers.addresses();
-    let write = Load { what: What::V3(Call::Put), at_once: 1, keys: 0..1 };
-    write.run(&addresses, Until::Answered(1))?;
-    let mut watches = Watches::open(addresses[0], settings.watchers)?;
-    let mut told = Vec::new();
+    let write = Load { kind: RequestKind::V3(V3CallKind::Put), concurrency: 1, keys: 0..1 };
+    write.run(&addresses, LoadLimit::Completed(1))?;
+    let mut watches = V3Watchers::open(addresses[0], settings.watchers)?;
+    let mut latencies = Vec::new();
     for _ in 0..WRITES {
-        let begun = Instant::now();
-        write.run(&addresses, Until::Answered(1))?;
-        watches.await_answers()?;
-        told.push(begun.elapsed());
+        let started = Instant::now();
+        write.run(&addresses, LoadLimit::Completed(1))?;
+        watches.await_responses()?;
+        latencies.push(started.elapsed());
     }
-    Ok(vec![super::watch::median(told)])
+    Ok(vec![super::watch::median(latencies)])
 }
 
-fn pages_of_keys(contender: &Contender, settings: &Settings) -> Figures {
-    let (servers, _) = Servers::start(contender, 1, &[])?;
+fn measure_pages(contender: &Contender, settings: &BenchSettings) -> MeasureResult {
+    let (servers, _) = BenchCluster::start(contender, 1, &[])?;
     let addresses = servers.addresses();
-    let few = (settings.keys / 100).max(2 * PAGE);
+    let few = (settings.keys / 100).max(2 * PAGE_KEYS);
     let page = |keys: u64| -> Result<f64, Box<dyn Error>> {
         // From all over the store, because what was read last is faster.
-        let places = (0..PAGES).map(|place| place * (keys - PAGE) / PAGES);
-        let mut took = Vec::new();
-        for place in places {
-            let load = Load { what: What::V3(Call::Page), at_once: 1, keys: place..place + 1 };
-            took.push(load.run(&addresses, Until::Answered(1))?.within(0.5));
+        let offsets = (0..PAGES).map(|offset| offset * (keys - PAGE_KEYS) / PAGES);
+        let mut latencies = Vec::new();
+        for offset in offsets {
+            let load = Load {
+                kind: RequestKind::V3(V3CallKind::Page),
+                concurrency: 1,
+                keys: offset..offset + 1,
+            };
+            latencies.push(load.run(&addresses, LoadLimit::Completed(1))?.quantile(0.5));
         }
-        took.sort_by(f64::total_cmp);
-        Ok(took[took.len() / 2])
+        latencies.sort_by(f64::total_cmp);
+        Ok(latencies[latencies.len() / 2])
     };
-    Load::fill(What::V3(Call::Put), &addresses, 0..few)?;
-    let of_few = page(few)?;
-    Load::fill(What::V3(Call::Put), &addresses, few..settings.keys)?;
-    let of_all = page(settings.keys)?;
-    Ok(vec![of_all, of_all / of_few])
+    Load::fill(RequestKind::V3(V3CallKind::Put), &addresses, 0..few)?;
+    let small = page(few)?;
+    Load::fill(RequestKind::V3(V3CallKind::Put), &addresses, few..settings.keys)?;
+    let large = page(settings.keys)?;
+    Ok(vec![large, large / small])
 }
 
-fn memory_of_keys(contender: &Contender, settings: &Settings) -> Figures {
-    let (servers, _) = Servers::start(contender, 1, &[])?;
-    Load::fill(What::V3(Call::SmallPut), &servers.addresses(), 0..settings.keys)?;
+fn measure_memory(contender: &Contender, settings: &BenchSettings) -> MeasureResult {
+    let (servers, _) = BenchCluster::start(contender, 1, &[])?;
+    Load::fill(RequestKind::V3(V3CallKind::SmallPut), &servers.addresses(), 0..settings.keys)?;
     Ok(vec![servers.memory()?])
 }

@@ -3,52 +3,60 @@
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use super::{Experiment, Figures};
-use crate::ask::ask;
+use super::{Experiment, MeasureResult};
+use crate::client::send_request;
 use crate::contender::Contender;
-use crate::figure::{Goal, Row, Unit, digits};
-use crate::request::What;
-use crate::servers::Servers;
-use crate::settings::Settings;
-use crate::streams::Streams;
+use crate::metric::{MetricGoal, MetricSpec, MetricUnit, format_number};
+use crate::request::RequestKind;
+use crate::servers::BenchCluster;
+use crate::settings::BenchSettings;
+use crate::streams::V2Watchers;
 
 /// Writes in one measurement.
 const WRITES: u64 = 20;
 /// How long a server may take until its memory has settled.
-const SETTLING: Duration = Duration::from_millis(300);
+const SETTLE_DELAY: Duration = Duration::from_millis(300);
 
-pub(super) fn experiment(settings: &Settings) -> Experiment {
-    let watchers = format!("{} watch streams", digits(settings.watchers as f64));
+pub(super) fn experiment(settings: &BenchSettings) -> Experiment {
+    let watchers = format!("{} watch streams", format_number(settings.watchers as f64));
     let rows = vec![
-        Row::new(
+        MetricSpec::new(
             format!("{watchers}: a write is answered"),
-            Unit::Seconds,
-            Goal::LessThanEtcd(1.0),
+            MetricUnit::Seconds,
+            MetricGoal::LessThanEtcd(1.0),
         ),
-        Row::new(format!("{watchers}: all have the event"), Unit::Seconds, Goal::LessThanEtcd(0.5)),
-        Row::new("memory of an idle watcher", Unit::Bytes, Goal::LessThanEtcd(0.3)),
+        MetricSpec::new(
+            format!("{watchers}: all have the event"),
+            MetricUnit::Seconds,
+            MetricGoal::LessThanEtcd(0.5),
+        ),
+        MetricSpec::new(
+            "memory of an idle watcher",
+            MetricUnit::Bytes,
+            MetricGoal::LessThanEtcd(0.3),
+        ),
     ];
-    Experiment::new("watch", rows, measure).with_limit()
+    Experiment::new("watch", rows, measure).with_baseline()
 }
 
-fn measure(contender: &Contender, settings: &Settings) -> Figures {
-    let (servers, _) = Servers::start(contender, 1, &[])?;
+fn measure(contender: &Contender, settings: &BenchSettings) -> MeasureResult {
+    let (servers, _) = BenchCluster::start(contender, 1, &[])?;
     let address = servers.addresses()[0];
-    sleep(SETTLING);
+    sleep(SETTLE_DELAY);
     let before = servers.memory()?;
-    let mut streams = Streams::open(address, settings.watchers)?;
-    sleep(SETTLING);
+    let mut streams = V2Watchers::open(address, settings.watchers)?;
+    sleep(SETTLE_DELAY);
     let memory = (servers.memory()? - before) / settings.watchers as f64;
-    let (mut answered, mut told) = (Vec::new(), Vec::new());
-    let mut request = What::Put.request();
+    let (mut acked, mut delivered) = (Vec::new(), Vec::new());
+    let mut request = RequestKind::Put.request();
     for key in 0..WRITES {
-        let begun = Instant::now();
-        ask(address, request.about(key))?;
-        answered.push(begun.elapsed());
+        let started = Instant::now();
+        send_request(address, request.for_key(key))?;
+        acked.push(started.elapsed());
         streams.await_event()?;
-        told.push(begun.elapsed());
+        delivered.push(started.elapsed());
     }
-    Ok(vec![median(answered), median(told), memory])
+    Ok(vec![median(acked), median(delivered), memory])
 }
 
 pub(super) fn median(mut times: Vec<Duration>) -> f64 {

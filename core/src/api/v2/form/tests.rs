@@ -3,14 +3,14 @@ use alloc::vec::Vec;
 
 use proptest::prelude::*;
 
-use super::{Form, Name};
-use crate::base::http::{Head, Method};
+use super::{Form, Param};
+use crate::base::http::{Method, RequestHead};
 
 const FORM: &str = "application/x-www-form-urlencoded";
 
-fn head(method: Method, query: &str, content_type: Option<&str>) -> Head {
+fn head(method: Method, query: &str, content_type: Option<&str>) -> RequestHead {
     let headers = content_type.map(|t| ("content-type".to_string(), t.to_string()));
-    Head {
+    RequestHead {
         method,
         path: "/v2/keys/k".to_string(),
         query: query.to_string(),
@@ -23,28 +23,28 @@ fn query_error(query: &str) -> String {
 }
 
 #[test]
-fn the_first_value_counts_and_the_body_comes_first() {
+fn first_value_wins_and_body_precedes_query() {
     let head = head(Method::Put, "value=query&ttl=1&dir", Some(FORM));
     let form = Form::read(&head, b"value=a+%62&value=2&&=x&other=%26").unwrap();
-    assert_eq!(form.value(Name::Value).unwrap(), "a b");
-    assert_eq!(form.value(Name::Ttl).unwrap(), "1");
-    assert_eq!(form.value(Name::Dir).unwrap(), "");
-    assert_eq!(form.value(Name::Wait), None);
+    assert_eq!(form.value(Param::Value).unwrap(), "a b");
+    assert_eq!(form.value(Param::Ttl).unwrap(), "1");
+    assert_eq!(form.value(Param::Dir).unwrap(), "");
+    assert_eq!(form.value(Param::Wait), None);
 }
 
 #[test]
-fn names_find_their_own_place() {
-    for name in Name::ALL {
+fn each_parameter_has_its_own_slot() {
+    for name in Param::ALL {
         let query = alloc::format!("{}=x", name.as_str());
         let form = Form::read(&head(Method::Get, &query, None), b"").unwrap();
-        let given: Vec<_> = Name::ALL.into_iter().filter(|n| form.value(*n).is_some()).collect();
+        let given: Vec<_> = Param::ALL.into_iter().filter(|n| form.value(*n).is_some()).collect();
         assert_eq!(given, [name]);
     }
 }
 
 #[test]
 fn only_forms_of_put_and_post_are_read() {
-    for (method, content_type, counts) in [
+    for (method, content_type, is_read) in [
         (Method::Put, Some(FORM), true),
         (Method::Post, Some(FORM), true),
         (Method::Delete, Some(FORM), false),
@@ -55,13 +55,13 @@ fn only_forms_of_put_and_post_are_read() {
     ] {
         let head = head(method, "", content_type);
         let form = Form::read(&head, b"value=x").unwrap();
-        assert_eq!(form.value(Name::Value).is_some(), counts);
-        assert_eq!(super::has_body(&head), counts);
+        assert_eq!(form.value(Param::Value).is_some(), is_read);
+        assert_eq!(super::has_body(&head), is_read);
     }
 }
 
 #[test]
-fn malformed_pairs_are_refused_in_the_words_of_go() {
+fn malformed_pairs_are_refused_with_go_messages() {
     for (query, error) in [
         ("a=%zz", r#"invalid URL escape "%zz""#),
         ("a=%", r#"invalid URL escape "%""#),
@@ -78,7 +78,7 @@ fn malformed_pairs_are_refused_in_the_words_of_go() {
 }
 
 #[test]
-fn the_body_is_judged_before_the_query() {
+fn body_is_checked_before_query() {
     let error = |content_type, body: &[u8]| {
         Form::read(&head(Method::Put, "a;b", Some(content_type)), body).unwrap_err()
     };
@@ -89,15 +89,15 @@ fn the_body_is_judged_before_the_query() {
 
 proptest! {
     #[test]
-    fn never_panics(query in "[a%;=&+z\"é0-9]{0,16}", body in prop::collection::vec(any::<u8>(), 0..32)) {
+    fn form_parsing_never_panics(query in "[a%;=&+z\"é0-9]{0,16}", body in prop::collection::vec(any::<u8>(), 0..32)) {
         let _ = Form::read(&head(Method::Put, &query, Some(FORM)), &body);
     }
 
     #[test]
-    fn values_come_back(value in prop::collection::vec(any::<u8>(), 0..32)) {
+    fn values_round_trip(value in prop::collection::vec(any::<u8>(), 0..32)) {
         let body: String = form_urlencoded::byte_serialize(&value).collect();
         let body = alloc::format!("value={body}");
         let form = Form::read(&head(Method::Put, "", Some(FORM)), body.as_bytes()).unwrap();
-        prop_assert_eq!(form.value(Name::Value).unwrap(), &value);
+        prop_assert_eq!(form.value(Param::Value).unwrap(), &value);
     }
 }

@@ -7,11 +7,11 @@ use proptest::prelude::*;
 
 use super::{DEPTH_LIMIT, body_too_long, parse};
 use crate::api::v2::fixture::{self, CLUSTER, header, text};
-use crate::api::{Parsed, Read, Route, route};
+use crate::api::{KeyAction, LocalRead, Route, route};
 use crate::base::http::{Method, Reply};
-use crate::store::{Command, Expiry, Verb, Watch};
+use crate::state::v2::store::{Command, Expiry, Verb, Watch};
 
-fn ask(method: Method, target: &str, body: &[u8]) -> Result<Parsed, Reply> {
+fn send(method: Method, target: &str, body: &[u8]) -> Result<KeyAction, Reply> {
     let mut head = fixture::head(method, target);
     head.headers.push(("content-type".into(), "application/x-www-form-urlencoded".into()));
     match route(&head) {
@@ -22,20 +22,20 @@ fn ask(method: Method, target: &str, body: &[u8]) -> Result<Parsed, Reply> {
 }
 
 fn write(method: Method, target: &str, body: &str) -> Command {
-    match ask(method, target, body.as_bytes()) {
-        Ok(Parsed::Command { command, .. }) => command,
+    match send(method, target, body.as_bytes()) {
+        Ok(KeyAction::Command { command, .. }) => command,
         other => panic!("no write: {other:?}"),
     }
 }
 
 fn cause(method: Method, target: &str) -> (u64, String) {
-    let reply = ask(method, target, b"").unwrap_err();
+    let reply = send(method, target, b"").unwrap_err();
     let body: serde_json::Value = serde_json::from_slice(&reply.body).unwrap();
     (body["errorCode"].as_u64().unwrap(), body["cause"].as_str().unwrap().to_string())
 }
 
 #[test]
-fn keys_are_paths_of_the_store() {
+fn keys_map_to_store_paths() {
     for (target, path) in [
         ("/v2/keys", "/1"),
         ("/v2/keys/", "/1"),
@@ -48,7 +48,7 @@ fn keys_are_paths_of_the_store() {
 }
 
 #[test]
-fn every_parameter_of_a_write_is_carried() {
+fn write_command_carries_every_parameter() {
     let body = "value=a+b&dir=T&prevValue=%00%ff&prevIndex=18446744073709551615&prevExist=0\
                 &ttl=7&recursive=true&sorted=1&quorum=TRUE&noValueOnSuccess=t&refresh=False";
     let expected = Command {
@@ -74,21 +74,21 @@ fn every_parameter_of_a_write_is_carried() {
 }
 
 #[test]
-fn an_answer_may_leave_out_the_value() {
-    let asked = ask(Method::Put, "/v2/keys/k?noValueOnSuccess=t", b"");
-    assert!(matches!(asked, Ok(Parsed::Command { no_value_on_success: true, .. })));
+fn no_value_on_success_is_parsed() {
+    let parsed = send(Method::Put, "/v2/keys/k?noValueOnSuccess=t", b"");
+    assert!(matches!(parsed, Ok(KeyAction::Command { no_value_on_success: true, .. })));
 }
 
 #[test]
-fn reads_are_plain_or_watch_or_quorum() {
-    let read = |recursive| Parsed::Read(Read { path: "/1/k".to_string(), recursive });
+fn get_parses_as_read_watch_or_quorum_read() {
+    let read = |recursive| KeyAction::Read(LocalRead { path: "/1/k".to_string(), recursive });
     let watch = |recursive, stream, since| {
         let path = "/1/k".to_string();
-        Parsed::Watch(Watch { path, recursive, stream, since })
+        KeyAction::Watch(Watch { path, recursive, stream, since })
     };
     let quorum = |recursive| {
         let command = Command { recursive, ..Command::new(Verb::Get, "/1/k") };
-        Parsed::Command { command, no_value_on_success: false }
+        KeyAction::Command { command, no_value_on_success: false }
     };
     for (method, query, expected) in [
         (Method::Get, "", read(false)),
@@ -100,13 +100,13 @@ fn reads_are_plain_or_watch_or_quorum() {
         (Method::Get, "quorum=true", quorum(false)),
         (Method::Get, "quorum=true&wait=true&recursive=true", quorum(true)),
     ] {
-        let parsed = ask(method, &format!("/v2/keys/k?{query}"), b"value=ignored;%");
+        let parsed = send(method, &format!("/v2/keys/k?{query}"), b"value=ignored;%");
         assert_eq!(parsed, Ok(expected), "{query}");
     }
 }
 
 /// Faults in the order in which they are reported: code, parameter and cause.
-const FAULTS: [(u64, &str, &str); 13] = [
+const ERRORS: [(u64, &str, &str); 13] = [
     (203, "prevIndex=1_0", "invalid value for \"prevIndex\""),
     (203, "waitIndex=18446744073709551616", "invalid value for \"waitIndex\""),
     (209, "recursive=yes", "invalid value for \"recursive\""),
@@ -123,33 +123,33 @@ const FAULTS: [(u64, &str, &str); 13] = [
 ];
 
 #[test]
-fn of_two_faults_the_earlier_is_told() {
-    for (i, (code, first, cause_of_first)) in FAULTS.iter().enumerate() {
-        for (_, second, _) in &FAULTS[i + 1..] {
+fn parameter_errors_are_reported_in_etcd_order() {
+    for (i, (code, first, cause_of_first)) in ERRORS.iter().enumerate() {
+        for (_, second, _) in &ERRORS[i + 1..] {
             for method in [Method::Get, Method::Delete] {
-                let told = cause(method, &format!("/v2/keys/k?{second}&{first}"));
-                assert_eq!(told, (*code, (*cause_of_first).to_string()));
+                let reported = cause(method, &format!("/v2/keys/k?{second}&{first}"));
+                assert_eq!(reported, (*code, (*cause_of_first).to_string()));
             }
         }
     }
 }
 
 #[test]
-fn faults_of_combinations_have_their_places() {
+fn combination_errors_are_reported_in_etcd_order() {
     let form = (210, "invalid URL escape \"%\"".to_string());
     assert_eq!(cause(Method::Get, "/v2/keys/k?prevIndex=x&a=%"), form);
     let wait = (209, "\"wait\" can only be used with GET requests".to_string());
     assert_eq!(cause(Method::Head, "/v2/keys/k?wait=1&prevValue="), wait);
     assert_eq!(cause(Method::Put, "/v2/keys/k?wait=1&stream=x").1, "invalid value for \"stream\"");
-    let valued = (211, "A value was provided on a refresh".to_string());
-    assert_eq!(cause(Method::Put, "/v2/keys/k?refresh=1&value=x"), valued);
+    let with_value = (211, "A value was provided on a refresh".to_string());
+    assert_eq!(cause(Method::Put, "/v2/keys/k?refresh=1&value=x"), with_value);
     let ttl = (212, "No TTL value set".to_string());
     assert_eq!(cause(Method::Put, "/v2/keys/k?refresh=1&value=&ttl="), ttl);
 }
 
 #[test]
-fn faults_have_the_cluster_but_no_raft_headers() {
-    let reply = ask(Method::Get, "/v2/keys/k?wait=x", b"").unwrap_err();
+fn parse_errors_have_cluster_id_but_no_raft_headers() {
+    let reply = send(Method::Get, "/v2/keys/k?wait=x", b"").unwrap_err();
     assert_eq!(reply.status, 400);
     let body = "{\"errorCode\":209,\"message\":\"Invalid field\",\
                 \"cause\":\"invalid value for \\\"wait\\\"\",\"index\":0}\n";
@@ -169,7 +169,7 @@ fn keys_that_the_store_cannot_hold_are_refused() {
 }
 
 #[test]
-fn a_body_above_the_limit_is_refused_in_etcd_s_words() {
+fn oversized_body_is_refused_with_etcd_message() {
     let reply = body_too_long(Some(CLUSTER));
     assert_eq!(reply.status, 400);
     assert!(text(&reply).contains("\"cause\":\"http: POST too large\""));
@@ -177,29 +177,29 @@ fn a_body_above_the_limit_is_refused_in_etcd_s_words() {
 
 proptest! {
     #[test]
-    fn never_panics(
+    fn key_parsing_never_panics(
         target in any::<String>(),
         query in any::<String>(),
         body in prop::collection::vec(any::<u8>(), 0..64),
     ) {
         for method in [Method::Get, Method::Head, Method::Put, Method::Post, Method::Delete] {
-            let _ = ask(method, &format!("/v2/keys/{target}?{query}"), &body);
+            let _ = send(method, &format!("/v2/keys/{target}?{query}"), &body);
         }
     }
 
     #[test]
-    fn parameters_near_the_rules_never_panic(
+    fn almost_valid_parameters_never_panic(
         pairs in prop::collection::vec(
-            (prop::sample::select(FAULTS.map(|f| f.1).to_vec()), "(=?[0-9tT%+-]{0,22})?"),
+            (prop::sample::select(ERRORS.map(|f| f.1).to_vec()), "(=?[0-9tT%+-]{0,22})?"),
             0..4,
         ),
     ) {
         let pairs: Vec<_> = pairs.iter().map(|(name, value)| format!("{name}{value}")).collect();
-        let _ = ask(Method::Put, "/v2/keys/k", pairs.join("&").as_bytes());
+        let _ = send(Method::Put, "/v2/keys/k", pairs.join("&").as_bytes());
     }
 
     #[test]
-    fn numbers_are_digits_that_fit(text in "[0-9]{0,22}|[+_ 0-9a-f-]{1,4}") {
+    fn uint_accepts_only_digits_that_fit(text in "[0-9]{0,22}|[+_ 0-9a-f-]{1,4}") {
         let given = super::uint(text.as_bytes());
         let digits = text.bytes().all(|byte| byte.is_ascii_digit());
         prop_assert_eq!(given, text.parse::<u64>().ok().filter(|_| digits));

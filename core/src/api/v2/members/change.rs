@@ -6,55 +6,56 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use super::member;
-use crate::base::go_json::read::{self, Field, Object};
-use crate::base::http::{Head, Method, Reply};
+use super::write_member;
+use crate::base::http::reply;
+use crate::base::http::{Method, Reply, RequestHead};
 use crate::base::id::{ClusterId, MemberId};
-use crate::base::json::Writer;
-use crate::base::reply;
+use crate::base::json::JsonWriter;
+use crate::base::json::go::read::{self, FieldMut, GoObject};
 use crate::base::url::{Url, UrlError};
-use crate::cluster::json::TEXT_MAX;
-use crate::interface::response::failure_text;
+pub use crate::compat::api::v2::members::change::*;
+use crate::interface::response::failure_message;
 use crate::interface::{MembersFailure, MembersRequest, Response};
+use crate::state::cluster::json::TEXT_MAX;
 
 /// The longest body that is read, in bytes.
 pub const BODY_LIMIT: usize = TEXT_MAX;
 
 /// The header with the cause of a 500. etcd does not tell it.
-const CAUSE: &str = "X-Quorate-Cause";
+const CAUSE_HEADER: &str = "X-Quorate-Cause";
 
 /// The member that a change is about.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Target {
-    verb: Verb,
+pub struct MemberTarget {
+    op: MemberOp,
     /// The ID as it stands in the path.
     id: String,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Verb {
+enum MemberOp {
     Add,
     Update,
     Remove,
 }
 
-impl Target {
+impl MemberTarget {
     /// `id` is what follows `/v2/members/` in a clean path. etcd ignores it when a member is added.
     /// Returns `None` if the method changes nothing.
     pub(crate) fn new(method: Method, id: &[u8]) -> Option<Self> {
-        let verb = match method {
-            Method::Post => Verb::Add,
-            Method::Put => Verb::Update,
-            Method::Delete => Verb::Remove,
+        let op = match method {
+            Method::Post => MemberOp::Add,
+            Method::Put => MemberOp::Update,
+            Method::Delete => MemberOp::Remove,
             _ => return None,
         };
-        Some(Self { verb, id: String::from_utf8_lossy(id).into_owned() })
+        Some(Self { op, id: String::from_utf8_lossy(id).into_owned() })
     }
 
     /// Whether to read the body, up to [`BODY_LIMIT`] bytes and one more, which shows that it is
     /// too long.
     pub const fn reads_body(&self) -> bool {
-        !matches!(self.verb, Verb::Remove)
+        !matches!(self.op, MemberOp::Remove)
     }
 }
 
@@ -63,41 +64,45 @@ impl Target {
 /// # Errors
 /// The reply to a malformed request.
 pub fn parse(
-    head: &Head,
-    target: &Target,
+    head: &RequestHead,
+    target: &MemberTarget,
     body: &[u8],
     cluster: Option<ClusterId>,
 ) -> Result<MembersRequest, Reply> {
-    understand(head, target, body).map_err(|reply| reply::with_cluster(reply, cluster))
+    parse_request(head, target, body).map_err(|reply| reply::with_cluster(reply, cluster))
 }
 
-fn understand(head: &Head, target: &Target, body: &[u8]) -> Result<MembersRequest, Reply> {
+fn parse_request(
+    head: &RequestHead,
+    target: &MemberTarget,
+    body: &[u8],
+) -> Result<MembersRequest, Reply> {
     let id = || {
         MemberId::parse_hex(&target.id)
             .filter(|_| !target.id.is_empty())
             .ok_or_else(|| no_such_member(&target.id))
     };
-    Ok(match target.verb {
-        Verb::Add => MembersRequest::Add { peer_urls: peer_urls(head, body)? },
-        Verb::Update => MembersRequest::Update { id: id()?, peer_urls: peer_urls(head, body)? },
-        Verb::Remove => MembersRequest::Remove { id: id()? },
+    Ok(match target.op {
+        MemberOp::Add => MembersRequest::Add { peer_urls: peer_urls(head, body)? },
+        MemberOp::Update => MembersRequest::Update { id: id()?, peer_urls: peer_urls(head, body)? },
+        MemberOp::Remove => MembersRequest::Remove { id: id()? },
     })
 }
 
 /// The body of a change.
 #[derive(Default)]
-struct Body {
+struct PeerUrlsBody {
     peer_urls: Option<Vec<String>>,
 }
 
-impl Object for Body {
-    fn field(&mut self, name: &str) -> Option<Field<'_>> {
-        (name == "peerurls").then_some(Field::Texts(&mut self.peer_urls))
+impl GoObject for PeerUrlsBody {
+    fn field(&mut self, name: &str) -> Option<FieldMut<'_>> {
+        (name == "peerurls").then_some(FieldMut::Strings(&mut self.peer_urls))
     }
 }
 
 /// The URLs in a body, sorted by text.
-fn peer_urls(head: &Head, body: &[u8]) -> Result<Vec<Url>, Reply> {
+fn peer_urls(head: &RequestHead, body: &[u8]) -> Result<Vec<Url>, Reply> {
     let kind = head.header("content-type").unwrap_or_default();
     let (base, _) = kind.split_once(';').unwrap_or((kind, ""));
     if !base.trim().eq_ignore_ascii_case("application/json") {
@@ -108,7 +113,8 @@ fn peer_urls(head: &Head, body: &[u8]) -> Result<Vec<Url>, Reply> {
     if body.len() > BODY_LIMIT {
         return Err(bad("the body is too long"));
     }
-    let read: Body = read::whole(body).map_err(|error| bad(&in_go(&error)))?;
+    let read: PeerUrlsBody =
+        read::unmarshal(body).map_err(|error| bad(&go_error_message(&error)))?;
     let texts = read.peer_urls.unwrap_or_default();
     if texts.is_empty() {
         return Err(bad("no valid URLs given"));
@@ -121,7 +127,7 @@ fn peer_urls(head: &Head, body: &[u8]) -> Result<Vec<Url>, Reply> {
 }
 
 /// Go's words for the faults that clients make, and the parser's words for others.
-fn in_go(error: &serde_json::Error) -> String {
+fn go_error_message(error: &serde_json::Error) -> String {
     let text = error.to_string();
     if error.is_eof() {
         return "unexpected end of JSON input".into();
@@ -164,19 +170,19 @@ pub fn render(request: &MembersRequest, response: &Response, cluster: Option<Clu
             Reply { status: 204, headers: Vec::new(), body: Bytes::new() }
         }
         Response::Members(Ok(Some(added))) => {
-            let mut body = Writer::default();
-            member(&mut body, added);
+            let mut body = JsonWriter::default();
+            write_member(&mut body, added);
             reply::json(201, body.finish_line())
         }
-        Response::Members(Err(failure)) => refused(request, failure),
-        Response::Failed(failure) => internal(failure_text(failure)),
+        Response::Members(Err(failure)) => failure_reply(request, failure),
+        Response::Failed(failure) => internal_error(failure_message(failure)),
         // Other resources have these. The node never sends them for a change.
-        _ => internal("unexpected response"),
+        _ => internal_error("unexpected response"),
     };
     reply::with_cluster(reply, cluster)
 }
 
-fn refused(request: &MembersRequest, failure: &MembersFailure) -> Reply {
+fn failure_reply(request: &MembersRequest, failure: &MembersFailure) -> Reply {
     let id = match request {
         MembersRequest::Add { .. } | MembersRequest::AddLearner { .. } => String::new(),
         MembersRequest::Update { id, .. }
@@ -192,15 +198,15 @@ fn refused(request: &MembersRequest, failure: &MembersFailure) -> Reply {
             reply::message(410, &format!("Member permanently removed: {id}"))
         }
         MembersFailure::NotEnoughStarted | MembersFailure::TooManyLearners => {
-            internal(&failure.to_string())
+            internal_error(&failure.to_string())
         }
     }
 }
 
 /// etcd does not tell the cause; here a header does.
-fn internal(cause: &str) -> Reply {
+fn internal_error(cause: &str) -> Reply {
     let mut reply = reply::message(500, "Internal Server Error");
-    reply.headers.push((CAUSE, cause.to_string()));
+    reply.headers.push((CAUSE_HEADER, cause.to_string()));
     reply
 }
 

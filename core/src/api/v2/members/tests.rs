@@ -15,7 +15,7 @@ const N1: &str = concat!(
 );
 
 /// Two members, the second of which has not started.
-fn pair() -> View {
+fn two_members() -> View {
     with_cluster(&view(), |cluster| {
         let id = MemberId(0x11);
         let urls = ["http://10.0.0.2:2380", "http://10.0.0.3:2380"];
@@ -27,7 +27,7 @@ fn pair() -> View {
 
 #[test]
 fn members_are_listed_by_id() {
-    let reply = list(&pair());
+    let reply = list(&two_members());
     let second = concat!(
         r#"{"id":"11","name":"","#,
         r#""peerURLs":["http://10.0.0.2:2380","http://10.0.0.3:2380"],"clientURLs":[]}"#
@@ -39,10 +39,10 @@ fn members_are_listed_by_id() {
 }
 
 #[test]
-fn the_leader_is_one_of_them() {
-    assert_eq!(text(&leader(&pair())), [N1, "\n"].concat());
-    for nobody in [None, Some(MemberId(9))] {
-        let reply = leader(&View { leader: nobody, ..view() });
+fn leader_is_returned_only_if_it_is_a_known_member() {
+    assert_eq!(text(&leader(&two_members())), [N1, "\n"].concat());
+    for absent in [None, Some(MemberId(9))] {
+        let reply = leader(&View { leader: absent, ..view() });
         assert_eq!((reply.status, text(&reply)), (503, "{\"message\":\"During election\"}"));
         assert!(header(&reply, "X-Etcd-Cluster-ID").is_some());
     }
@@ -58,8 +58,8 @@ fn single_members_are_not_found() {
 }
 
 #[test]
-fn machines_are_client_urls() {
-    let view = with_cluster(&pair(), |cluster| {
+fn machines_lists_sorted_client_urls() {
+    let view = with_cluster(&two_members(), |cluster| {
         let first = cluster.members.get_mut(&MemberId(0x11)).unwrap();
         first.client_urls = vec!["http://b".to_string(), "http://1".to_string()];
     });
@@ -69,7 +69,7 @@ fn machines_are_client_urls() {
 }
 
 #[test]
-fn versions() {
+fn version_reports_server_and_cluster_version() {
     let reply = status::version(&view());
     assert_eq!(text(&reply), r#"{"etcdserver":"3.4.45","etcdcluster":"3.4.0"}"#);
     let early = with_cluster(&view(), |cluster| cluster.version = None);
@@ -78,7 +78,7 @@ fn versions() {
 }
 
 #[test]
-fn there_are_no_members_before_the_start_is_decided() {
+fn member_list_is_unavailable_before_boot_decision() {
     let view = View::new([]);
     assert_eq!(list(&view).status, 503);
 }

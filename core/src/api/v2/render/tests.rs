@@ -6,16 +6,19 @@ use bytes::Bytes;
 
 use super::seconds_left;
 use crate::api::v2::fixture::{CLUSTER, header, text};
-use crate::api::{Context, Rendered, render};
+use crate::api::{RenderContext, Rendered, render};
 use crate::base::http::Reply;
-use crate::base::time::Wall;
-use crate::interface::{Failure, Response, Stamp};
-use crate::store::{self, Action, Event, NodeView};
+use crate::base::time::WallTime;
+use crate::interface::{IndexStamp, RequestFailure, Response};
+use crate::state::v2::store::{self, Action, NodeView, StoreEvent};
 
 const NOW: i64 = 1_700_000_000_000_000_000;
-const STAMP: Stamp = Stamp { store_index: 90, raft_index: 120, raft_term: 3 };
-const CONTEXT: Context =
-    Context { cluster: Some(CLUSTER), now: Wall::from_unix_nanos(NOW), no_value_on_success: false };
+const STAMP: IndexStamp = IndexStamp { store_index: 90, raft_index: 120, raft_term: 3 };
+const CONTEXT: RenderContext = RenderContext {
+    cluster: Some(CLUSTER),
+    now: WallTime::from_unix_nanos(NOW),
+    no_value_on_success: false,
+};
 
 fn file(path: &str, value: &'static [u8], index: u64) -> NodeView {
     NodeView {
@@ -29,19 +32,19 @@ fn file(path: &str, value: &'static [u8], index: u64) -> NodeView {
     }
 }
 
-fn event(action: Action, node: NodeView) -> Event {
-    Event { action, node, prev: None, index: 7, refresh: false }
+fn event(action: Action, node: NodeView) -> StoreEvent {
+    StoreEvent { action, node, prev: None, index: 7, refresh: false }
 }
 
-fn whole(response: &Response, context: Context) -> Reply {
+fn render_whole(response: &Response, context: RenderContext) -> Reply {
     match render(response, context) {
         Rendered::Whole(reply) => reply,
         other => panic!("not whole: {other:?}"),
     }
 }
 
-fn keys(event: Event) -> Reply {
-    whole(&Response::Keys { result: Ok(event), stamp: STAMP }, CONTEXT)
+fn render_keys(event: StoreEvent) -> Reply {
+    render_whole(&Response::Keys { result: Ok(event), stamp: STAMP }, CONTEXT)
 }
 
 fn headers(reply: &Reply) -> Vec<(&str, &str)> {
@@ -49,7 +52,7 @@ fn headers(reply: &Reply) -> Vec<(&str, &str)> {
 }
 
 #[test]
-fn all_fields_in_their_order() {
+fn all_fields_are_rendered_in_order() {
     let dir = NodeView { dir: true, value: None, ..file("/1/d/_x", b"", 4) };
     let mut tree = NodeView { nodes: vec![file("/1/d/<", b"\xff&", 5), dir], ..file("", b"", 3) };
     tree.path = "/1/d".to_string();
@@ -65,21 +68,23 @@ fn all_fields_in_their_order() {
         r#""prevNode":{"key":"/d","value":"","modifiedIndex":2,"createdIndex":2}}"#,
         "\n"
     );
-    assert_eq!(text(&keys(event)), expected);
+    assert_eq!(text(&render_keys(event)), expected);
 }
 
 #[test]
-fn the_root_is_almost_empty() {
+fn root_is_rendered_without_key_or_indexes() {
     let root = NodeView { dir: true, value: None, ..file("/1", b"", 0) };
-    let reply = keys(event(Action::Get, root));
+    let reply = render_keys(event(Action::Get, root));
     assert_eq!(text(&reply), "{\"action\":\"get\",\"node\":{\"dir\":true}}\n");
 }
 
 #[test]
-fn status_and_headers_of_success() {
-    let replaced =
-        Event { prev: Some(file("/1/k", b"0", 6)), ..event(Action::Set, file("/1/k", b"1", 7)) };
-    let reply = keys(replaced);
+fn success_has_etcd_status_and_headers() {
+    let replaced = StoreEvent {
+        prev: Some(file("/1/k", b"0", 6)),
+        ..event(Action::Set, file("/1/k", b"1", 7))
+    };
+    let reply = render_keys(replaced);
     assert_eq!(reply.status, 200);
     assert_eq!(
         headers(&reply),
@@ -100,13 +105,13 @@ fn status_and_headers_of_success() {
         (Action::Delete, 200),
         (Action::CompareAndDelete, 200),
     ] {
-        assert_eq!(keys(event(action, file("/1/k", b"", 7))).status, status);
+        assert_eq!(render_keys(event(action, file("/1/k", b"", 7))).status, status);
     }
 }
 
 #[test]
-fn what_was_written_is_left_out_where_asked() {
-    let context = Context { no_value_on_success: true, ..CONTEXT };
+fn no_value_on_success_omits_the_node_of_writes() {
+    let context = RenderContext { no_value_on_success: true, ..CONTEXT };
     for (action, short) in [
         (Action::Set, true),
         (Action::Create, true),
@@ -117,25 +122,29 @@ fn what_was_written_is_left_out_where_asked() {
         (Action::CompareAndDelete, false),
     ] {
         let result = Ok(event(action, file("/1/k", b"1", 7)));
-        let reply = whole(&Response::Keys { result, stamp: STAMP }, context);
+        let reply = render_whole(&Response::Keys { result, stamp: STAMP }, context);
         assert_eq!(!text(&reply).contains("node"), short);
         assert_eq!(header(&reply, "X-Etcd-Index"), Some("7"));
     }
 }
 
 #[test]
-fn store_errors() {
-    use crate::store::Code;
+fn store_errors_map_to_etcd_codes_and_statuses() {
+    use crate::state::v2::store::StoreErrorCode;
     for (code, status, start) in [
-        (Code::KeyNotFound, 404, r#"{"errorCode":100,"message":"Key not found","#),
-        (Code::CompareFailed, 412, r#"{"errorCode":101,"message":"Compare failed","#),
-        (Code::NotAFile, 403, r#"{"errorCode":102,"message":"Not a file","#),
-        (Code::NotADirectory, 400, r#"{"errorCode":104,"message":"Not a directory","#),
-        (Code::KeyExists, 412, r#"{"errorCode":105,"message":"Key already exists","#),
-        (Code::RootReadOnly, 400, r#"{"errorCode":107,"message":"Root is read only","#),
-        (Code::DirectoryNotEmpty, 403, r#"{"errorCode":108,"message":"Directory not empty","#),
+        (StoreErrorCode::KeyNotFound, 404, r#"{"errorCode":100,"message":"Key not found","#),
+        (StoreErrorCode::CompareFailed, 412, r#"{"errorCode":101,"message":"Compare failed","#),
+        (StoreErrorCode::NotAFile, 403, r#"{"errorCode":102,"message":"Not a file","#),
+        (StoreErrorCode::NotADirectory, 400, r#"{"errorCode":104,"message":"Not a directory","#),
+        (StoreErrorCode::KeyExists, 412, r#"{"errorCode":105,"message":"Key already exists","#),
+        (StoreErrorCode::RootReadOnly, 400, r#"{"errorCode":107,"message":"Root is read only","#),
         (
-            Code::EventIndexCleared,
+            StoreErrorCode::DirectoryNotEmpty,
+            403,
+            r#"{"errorCode":108,"message":"Directory not empty","#,
+        ),
+        (
+            StoreErrorCode::EventIndexCleared,
             400,
             r#"{"errorCode":401,"message":"The event in requested index is outdated and cleared","#,
         ),
@@ -146,11 +155,11 @@ fn store_errors() {
             ("/1", "\"index\":12}\n"),
             ("[<1 != 2]", "\"cause\":\"[\\u003c1 != 2]\",\"index\":12}\n"),
         ] {
-            let error = store::Error { code, cause: cause.to_string(), index: 12 };
+            let error = store::StoreError { code, cause: cause.to_string(), index: 12 };
             let refused = Response::WatchRefused(error.clone());
             let response = Response::Keys { result: Err(error), stamp: STAMP };
-            let reply = whole(&response, CONTEXT);
-            assert_eq!(reply, whole(&refused, CONTEXT));
+            let reply = render_whole(&response, CONTEXT);
+            assert_eq!(reply, render_whole(&refused, CONTEXT));
             assert_eq!(reply.status, status);
             assert_eq!(text(&reply), [start, end].concat());
             assert_eq!(header(&reply, "X-Etcd-Index"), Some("12"));
@@ -161,28 +170,28 @@ fn store_errors() {
 }
 
 #[test]
-fn failures_are_internal_errors_of_raft() {
+fn failures_render_as_raft_internal_errors() {
     for (failure, cause) in [
-        (Failure::TimedOut, "etcdserver: request timed out"),
+        (RequestFailure::TimedOut, "etcdserver: request timed out"),
         (
-            Failure::TimedOutLeaderFailure,
+            RequestFailure::TimedOutLeaderFailure,
             "etcdserver: request timed out, possibly due to previous leader failure",
         ),
         (
-            Failure::TimedOutConnectionLost,
+            RequestFailure::TimedOutConnectionLost,
             "etcdserver: request timed out, possibly due to connection lost",
         ),
-        (Failure::TooManyRequests, "etcdserver: too many requests"),
-        (Failure::NoSpace, "etcdserver: no space, the disk of this member is full"),
-        (Failure::NoFiles, "etcdserver: no room, this member cannot open more files"),
+        (RequestFailure::TooManyRequests, "etcdserver: too many requests"),
+        (RequestFailure::NoSpace, "etcdserver: no space, the disk of this member is full"),
+        (RequestFailure::NoFiles, "etcdserver: no room, this member cannot open more files"),
         (
-            Failure::StoreFull,
+            RequestFailure::StoreFull,
             "etcdserver: no space, the store has reached -quota-backend-bytes: delete keys first",
         ),
-        (Failure::Stopping, "etcdserver: server stopped"),
-        (Failure::UnknownMethod, "etcdserver: unknown method"),
+        (RequestFailure::Stopping, "etcdserver: server stopped"),
+        (RequestFailure::UnknownMethod, "etcdserver: unknown method"),
     ] {
-        let reply = whole(&Response::Failed(failure), CONTEXT);
+        let reply = render_whole(&Response::Failed(failure), CONTEXT);
         assert_eq!(reply.status, 500);
         let start = "{\"errorCode\":300,\"message\":\"Raft Internal Error\",\"cause\":\"";
         assert_eq!(text(&reply), [start, cause, "\",\"index\":0}\n"].concat());
@@ -191,7 +200,7 @@ fn failures_are_internal_errors_of_raft() {
 }
 
 #[test]
-fn a_watch_comes_in_parts() {
+fn watch_renders_as_head_events_and_end() {
     let Rendered::Head(head) = render(&Response::Watching { stamp: STAMP }, CONTEXT) else {
         panic!("a watch begins with its head")
     };
@@ -199,21 +208,24 @@ fn a_watch_comes_in_parts() {
     assert_eq!(header(&head, "X-Etcd-Index"), Some("90"));
     assert_eq!(header(&head, "X-Raft-Index"), Some("120"));
 
-    let gone = NodeView { value: None, ..file("/1/k", b"", 7) };
-    let response = Response::Event(event(Action::Expire, gone));
+    let expired = NodeView { value: None, ..file("/1/k", b"", 7) };
+    let response = Response::Event(event(Action::Expire, expired));
     let line = "{\"action\":\"expire\",\"node\":{\"key\":\"/k\",\"modifiedIndex\":7,\"createdIndex\":7}}\n";
     assert_eq!(render(&response, CONTEXT), Rendered::Part(Bytes::from_static(line.as_bytes())));
     assert_eq!(render(&Response::WatchEnded, CONTEXT), Rendered::End);
 }
 
 #[test]
-fn without_a_cluster_there_is_no_header_for_it() {
-    let reply = whole(&Response::Failed(Failure::TimedOut), Context { cluster: None, ..CONTEXT });
+fn cluster_id_header_is_omitted_without_a_cluster() {
+    let reply = render_whole(
+        &Response::Failed(RequestFailure::TimedOut),
+        RenderContext { cluster: None, ..CONTEXT },
+    );
     assert_eq!(header(&reply, "X-Etcd-Cluster-ID"), None);
 }
 
 #[test]
-fn times_to_live_are_rounded_up() {
+fn ttl_is_rounded_up() {
     const SECOND: i64 = 1_000_000_000;
     for (left, seconds) in [
         (1, 1),
@@ -225,16 +237,16 @@ fn times_to_live_are_rounded_up() {
         (-SECOND, -1),
         (-SECOND - 1, -1),
     ] {
-        assert_eq!(seconds_left(NOW + left, Wall::from_unix_nanos(NOW)), seconds, "{left}");
+        assert_eq!(seconds_left(NOW + left, WallTime::from_unix_nanos(NOW)), seconds, "{left}");
     }
-    assert_eq!(seconds_left(i64::MAX, Wall::from_unix_nanos(i64::MIN)), 18_446_744_074);
-    assert_eq!(seconds_left(i64::MIN, Wall::from_unix_nanos(i64::MAX)), -18_446_744_073);
+    assert_eq!(seconds_left(i64::MAX, WallTime::from_unix_nanos(i64::MIN)), 18_446_744_074);
+    assert_eq!(seconds_left(i64::MIN, WallTime::from_unix_nanos(i64::MAX)), -18_446_744_073);
 }
 
 #[test]
-fn a_time_to_live_of_nothing_is_left_out() {
+fn zero_ttl_is_omitted() {
     let node = NodeView { expiration: Some(NOW), ..file("/1/k", b"v", 7) };
-    let reply = keys(event(Action::Get, node));
+    let reply = render_keys(event(Action::Get, node));
     let body: String = text(&reply).to_string();
     assert!(body.contains(r#""expiration":"2023-11-14T22:13:20Z","modifiedIndex""#), "{body}");
 }

@@ -3,20 +3,20 @@
 use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 
-use super::{After, Next, Step, done, header};
-use crate::api::v3::{Error, Status};
+use super::{Awaiting, CallStep, Continuation, done, header};
+use crate::api::v3::{RpcError, Status};
 use crate::base::id::MemberId;
 use crate::base::member;
 use crate::base::url::Url;
 use crate::interface::{MembersFailure, MembersRequest, View};
-use crate::messages::cluster::{
+use crate::proto::cluster::{
     Member, MemberAddRequest, MemberAddResponse, MemberRemoveRequest, MemberUpdateRequest,
     MembersResponse,
 };
 
 /// What a client has asked for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Changed {
+pub(super) enum MemberChange {
     Added,
     Updated(MemberId),
     Removed,
@@ -25,80 +25,83 @@ pub(super) enum Changed {
 
 /// Adds a member. It begins as a learner, and gets its vote once it has caught up. If the client asks
 /// for a learner, it also waits for [`promote`]. As in etcd, that works only while there is no other.
-pub(super) fn add(request: &MemberAddRequest, view: &View) -> Result<Step, Status> {
+pub(super) fn add(request: &MemberAddRequest, view: &View) -> Result<CallStep, Status> {
     let peer_urls = urls(&request.peer_ur_ls)?;
     let is_known =
         view.cluster.iter().any(|one| one.peer_urls.iter().any(|url| peer_urls.contains(url)));
     // The node refuses a known URL, which says more.
     if request.is_learner && !is_known && view.cluster.iter().any(|member| member.learner) {
-        return Err(Error::TooManyLearners.into());
+        return Err(RpcError::TooManyLearners.into());
     }
     let request = if request.is_learner {
         MembersRequest::AddLearner { peer_urls }
     } else {
         MembersRequest::Add { peer_urls }
     };
-    Ok(Step::Change(request, Next(After::Members(Changed::Added))))
+    Ok(CallStep::Change(request, Continuation(Awaiting::Members(MemberChange::Added))))
 }
 
 /// Promotes a learner. `view` has all changes that were acknowledged before.
-pub(super) fn promote(id: MemberId, view: &View) -> Result<Step, Status> {
-    let member = view.cluster.members.get(&id).ok_or(Error::MemberNotFound)?;
+pub(super) fn promote(id: MemberId, view: &View) -> Result<CallStep, Status> {
+    let member = view.cluster.members.get(&id).ok_or(RpcError::MemberNotFound)?;
     if !member.learner {
-        return Err(Error::NotALearner.into());
+        return Err(RpcError::NotALearner.into());
     }
     // Installers poll while the learner starts, which needs no entry in the log.
     if member.name.is_empty() {
-        return Err(Error::LearnerNotReady.into());
+        return Err(RpcError::LearnerNotReady.into());
     }
-    Ok(Step::Change(MembersRequest::Promote { id }, Next(After::Members(Changed::Promoted(id)))))
+    Ok(CallStep::Change(
+        MembersRequest::Promote { id },
+        Continuation(Awaiting::Members(MemberChange::Promoted(id))),
+    ))
 }
 
-pub(super) fn update(request: &MemberUpdateRequest) -> Result<Step, Status> {
+pub(super) fn update(request: &MemberUpdateRequest) -> Result<CallStep, Status> {
     let (id, peer_urls) = (MemberId(request.id), urls(&request.peer_ur_ls)?);
     let request = MembersRequest::Update { id, peer_urls };
-    Ok(Step::Change(request, Next(After::Members(Changed::Updated(id)))))
+    Ok(CallStep::Change(request, Continuation(Awaiting::Members(MemberChange::Updated(id)))))
 }
 
-pub(super) fn remove(request: MemberRemoveRequest) -> Step {
+pub(super) fn remove(request: MemberRemoveRequest) -> CallStep {
     let request = MembersRequest::Remove { id: MemberId(request.id) };
-    Step::Change(request, Next(After::Members(Changed::Removed)))
+    CallStep::Change(request, Continuation(Awaiting::Members(MemberChange::Removed)))
 }
 
 /// The URLs, sorted by text.
-fn urls(texts: &[String]) -> Result<Vec<Url>, Error> {
+fn urls(texts: &[String]) -> Result<Vec<Url>, RpcError> {
     let urls: Result<Vec<Url>, _> = texts.iter().map(|text| Url::parse(text)).collect();
-    let mut urls = urls.map_err(|_| Error::InvalidMemberUrls)?;
+    let mut urls = urls.map_err(|_| RpcError::InvalidMemberUrls)?;
     urls.sort_unstable();
     urls.dedup();
     Ok(urls)
 }
 
 /// Answers a change.
-pub(super) fn changed(
+pub(super) fn respond(
     result: Result<Option<member::Member>, MembersFailure>,
-    changed: Changed,
+    change: MemberChange,
     view: &View,
-) -> Result<Step, Status> {
+) -> Result<CallStep, Status> {
     let MembersResponse { header, mut members } = members(view);
-    match changed {
-        Changed::Added => {
+    match change {
+        MemberChange::Added => {
             // The member may have become another kind than was proposed.
-            let member =
-                result?.map(|added| shown(view.cluster.members.get(&added.id).unwrap_or(&added)));
+            let member = result?
+                .map(|added| to_proto(view.cluster.members.get(&added.id).unwrap_or(&added)));
             return Ok(done(MemberAddResponse { header, member, members }));
         }
         // In this answer, etcd never calls the member a learner.
-        Changed::Updated(id) => {
+        MemberChange::Updated(id) => {
             result?;
             let updated = members.iter_mut().filter(|member| member.id == id.0);
             updated.for_each(|member| member.is_learner = false);
         }
-        Changed::Removed => drop(result?),
+        MemberChange::Removed => drop(result?),
         // Another promotion may have come first. The client has what it asked for then.
-        Changed::Promoted(id) => {
-            if view.cluster.members.get(&id).ok_or(Error::MemberNotFound)?.learner {
-                return Err(Error::LearnerNotReady.into());
+        MemberChange::Promoted(id) => {
+            if view.cluster.members.get(&id).ok_or(RpcError::MemberNotFound)?.learner {
+                return Err(RpcError::LearnerNotReady.into());
             }
         }
     }
@@ -107,11 +110,11 @@ pub(super) fn changed(
 
 /// All members. The revision of such answers is 0, as in etcd.
 pub(super) fn members(view: &View) -> MembersResponse {
-    let members = view.cluster.iter().map(shown).collect();
+    let members = view.cluster.iter().map(to_proto).collect();
     MembersResponse { header: Some(header(view, 0)), members }
 }
 
-fn shown(member: &member::Member) -> Member {
+fn to_proto(member: &member::Member) -> Member {
     Member {
         id: member.id.0,
         name: member.name.clone(),

@@ -2,33 +2,33 @@
 
 use bytes::Bytes;
 
-use super::{After, Scene, Step, access, done, header, write};
+use super::{Awaiting, CallContext, CallStep, access, done, header, write};
 use crate::api::v3::Status;
-use crate::interface::v3::Remaining;
-use crate::messages::ResponseHeader;
-use crate::messages::lease::{
+use crate::interface::v3::LeaseTtl;
+use crate::proto::ResponseHeader;
+use crate::proto::lease::{
     LeaseGrantRequest, LeaseKeepAliveResponse, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse,
 };
-use crate::messages::log::Proposal;
+use crate::proto::log::Proposal;
 
 /// Grants a lease. The ID is drawn here if the client leaves that to the server.
 pub(super) fn grant(
     request: LeaseGrantRequest,
-    after: After,
-    scene: Scene<'_>,
-) -> Result<Step, Status> {
+    awaiting: Awaiting,
+    context: CallContext<'_>,
+) -> Result<CallStep, Status> {
     let id = match request.id {
-        0 => i64::try_from(scene.chance >> 1).unwrap_or(i64::MAX).max(1),
+        0 => i64::try_from(context.chance >> 1).unwrap_or(i64::MAX).max(1),
         id => id,
     };
-    let ttl = request.ttl.max(scene.settings.least_ttl);
-    write(Proposal::LeaseGrant(LeaseGrantRequest { ttl, id }), after, scene)
+    let ttl = request.ttl.max(context.settings.least_ttl);
+    write(Proposal::LeaseGrant(LeaseGrantRequest { ttl, id }), awaiting, context)
 }
 
 /// A lease that does not exist has no time to live. That is no error.
-pub(super) fn kept_alive(
+pub(super) fn keep_alive_response(
     id: i64,
-    lease: Option<Remaining>,
+    lease: Option<LeaseTtl>,
     header: ResponseHeader,
 ) -> LeaseKeepAliveResponse {
     let ttl = lease.map_or(0, |lease| lease.granted);
@@ -37,11 +37,11 @@ pub(super) fn kept_alive(
 
 pub(super) fn time_to_live(
     request: LeaseTimeToLiveRequest,
-    lease: Option<Remaining>,
-    scene: Scene<'_>,
-) -> Result<Step, Status> {
-    access::check_lease(&request, scene)?;
-    let view = scene.view;
+    lease: Option<LeaseTtl>,
+    context: CallContext<'_>,
+) -> Result<CallStep, Status> {
+    access::check_lease(&request, context)?;
+    let view = context.view;
     let keys = view.keys.lease(request.id).filter(|_| request.keys && lease.is_some());
     Ok(done(LeaseTimeToLiveResponse {
         header: Some(header(view, view.keys.revision())),

@@ -3,23 +3,23 @@
 use alloc::string::ToString as _;
 use alloc::vec::Vec;
 
-use super::{After, Next, Step, header};
-use crate::api::v3::{Answer, Code, Error, Status};
+use super::{Awaiting, CallStep, Continuation, header};
+use crate::api::v3::{GrpcCode, RpcError, RpcResponse, Status};
 use crate::interface::{Task, View};
-use crate::keyspace::KvHash;
-use crate::messages::ResponseHeader;
-use crate::messages::health::{HealthCheckRequest, HealthCheckResponse, ServingStatus};
-use crate::messages::maintenance::{
+use crate::proto::ResponseHeader;
+use crate::proto::health::{HealthCheckRequest, HealthCheckResponse, ServingStatus};
+use crate::proto::maintenance::{
     DowngradeAction, DowngradeRequest, HashKvResponse, HashResponse, StatusResponse,
 };
+use crate::state::v3::keyspace::KvHash;
 
 /// The state of this member. The size is that of all keys and values, which the quota limits. Unused
 /// space in files does not count: the member frees it by itself.
 pub(super) fn status(view: &View, quota: Option<u64>) -> StatusResponse {
     let number = |bytes| i64::try_from(bytes).unwrap_or(i64::MAX);
     let size = number(view.bytes());
-    let own = view.member.and_then(|id| view.cluster.members.get(&id));
-    let no_leader = view.leader.is_none().then(|| Error::NoLeader.text().to_string());
+    let local = view.member.and_then(|id| view.cluster.members.get(&id));
+    let no_leader = view.leader.is_none().then(|| RpcError::NoLeader.text().to_string());
     StatusResponse {
         header: Some(header(view, view.keys.revision())),
         version: view.personality.server.to_string(),
@@ -31,21 +31,24 @@ pub(super) fn status(view: &View, quota: Option<u64>) -> StatusResponse {
         raft_applied_index: view.applied,
         errors: Vec::from_iter(no_leader),
         db_size_quota: quota.map_or(0, number),
-        is_learner: own.is_some_and(|member| member.learner),
+        is_learner: local.is_some_and(|member| member.learner),
         ..StatusResponse::default()
     }
 }
 
 /// Computes a checksum. That of the whole database need not be equal on all members, so it is that
 /// of the keys, too.
-pub(super) fn hash(revision: i64, of_all: bool, view: &View) -> Step {
+pub(super) fn hash(revision: i64, whole_db: bool, view: &View) -> CallStep {
     let task = Task::HashKeys { keys: view.keys.clone(), revision };
-    Step::Compute(task, Next(After::Hash { of_all, revision: view.keys.revision() }))
+    CallStep::Compute(
+        task,
+        Continuation(Awaiting::Hash { whole_db, revision: view.keys.revision() }),
+    )
 }
 
-pub(super) fn hashed(hash: KvHash, of_all: bool, header: ResponseHeader) -> Answer {
+pub(super) fn hash_response(hash: KvHash, whole_db: bool, header: ResponseHeader) -> RpcResponse {
     let (header, KvHash { hash, revision, compacted }) = (Some(header), hash);
-    if of_all {
+    if whole_db {
         return HashResponse { header, hash }.into();
     }
     HashKvResponse { header, hash, compact_revision: compacted, hash_revision: revision }.into()
@@ -53,15 +56,15 @@ pub(super) fn hashed(hash: KvHash, of_all: bool, header: ResponseHeader) -> Answ
 
 /// Why a downgrade is refused: there is no earlier release that could take over. The errors are those
 /// of etcd 3.5, which looks at the version first.
-pub(super) fn downgrade(request: &DowngradeRequest) -> Error {
+pub(super) fn downgrade_error(request: &DowngradeRequest) -> RpcError {
     let is_number = |part: &str| part.parse::<u64>().is_ok();
     let parts = request.version.split('.');
     match request.action() {
-        DowngradeAction::Cancel => Error::NoDowngrade,
+        DowngradeAction::Cancel => RpcError::NoDowngrade,
         _ if parts.clone().all(is_number) && (2..=3).contains(&parts.count()) => {
-            Error::InvalidDowngradeTarget
+            RpcError::InvalidDowngradeTarget
         }
-        _ => Error::WrongDowngradeFormat,
+        _ => RpcError::WrongDowngradeFormat,
     }
 }
 
@@ -70,6 +73,6 @@ pub(super) fn health(request: &HealthCheckRequest) -> Result<HealthCheckResponse
     if request.service.is_empty() {
         Ok(HealthCheckResponse { status: ServingStatus::Serving.into() })
     } else {
-        Err(Status::new(Code::NotFound, "unknown service"))
+        Err(Status::new(GrpcCode::NotFound, "unknown service"))
     }
 }

@@ -1,11 +1,11 @@
 //! A range of keys in parts, so that neither side has to hold all of it.
 
 use super::access::check_range;
-use super::{Scene, header};
-use crate::api::v3::parts::Parts;
-use crate::api::v3::{Answer, Status};
-use crate::messages::ResponseHeader;
-use crate::messages::kv::{RangeRequest, RangeResponse, RangeStreamResponse};
+use super::{CallContext, header};
+use crate::api::v3::batches::KeyBatches;
+use crate::api::v3::{RpcResponse, Status};
+use crate::proto::ResponseHeader;
+use crate::proto::kv::{RangeRequest, RangeResponse, RangeStreamResponse};
 
 /// The parts of an answer, all of the same moment. Merged, they are the answer to
 /// [`Request::Range`](crate::api::v3::Request::Range). As in etcd, only the last one has a header, the
@@ -13,7 +13,7 @@ use crate::messages::kv::{RangeRequest, RangeResponse, RangeStreamResponse};
 #[derive(Debug)]
 pub struct RangeStream {
     /// `None` after the last one.
-    keys: Option<Parts>,
+    keys: Option<KeyBatches>,
     header: ResponseHeader,
     count: i64,
     /// Whether the answer has at most one key.
@@ -25,36 +25,36 @@ impl RangeStream {
     ///
     /// # Errors
     /// The client may not read them, or not at this revision.
-    pub fn new(request: RangeRequest, scene: Scene<'_>) -> Result<Self, Status> {
-        check_range(&request, scene)?;
-        let keys = scene.view.keys.clone();
+    pub fn new(request: RangeRequest, context: CallContext<'_>) -> Result<Self, Status> {
+        check_range(&request, context)?;
+        let keys = context.view.keys.clone();
         let counted = keys.range(&RangeRequest { count_only: true, ..request.clone() })?;
-        let header = header(scene.view, keys.revision());
+        let header = header(context.view, keys.revision());
         let limit = match request.limit {
             _ if request.count_only => 0,
             _ if request.range_end.is_empty() => 1,
             limit => usize::try_from(limit).ok().filter(|limit| *limit > 0).unwrap_or(usize::MAX),
         };
         let is_short = request.count_only || request.range_end.is_empty();
-        let keys = Some(Parts::new(keys, request, limit));
+        let keys = Some(KeyBatches::new(keys, request, limit));
         Ok(Self { keys, header, count: counted.count, is_short })
     }
 }
 
 impl Iterator for RangeStream {
-    type Item = Answer;
+    type Item = RpcResponse;
 
-    fn next(&mut self) -> Option<Answer> {
+    fn next(&mut self) -> Option<RpcResponse> {
         let keys = self.keys.as_mut()?;
         let kvs = keys.next().unwrap_or_default();
-        let more = !self.is_short && keys.go_on();
-        let part = if more && !keys.is_full() {
+        let more = !self.is_short && keys.has_more();
+        let batch = if more && !keys.is_at_limit() {
             RangeResponse { kvs, ..RangeResponse::default() }
         } else {
             self.keys = None;
             RangeResponse { header: Some(self.header), kvs, more, count: self.count }
         };
-        Some(RangeStreamResponse { range_response: Some(part) }.into())
+        Some(RangeStreamResponse { range_response: Some(batch) }.into())
     }
 }
 
@@ -65,25 +65,30 @@ mod tests {
 
     use super::*;
     use crate::api::v2::fixture;
-    use crate::api::v3::call::{Caller, Settings};
-    use crate::api::v3::parts::PART;
-    use crate::api::v3::{Error, Status};
+    use crate::api::v3::batches::BATCH_BYTES;
+    use crate::api::v3::call::{Caller, V3Settings};
+    use crate::api::v3::{RpcError, Status};
     use crate::interface::View;
-    use crate::keyspace::Keyspace;
-    use crate::messages::kv::{DeleteRangeRequest, PutRequest};
+    use crate::proto::kv::{DeleteRangeRequest, PutRequest};
+    use crate::state::v3::keyspace::Keyspace;
 
     fn stream(request: &RangeRequest, view: &View) -> Result<RangeStream, Status> {
-        let (settings, caller) = (Settings::default(), Caller::default());
-        let scene =
-            Scene { view, settings: &settings, needs_leader: false, chance: 0, caller: &caller };
-        RangeStream::new(request.clone(), scene)
+        let (settings, caller) = (V3Settings::default(), Caller::default());
+        let context = CallContext {
+            view,
+            settings: &settings,
+            needs_leader: false,
+            chance: 0,
+            caller: &caller,
+        };
+        RangeStream::new(request.clone(), context)
     }
 
     /// 250 small keys, and some with larger values.
     fn view() -> View {
         let mut keys = Keyspace::new();
         for number in 0..250_usize {
-            let length = if number % 50 == 7 { PART - number % 3 } else { 3 };
+            let length = if number % 50 == 7 { BATCH_BYTES - number % 3 } else { 3 };
             let (key, value) = (format!("k{number:04}").into(), vec![7; length].into());
             keys.put(&PutRequest { key, value, ..PutRequest::default() }).unwrap();
         }
@@ -93,10 +98,10 @@ mod tests {
     }
 
     #[test]
-    fn the_parts_are_the_answer() {
+    fn merged_batches_equal_the_range_response() {
         let view = view();
         let all = RangeRequest { key: "\0".into(), range_end: "\0".into(), ..Default::default() };
-        for (request, least) in [
+        for (request, min_batches) in [
             (all.clone(), 80),
             (RangeRequest { limit: 150, ..all.clone() }, 50),
             (RangeRequest { limit: 100, revision: 240, ..all.clone() }, 30),
@@ -109,23 +114,23 @@ mod tests {
             (RangeRequest { key: "x".into(), ..all.clone() }, 1),
         ] {
             let mut merged = RangeResponse::default();
-            let mut parts = 0;
-            for answer in stream(&request, &view).unwrap() {
-                let Answer::RangeStream(part) = answer else { panic!("{answer:?}") };
-                let part = part.range_response.unwrap();
-                let sizes = part.kvs.iter().map(|kv| kv.key.len() + kv.value.len());
-                assert!(sizes.sum::<usize>() < 2 * PART && part.kvs.len() <= 3);
+            let mut batches = 0;
+            for response in stream(&request, &view).unwrap() {
+                let RpcResponse::RangeStream(batch) = response else { panic!("{response:?}") };
+                let batch = batch.range_response.unwrap();
+                let sizes = batch.kvs.iter().map(|kv| kv.key.len() + kv.value.len());
+                assert!(sizes.sum::<usize>() < 2 * BATCH_BYTES && batch.kvs.len() <= 3);
                 assert_eq!(merged.header, None, "only the last one has a header");
-                merged.kvs.extend(part.kvs);
-                merged = RangeResponse { kvs: merged.kvs, ..part };
-                parts += 1;
+                merged.kvs.extend(batch.kvs);
+                merged = RangeResponse { kvs: merged.kvs, ..batch };
+                batches += 1;
             }
-            assert!(parts >= least, "{parts} of {least}: {request:?}");
+            assert!(batches >= min_batches, "{batches} of {min_batches}: {request:?}");
             assert_eq!(merged.header.take().unwrap().revision, view.keys.revision());
             let request = RangeRequest { sort_target: 0, ..request };
             assert!(merged == view.keys.range(&request).unwrap(), "{request:?}");
         }
         let later = RangeRequest { revision: 9999, ..all };
-        assert_eq!(stream(&later, &view).unwrap_err(), Status::from(Error::FutureRevision));
+        assert_eq!(stream(&later, &view).unwrap_err(), Status::from(RpcError::FutureRevision));
     }
 }

@@ -5,21 +5,21 @@ use alloc::boxed::Box;
 use prost::Message as _;
 
 use super::access::authorize;
-use super::{After, Scene, Step, ask, unexpected};
-use crate::api::v3::{Answer, Code, Status, check};
-use crate::interface::v3::{Ask, Outcome, Write};
-use crate::messages::ResponseHeader;
-use crate::messages::kv::{CompactionResponse, DeleteRangeResponse, PutResponse, TxnResponse};
-use crate::messages::lease::{LeaseGrantResponse, LeaseRevokeResponse};
-use crate::messages::log::{Proposal, RequestHeader};
-use crate::messages::maintenance::{AlarmResponse, HeaderResponse};
+use super::{Awaiting, CallContext, CallStep, ask_node, unexpected};
+use crate::api::v3::{GrpcCode, RpcResponse, Status, check};
+use crate::interface::v3::{NodeRequest, WriteOutcome, WriteRequest};
+use crate::proto::ResponseHeader;
+use crate::proto::kv::{CompactionResponse, DeleteRangeResponse, PutResponse, TxnResponse};
+use crate::proto::lease::{LeaseGrantResponse, LeaseRevokeResponse};
+use crate::proto::log::{Proposal, RequestHeader};
+use crate::proto::maintenance::{AlarmResponse, HeaderResponse};
 
 /// Bytes that a log entry has besides the proposal, if no user is named.
 const HEADER_BYTES: usize = 13;
 
 /// What a write is answered with.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Written {
+pub(super) enum WriteKind {
     /// What came of it.
     Outcome,
     Compaction,
@@ -27,63 +27,75 @@ pub(super) enum Written {
     /// Only a header.
     Header,
     /// Only a header, if the conditions of the transaction held. Otherwise the client does not lead.
-    HeaderOfLeader,
+    HeaderIfLeader,
 }
 
 /// Has a request carried out through the log, if the client may do that.
-pub(super) fn write(proposal: Proposal, after: After, scene: Scene<'_>) -> Result<Step, Status> {
-    let caller = scene.caller.header(&scene.view.users)?;
+pub(super) fn write(
+    proposal: Proposal,
+    awaiting: Awaiting,
+    context: CallContext<'_>,
+) -> Result<CallStep, Status> {
+    let caller = context.caller.header(&context.view.users)?;
     let size = proposal.encoded_len() + HEADER_BYTES + caller.encoded_len();
-    check::entry_size(size, &scene.settings.limits)?;
-    match authorize(&proposal, scene) {
+    check::entry_size(size, &context.settings.limits)?;
+    match authorize(&proposal, context) {
         // This member may not know yet that the permission was given.
         Err(error) if error.is_denial() => {
-            Ok(ask(Ask::Latest, After::Write(Box::new((proposal, after)))))
+            Ok(ask_node(NodeRequest::Latest, Awaiting::Write(Box::new((proposal, awaiting)))))
         }
-        authorized => Ok(propose(proposal, after, authorized?)),
+        authorized => Ok(propose(proposal, awaiting, authorized?)),
     }
 }
 
 /// Goes on with a write that an older view has refused.
-pub(super) fn write_by_latest(
+pub(super) fn retry_write(
     proposal: Proposal,
-    after: After,
-    scene: Scene<'_>,
-) -> Result<Step, Status> {
-    let caller = authorize(&proposal, scene)?;
-    Ok(propose(proposal, after, caller))
+    awaiting: Awaiting,
+    context: CallContext<'_>,
+) -> Result<CallStep, Status> {
+    let caller = authorize(&proposal, context)?;
+    Ok(propose(proposal, awaiting, caller))
 }
 
-fn propose(proposal: Proposal, after: After, caller: &RequestHeader) -> Step {
+fn propose(proposal: Proposal, awaiting: Awaiting, caller: &RequestHeader) -> CallStep {
     let RequestHeader { username, auth_revision, .. } = caller;
     let (user, auth_revision) = (username.clone(), *auth_revision);
-    ask(Ask::Write(Write { proposal, user, auth_revision }), after)
+    ask_node(NodeRequest::Write(WriteRequest { proposal, user, auth_revision }), awaiting)
 }
 
-impl Written {
-    pub(super) fn answer(self, outcome: Outcome, header: ResponseHeader) -> Result<Answer, Status> {
+impl WriteKind {
+    pub(super) fn response(
+        self,
+        outcome: WriteOutcome,
+        header: ResponseHeader,
+    ) -> Result<RpcResponse, Status> {
         let header = Some(header);
         Ok(match (self, outcome) {
-            (Self::Compaction, Outcome::Done) => CompactionResponse { header }.into(),
-            (Self::Revocation, Outcome::Done) => LeaseRevokeResponse { header }.into(),
+            (Self::Compaction, WriteOutcome::Done) => CompactionResponse { header }.into(),
+            (Self::Revocation, WriteOutcome::Done) => LeaseRevokeResponse { header }.into(),
             (Self::Header, _) => HeaderResponse { header }.into(),
-            (Self::HeaderOfLeader, Outcome::Txn(response)) if response.succeeded => {
+            (Self::HeaderIfLeader, WriteOutcome::Txn(response)) if response.succeeded => {
                 HeaderResponse { header }.into()
             }
-            (Self::HeaderOfLeader, Outcome::Txn(_)) => return Err(Status::NOT_ELECTED),
-            (Self::Outcome, Outcome::Put(response)) => PutResponse { header, ..response }.into(),
-            (Self::Outcome, Outcome::DeleteRange(response)) => {
+            (Self::HeaderIfLeader, WriteOutcome::Txn(_)) => return Err(Status::NOT_ELECTED),
+            (Self::Outcome, WriteOutcome::Put(response)) => {
+                PutResponse { header, ..response }.into()
+            }
+            (Self::Outcome, WriteOutcome::DeleteRange(response)) => {
                 DeleteRangeResponse { header, ..response }.into()
             }
-            (Self::Outcome, Outcome::Txn(response)) => TxnResponse { header, ..response }.into(),
-            (Self::Outcome, Outcome::LeaseGrant(response)) => {
+            (Self::Outcome, WriteOutcome::Txn(response)) => {
+                TxnResponse { header, ..response }.into()
+            }
+            (Self::Outcome, WriteOutcome::LeaseGrant(response)) => {
                 LeaseGrantResponse { header, ..response }.into()
             }
-            (Self::Outcome, Outcome::Alarm(alarms)) => AlarmResponse { header, alarms }.into(),
-            (Self::Outcome, Outcome::Done) => {
+            (Self::Outcome, WriteOutcome::Alarm(alarms)) => AlarmResponse { header, alarms }.into(),
+            (Self::Outcome, WriteOutcome::Done) => {
                 let text = "etcdserver: the write was applied, but its response is too large for \
                             -max-client-memory-bytes";
-                return Err(Status::new(Code::ResourceExhausted, text));
+                return Err(Status::new(GrpcCode::ResourceExhausted, text));
             }
             _ => return Err(unexpected()),
         })

@@ -10,33 +10,33 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 use core::mem;
 
-use crate::api::v3::error::Error;
-use crate::messages::kv::{DeleteRangeRequest, Operation, RequestOp, TxnRequest};
+use crate::api::v3::error::RpcError;
+use crate::proto::kv::{DeleteRangeRequest, Operation, RequestOp, TxnRequest};
 
 /// Checks both branches of a transaction whose other fields are valid. Takes O(n log² n) for `n`
 /// operations, nested ones included.
 ///
 /// # Errors
 /// It writes a key twice.
-pub(super) fn check(request: &TxnRequest) -> Result<(), Error> {
-    Writes::of_list(&request.success)?;
-    Writes::of_list(&request.failure)?;
+pub(super) fn check(request: &TxnRequest) -> Result<(), RpcError> {
+    WriteSet::from_ops(&request.success)?;
+    WriteSet::from_ops(&request.failure)?;
     Ok(())
 }
 
 /// A place between keys: before the key, or (`true`) right after it.
-type End<'a> = (&'a [u8], bool);
+type RangeEnd<'a> = (&'a [u8], bool);
 
 /// What a list of operations writes.
 #[derive(Default)]
-struct Writes<'a> {
+struct WriteSet<'a> {
     puts: BTreeSet<&'a [u8]>,
     /// The first key and the end of each deleted range. They neither overlap nor touch.
-    deletes: BTreeMap<&'a [u8], End<'a>>,
+    deletes: BTreeMap<&'a [u8], RangeEnd<'a>>,
 }
 
-impl<'a> Writes<'a> {
-    fn of_list(list: &'a [RequestOp]) -> Result<Self, Error> {
+impl<'a> WriteSet<'a> {
+    fn from_ops(list: &'a [RequestOp]) -> Result<Self, RpcError> {
         let mut writes = Self::default();
         let operations = || list.iter().filter_map(|operation| operation.request.as_ref());
         for operation in operations() {
@@ -47,25 +47,25 @@ impl<'a> Writes<'a> {
         }
         for operation in operations() {
             if let Operation::Txn(request) = operation {
-                let mut nested = Self::of_list(&request.success)?;
-                nested.unite(Self::of_list(&request.failure)?);
-                if writes.forbid(&nested) {
-                    return Err(Error::DuplicateKey);
+                let mut nested = Self::from_ops(&request.success)?;
+                nested.merge(Self::from_ops(&request.failure)?);
+                if writes.conflicts_with(&nested) {
+                    return Err(RpcError::DuplicateKey);
                 }
-                writes.unite(nested);
+                writes.merge(nested);
             }
         }
         for operation in operations() {
             if let Operation::Put(request) = operation
                 && (writes.deletes(&request.key) || !writes.puts.insert(&request.key))
             {
-                return Err(Error::DuplicateKey);
+                return Err(RpcError::DuplicateKey);
             }
         }
         Ok(writes)
     }
 
-    fn delete(&mut self, mut first: &'a [u8], mut end: End<'a>) {
+    fn delete(&mut self, mut first: &'a [u8], mut end: RangeEnd<'a>) {
         if end <= (first, false) {
             return;
         }
@@ -86,7 +86,7 @@ impl<'a> Writes<'a> {
 
     /// Whether a later transaction in the same list may not put what it puts. Always goes through
     /// the smaller side.
-    fn forbid(&self, later: &Self) -> bool {
+    fn conflicts_with(&self, later: &Self) -> bool {
         let (few, many) = by_size(&self.puts, &later.puts, BTreeSet::len);
         if few.iter().any(|key| many.contains(key)) {
             return true;
@@ -101,7 +101,7 @@ impl<'a> Writes<'a> {
     }
 
     /// Adds the writes of `other`, whether they overlap or not.
-    fn unite(&mut self, mut other: Self) {
+    fn merge(&mut self, mut other: Self) {
         if self.puts.len() < other.puts.len() {
             mem::swap(&mut self.puts, &mut other.puts);
         }

@@ -5,9 +5,9 @@ use bytes::Bytes;
 use prost::Message as _;
 
 use super::*;
-use crate::api::v3::Method;
-use crate::messages::kv::DeleteRangeRequest;
-use crate::messages::log::{Proposal, RaftRequest};
+use crate::api::v3::RpcMethod;
+use crate::proto::kv::DeleteRangeRequest;
+use crate::proto::log::{Proposal, RaftRequest};
 
 /// Transactions, and what etcd 3.4.23 with `--max-txn-ops=12` said to each: `ok`, or that it writes
 /// a key twice. `+k` puts the key `k`, `-k` deletes it, `-ke` deletes the range up to `e`, where
@@ -44,20 +44,20 @@ fn list<'a>(words: &mut impl Iterator<Item = &'a str>, end: &str) -> Vec<Request
     operations
 }
 
-fn check(success: Vec<RequestOp>, limits: &Limits) -> Result<(), Status> {
+fn check(success: Vec<RequestOp>, limits: &RequestLimits) -> Result<(), Status> {
     let request = TxnRequest { compare: Vec::new(), success, failure: Vec::new() };
-    fields(&Request::Txn(request), limits)
+    fields(&RpcRequest::Txn(request), limits)
 }
 
 #[test]
-fn overlaps_are_those_of_etcd() {
-    let limits = Limits { txn_operations: 12, ..Limits::default() };
+fn duplicate_key_check_matches_etcd() {
+    let limits = RequestLimits { txn_operations: 12, ..RequestLimits::default() };
     let mut wrong = Vec::new();
     for line in RECORDED.lines() {
-        let (said, text) = line.split_once('\t').unwrap();
-        let expected = match said {
+        let (recorded, text) = line.split_once('\t').unwrap();
+        let expected = match recorded {
             "ok" => Ok(()),
-            "duplicate" => Err(Error::DuplicateKey.into()),
+            "duplicate" => Err(RpcError::DuplicateKey.into()),
             other => panic!("{other}"),
         };
         if check(list(&mut text.split(' '), ""), &limits) != expected {
@@ -68,24 +68,24 @@ fn overlaps_are_those_of_etcd() {
 }
 
 #[test]
-fn the_depth_is_limited() {
+fn txn_depth_is_limited() {
     let nested = |levels| {
         let text = "( ".repeat(levels) + &"/ ) ".repeat(levels);
-        check(list(&mut text.split_whitespace(), ""), &Limits::default())
+        check(list(&mut text.split_whitespace(), ""), &RequestLimits::default())
     };
-    assert_eq!(nested(NESTED_MAX), Ok(()));
-    assert_eq!(nested(NESTED_MAX + 1), Err(Error::TooManyOperations.into()));
+    assert_eq!(nested(MAX_TXN_DEPTH), Ok(()));
+    assert_eq!(nested(MAX_TXN_DEPTH + 1), Err(RpcError::TooManyOperations.into()));
 }
 
 /// What is accepted can be read again: from JSON, and in an entry of the log.
 #[test]
-fn the_deepest_transaction_can_be_read() {
-    let text = "( ".repeat(NESTED_MAX) + "+a " + &"/ ) ".repeat(NESTED_MAX);
+fn deepest_txn_round_trips() {
+    let text = "( ".repeat(MAX_TXN_DEPTH) + "+a " + &"/ ) ".repeat(MAX_TXN_DEPTH);
     let success = list(&mut text.split_whitespace(), "");
     let txn = TxnRequest { compare: Vec::new(), success, failure: Vec::new() };
-    let request = Request::Txn(txn.clone());
-    assert_eq!(fields(&request, &Limits::default()), Ok(()));
-    assert_eq!(Request::from_json(Method::Txn, &request.to_json()), Ok(request));
+    let request = RpcRequest::Txn(txn.clone());
+    assert_eq!(fields(&request, &RequestLimits::default()), Ok(()));
+    assert_eq!(RpcRequest::from_json(RpcMethod::Txn, &request.to_json()), Ok(request));
     let entry = RaftRequest { proposal: Some(Proposal::Txn(txn)), ..RaftRequest::default() };
     assert_eq!(RaftRequest::decode(&*entry.encode_to_vec()), Ok(entry));
 }
@@ -93,7 +93,7 @@ fn the_deepest_transaction_can_be_read() {
 /// As many writes as fit into a message, as deep as possible, take no more than a moment. With a
 /// quadratic check this test would not end.
 #[test]
-fn large_transactions_are_checked() {
+fn large_txn_is_checked_in_subquadratic_time() {
     const LEVELS: usize = 28;
     let mut number = 0_u32;
     let mut leaves = |count| -> Vec<RequestOp> {
@@ -116,25 +116,28 @@ fn large_transactions_are_checked() {
     for _ in 0..LEVELS {
         list = [txn(list, Vec::new())].into();
     }
-    assert_eq!(check(list, &Limits::default()), Ok(()));
+    assert_eq!(check(list, &RequestLimits::default()), Ok(()));
 }
 
 #[test]
-fn other_fields() {
+fn sizes_sort_options_and_alarms_are_checked() {
     let long = "x".repeat(2_500_000);
-    let put = Request::Put(PutRequest { value: long.into(), ..PutRequest::default() });
+    let put = RpcRequest::Put(PutRequest { value: long.into(), ..PutRequest::default() });
     let text = "grpc: received message larger than max (2500005 vs. 2097152)";
-    let limits = Limits::default();
+    let limits = RequestLimits::default();
     assert_eq!(
         size(&put, &limits).map_err(|status| String::from(status.message)),
         Err(text.into())
     );
     assert_eq!(entry_size(1_572_864, &limits), Ok(()));
-    assert_eq!(entry_size(1_572_865, &limits), Err(Error::RequestTooLarge));
+    assert_eq!(entry_size(1_572_865, &limits), Err(RpcError::RequestTooLarge));
     let sorted = RangeRequest { key: "a".into(), sort_order: 9, ..RangeRequest::default() };
-    assert_eq!(fields(&Request::Range(sorted), &limits), Err(Error::InvalidSortOption.into()));
+    assert_eq!(
+        fields(&RpcRequest::Range(sorted), &limits),
+        Err(RpcError::InvalidSortOption.into())
+    );
     let alarm =
-        |action| fields(&Request::Alarm(AlarmRequest { action, ..Default::default() }), &limits);
+        |action| fields(&RpcRequest::Alarm(AlarmRequest { action, ..Default::default() }), &limits);
     assert_eq!(alarm(2), Ok(()));
-    assert_eq!(alarm(3).map_err(|status| status.code), Err(Code::InvalidArgument));
+    assert_eq!(alarm(3).map_err(|status| status.code), Err(GrpcCode::InvalidArgument));
 }

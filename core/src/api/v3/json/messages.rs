@@ -3,31 +3,31 @@
 //! A field has the name of the Rust field, unless another follows it. An enum has the names of its
 //! values too.
 
-use super::read::{Names, Slot};
+use super::read::{EnumNames, Slot};
 use super::value::Value;
-use super::{Object, OneOf, is_named};
-use crate::base::json::Fields;
-use crate::messages::ResponseHeader;
-use crate::messages::auth::*;
-use crate::messages::cluster::*;
-use crate::messages::health::*;
-use crate::messages::kv::*;
-use crate::messages::lease::*;
-use crate::messages::lock::*;
-use crate::messages::maintenance::*;
-use crate::messages::watch::*;
+use super::{Object, OneOf, matches_field};
+use crate::base::json::ObjectWriter;
+use crate::proto::ResponseHeader;
+use crate::proto::auth::*;
+use crate::proto::cluster::*;
+use crate::proto::health::*;
+use crate::proto::kv::*;
+use crate::proto::lease::*;
+use crate::proto::lock::*;
+use crate::proto::maintenance::*;
+use crate::proto::watch::*;
 
-const ALARM_ACTIONS: Names = &["GET", "ACTIVATE", "DEACTIVATE"];
-const ALARM_TYPES: Names = &["NONE", "NOSPACE", "CORRUPT"];
-const COMPARE_RESULTS: Names = &["EQUAL", "GREATER", "LESS", "NOT_EQUAL"];
-const COMPARE_TARGETS: Names = &["VERSION", "CREATE", "MOD", "VALUE", "LEASE"];
-const DOWNGRADE_ACTIONS: Names = &["VALIDATE", "ENABLE", "CANCEL"];
-const EVENT_TYPES: Names = &["PUT", "DELETE"];
-const FILTER_TYPES: Names = &["NOPUT", "NODELETE"];
-const PERMISSION_TYPES: Names = &["READ", "WRITE", "READWRITE"];
-const SERVING_STATUSES: Names = &["UNKNOWN", "SERVING", "NOT_SERVING", "SERVICE_UNKNOWN"];
-const SORT_ORDERS: Names = &["NONE", "ASCEND", "DESCEND"];
-const SORT_TARGETS: Names = &["KEY", "VERSION", "CREATE", "MOD", "VALUE"];
+const ALARM_ACTIONS: EnumNames = &["GET", "ACTIVATE", "DEACTIVATE"];
+const ALARM_TYPES: EnumNames = &["NONE", "NOSPACE", "CORRUPT"];
+const COMPARE_RESULTS: EnumNames = &["EQUAL", "GREATER", "LESS", "NOT_EQUAL"];
+const COMPARE_TARGETS: EnumNames = &["VERSION", "CREATE", "MOD", "VALUE", "LEASE"];
+const DOWNGRADE_ACTIONS: EnumNames = &["VALIDATE", "ENABLE", "CANCEL"];
+const EVENT_TYPES: EnumNames = &["PUT", "DELETE"];
+const FILTER_TYPES: EnumNames = &["NOPUT", "NODELETE"];
+const PERMISSION_TYPES: EnumNames = &["READ", "WRITE", "READWRITE"];
+const SERVING_STATUSES: EnumNames = &["UNKNOWN", "SERVING", "NOT_SERVING", "SERVICE_UNKNOWN"];
+const SORT_ORDERS: EnumNames = &["NONE", "ASCEND", "DESCEND"];
+const SORT_TARGETS: EnumNames = &["KEY", "VERSION", "CREATE", "MOD", "VALUE"];
 
 macro_rules! name {
     ($field:ident) => {
@@ -57,7 +57,7 @@ macro_rules! message {
         impl Object for $type {
             #[allow(unused_variables, reason = "some messages have no fields")]
             fn field(&mut self, name: &str) -> Option<Slot<'_>> {
-                $(if is_named(name!($field $($name)?), name) {
+                $(if matches_field(name!($field $($name)?), name) {
                     return Some(self.$field.slot(names!($($names)?)));
                 })*
                 $(if let Some(slot) = OneOf::field(&mut self.$one_of, name) {
@@ -67,7 +67,7 @@ macro_rules! message {
             }
 
             #[allow(unused_variables, reason = "some messages have no fields")]
-            fn write_fields(&self, fields: &mut Fields<'_>) {
+            fn write_fields(&self, fields: &mut ObjectWriter<'_>) {
                 $(if !self.$field.is_zero() {
                     let write = |writer: &mut _| self.$field.write(writer, names!($($names)?));
                     fields.value(name!($field $($name)?), write);
@@ -84,7 +84,7 @@ macro_rules! one_of {
     ($type:ident { $($variant:ident $name:literal),* }) => {
         impl OneOf for $type {
             fn field<'a>(chosen: &'a mut Option<Self>, name: &str) -> Option<Slot<'a>> {
-                $(if is_named($name, name) {
+                $(if matches_field($name, name) {
                     return match chosen.insert(Self::$variant(Default::default())) {
                         Self::$variant(value) => Some(value.slot(&[])),
                         _ => None,
@@ -93,7 +93,7 @@ macro_rules! one_of {
                 None
             }
 
-            fn write_field(&self, fields: &mut Fields<'_>) {
+            fn write_field(&self, fields: &mut ObjectWriter<'_>) {
                 match self {
                     $(Self::$variant(value) => {
                         fields.value($name, |writer| value.write(writer, &[]));
@@ -153,7 +153,7 @@ one_of!(Operation {
     Txn "request_txn"
 });
 message!(ResponseOp { ; response });
-one_of!(Outcome {
+one_of!(OpResponse {
     Range "response_range",
     Put "response_put",
     DeleteRange "response_delete_range",
@@ -163,7 +163,7 @@ message!(CompactionRequest { revision, physical });
 message!(CompactionResponse { header });
 
 message!(WatchRequest { ; request_union });
-one_of!(WatchAsked {
+one_of!(WatchRequestUnion {
     CreateRequest "create_request",
     CancelRequest "cancel_request",
     ProgressRequest "progress_request"

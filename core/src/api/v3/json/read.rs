@@ -15,7 +15,7 @@ use serde::de::{
 use super::Object;
 
 /// The names of an enum's values, from 0 on; empty for a plain number.
-pub(crate) type Names = &'static [&'static str];
+pub(crate) type EnumNames = &'static [&'static str];
 
 /// Where a value goes.
 pub(crate) enum Slot<'a> {
@@ -25,21 +25,21 @@ pub(crate) enum Slot<'a> {
     I64(&'a mut i64),
     U64(&'a mut u64),
     U32(&'a mut u32),
-    Enum(&'a mut i32, Names),
+    Enum(&'a mut i32, EnumNames),
     Object(&'a mut dyn Object),
-    List(&'a mut dyn List, Names),
+    List(&'a mut dyn List, EnumNames),
 }
 
 /// A list that values are read into.
 pub(crate) trait List {
     /// The place of a new element at the end.
-    fn push(&mut self, names: Names) -> Slot<'_>;
+    fn push(&mut self, names: EnumNames) -> Slot<'_>;
 }
 
 /// Reads the value at the beginning of a text.
-pub(super) fn whole(text: &[u8], slot: Slot<'_>) -> serde_json::Result<()> {
+pub(super) fn read_into(text: &[u8], slot: Slot<'_>) -> serde_json::Result<()> {
     let mut reader = serde_json::Deserializer::from_slice(text);
-    Present::Slot(slot).deserialize(&mut reader)
+    Nullable::Slot(slot).deserialize(&mut reader)
 }
 
 impl<'de> DeserializeSeed<'de> for Slot<'_> {
@@ -49,27 +49,27 @@ impl<'de> DeserializeSeed<'de> for Slot<'_> {
         match self {
             Self::Bool(to) => *to = bool::deserialize(from)?,
             Self::Text(to) => *to = String::deserialize(from)?,
-            Self::Bytes(to) => *to = from.deserialize_bytes(Base64)?,
+            Self::Bytes(to) => *to = from.deserialize_bytes(Base64Visitor)?,
             Self::I64(to) => *to = number(from, &[])?,
             Self::U64(to) => *to = number(from, &[])?,
             Self::U32(to) => *to = number(from, &[])?,
             Self::Enum(to, names) => *to = number(from, names)?,
-            Self::Object(object) => from.deserialize_map(Filling(object))?,
-            Self::List(list, names) => from.deserialize_seq(Growing(list, names))?,
+            Self::Object(object) => from.deserialize_map(ObjectVisitor(object))?,
+            Self::List(list, names) => from.deserialize_seq(ListVisitor(list, names))?,
         }
         Ok(())
     }
 }
 
 /// The place of a value that may be `null`, which leaves it as it is.
-enum Present<'a> {
+enum Nullable<'a> {
     Slot(Slot<'a>),
     /// The field of this name, which the message may not have. The place is only looked up for a
     /// value, because that empties it.
     Field(&'a mut dyn Object, &'a str),
 }
 
-impl<'de> DeserializeSeed<'de> for Present<'_> {
+impl<'de> DeserializeSeed<'de> for Nullable<'_> {
     type Value = ();
 
     fn deserialize<D: Deserializer<'de>>(self, from: D) -> Result<(), D::Error> {
@@ -77,7 +77,7 @@ impl<'de> DeserializeSeed<'de> for Present<'_> {
     }
 }
 
-impl<'de> Visitor<'de> for Present<'_> {
+impl<'de> Visitor<'de> for Nullable<'_> {
     type Value = ();
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -101,9 +101,9 @@ impl<'de> Visitor<'de> for Present<'_> {
     }
 }
 
-struct Filling<'a>(&'a mut dyn Object);
+struct ObjectVisitor<'a>(&'a mut dyn Object);
 
-impl<'de> Visitor<'de> for Filling<'_> {
+impl<'de> Visitor<'de> for ObjectVisitor<'_> {
     type Value = ();
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -112,15 +112,15 @@ impl<'de> Visitor<'de> for Filling<'_> {
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<(), A::Error> {
         while let Some(name) = map.next_key::<String>()? {
-            map.next_value_seed(Present::Field(self.0, &name))?;
+            map.next_value_seed(Nullable::Field(self.0, &name))?;
         }
         Ok(())
     }
 }
 
-struct Growing<'a>(&'a mut dyn List, Names);
+struct ListVisitor<'a>(&'a mut dyn List, EnumNames);
 
-impl<'de> Visitor<'de> for Growing<'_> {
+impl<'de> Visitor<'de> for ListVisitor<'_> {
     type Value = ();
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -128,34 +128,34 @@ impl<'de> Visitor<'de> for Growing<'_> {
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut seq: A) -> Result<(), A::Error> {
-        while let Some(()) = seq.next_element_seed(Element(self.0, self.1))? {}
+        while let Some(()) = seq.next_element_seed(ElementSeed(self.0, self.1))? {}
         Ok(())
     }
 }
 
-struct Element<'a>(&'a mut dyn List, Names);
+struct ElementSeed<'a>(&'a mut dyn List, EnumNames);
 
-impl<'de> DeserializeSeed<'de> for Element<'_> {
+impl<'de> DeserializeSeed<'de> for ElementSeed<'_> {
     type Value = ();
 
     fn deserialize<D: Deserializer<'de>>(self, from: D) -> Result<(), D::Error> {
-        Present::Slot(self.0.push(self.1)).deserialize(from)
+        Nullable::Slot(self.0.push(self.1)).deserialize(from)
     }
 }
 
-fn number<'de, D, N>(from: D, names: Names) -> Result<N, D::Error>
+fn number<'de, D, N>(from: D, names: EnumNames) -> Result<N, D::Error>
 where
     D: Deserializer<'de>,
     N: TryFrom<i128>,
 {
-    let number = from.deserialize_any(Number(names))?;
+    let number = from.deserialize_any(NumberVisitor(names))?;
     N::try_from(number).map_err(|_| D::Error::custom(format_args!("{number} is out of range")))
 }
 
 /// An integer as a number or in a string, or the name of an enum's value.
-struct Number(Names);
+struct NumberVisitor(EnumNames);
 
-impl Visitor<'_> for Number {
+impl Visitor<'_> for NumberVisitor {
     type Value = i128;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -189,9 +189,9 @@ impl Visitor<'_> for Number {
     }
 }
 
-struct Base64;
+struct Base64Visitor;
 
-impl Visitor<'_> for Base64 {
+impl Visitor<'_> for Base64Visitor {
     type Value = Bytes;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

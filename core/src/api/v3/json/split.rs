@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 
 use bytes::{Buf as _, Bytes};
 
-use crate::api::v3::status::{Code, Status};
+use crate::api::v3::status::{GrpcCode, Status};
 
 /// Cuts a body with several messages in JSON into their texts.
 #[derive(Debug)]
@@ -15,11 +15,11 @@ pub struct Splitter {
     text: Vec<u8>,
     /// How many objects and lists are open.
     depth: usize,
-    place: Place,
+    state: ScanState,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Place {
+enum ScanState {
     /// Between two texts.
     Outside,
     /// In a text, but not in a string.
@@ -33,7 +33,7 @@ enum Place {
 impl Splitter {
     /// A splitter for texts with up to `limit` bytes.
     pub const fn new(limit: usize) -> Self {
-        Self { limit, text: Vec::new(), depth: 0, place: Place::Outside }
+        Self { limit, text: Vec::new(), depth: 0, state: ScanState::Outside }
     }
 
     /// Takes the next text from `data`, the newest piece of the body. `None` means that `data` is
@@ -43,26 +43,26 @@ impl Splitter {
     /// # Errors
     /// The text is too long. The rest of the body cannot be read.
     pub fn read(&mut self, data: &mut Bytes) -> Result<Option<Bytes>, Status> {
-        if self.place == Place::Outside {
-            let blanks = data.len() - data.trim_ascii_start().len();
-            data.advance(blanks);
+        if self.state == ScanState::Outside {
+            let whitespace = data.len() - data.trim_ascii_start().len();
+            data.advance(whitespace);
             match data.first() {
                 None => return Ok(None),
-                Some(b'{' | b'[') => self.place = Place::Inside,
+                Some(b'{' | b'[') => self.state = ScanState::Inside,
                 Some(_) => return Ok(Some(data.split_to(data.len()))),
             }
         }
-        let end = data.iter().position(|byte| self.ends(*byte));
+        let end = data.iter().position(|byte| self.advance(*byte));
         let taken = end.map_or(data.len(), |end| end + 1);
         let len = self.text.len() + taken;
         if len > self.limit {
             return Err(Status::message_too_large(len, self.limit));
         }
-        let part = data.split_to(taken);
+        let chunk = data.split_to(taken);
         if end.is_some() && self.text.is_empty() {
-            return Ok(Some(part));
+            return Ok(Some(chunk));
         }
-        self.text.extend_from_slice(&part);
+        self.text.extend_from_slice(&chunk);
         Ok(end.map(|_| core::mem::take(&mut self.text).into()))
     }
 
@@ -76,29 +76,29 @@ impl Splitter {
     /// # Errors
     /// It does.
     pub fn finish(&self) -> Result<(), Status> {
-        match self.place {
-            Place::Outside => Ok(()),
-            _ => Err(Status::new(Code::Unknown, "unexpected EOF")),
+        match self.state {
+            ScanState::Outside => Ok(()),
+            _ => Err(Status::new(GrpcCode::Unknown, "unexpected EOF")),
         }
     }
 
     /// Goes on by a byte. Returns whether the text ends with it.
-    const fn ends(&mut self, byte: u8) -> bool {
-        self.place = match (self.place, byte) {
-            (Place::String, b'\\') => Place::Escape,
-            (Place::Escape, _) | (Place::Inside, b'"') => Place::String,
-            (Place::String, b'"') => Place::Inside,
-            (Place::Inside, b'{' | b'[') => {
+    const fn advance(&mut self, byte: u8) -> bool {
+        self.state = match (self.state, byte) {
+            (ScanState::String, b'\\') => ScanState::Escape,
+            (ScanState::Escape, _) | (ScanState::Inside, b'"') => ScanState::String,
+            (ScanState::String, b'"') => ScanState::Inside,
+            (ScanState::Inside, b'{' | b'[') => {
                 self.depth += 1;
-                Place::Inside
+                ScanState::Inside
             }
-            (Place::Inside, b'}' | b']') => {
+            (ScanState::Inside, b'}' | b']') => {
                 self.depth -= 1;
-                if self.depth == 0 { Place::Outside } else { Place::Inside }
+                if self.depth == 0 { ScanState::Outside } else { ScanState::Inside }
             }
             (same, _) => same,
         };
-        matches!(self.place, Place::Outside)
+        matches!(self.state, ScanState::Outside)
     }
 }
 
@@ -115,8 +115,8 @@ mod tests {
     fn split(body: &str, size: usize) -> Result<Vec<Bytes>, Status> {
         let mut splitter = Splitter::new(30);
         let mut texts = Vec::new();
-        for piece in body.as_bytes().chunks(size) {
-            let mut data = Bytes::copy_from_slice(piece);
+        for chunk in body.as_bytes().chunks(size) {
+            let mut data = Bytes::copy_from_slice(chunk);
             while let Some(text) = splitter.read(&mut data)? {
                 texts.push(text);
             }
@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn texts_are_found() {
+    fn messages_are_split_at_any_chunk_size() {
         let texts = [r#"{"a":"}\"{","b":[{}]}"#, "{}", "[[]]"];
         for size in 1..50 {
             let found = split(&(String::from(" ") + &texts.join("\n ") + "\n"), size).unwrap();
@@ -136,8 +136,11 @@ mod tests {
     }
 
     #[test]
-    fn a_cut_or_long_text_is_an_error() {
-        assert_eq!(split("{} {\"a\":\"}", 3), Err(Status::new(Code::Unknown, "unexpected EOF")));
+    fn truncated_or_oversized_message_is_an_error() {
+        assert_eq!(
+            split("{} {\"a\":\"}", 3),
+            Err(Status::new(GrpcCode::Unknown, "unexpected EOF"))
+        );
         let mut splitter = Splitter::new(4);
         let read = splitter.read(&mut Bytes::from_static(b"{   }"));
         assert_eq!(read, Err(Status::message_too_large(5, 4)));
@@ -145,7 +148,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_text_is_split(body in "[\\[\\]{}\" a\\\\]{0,40}", size in 1..9_usize) {
+        fn splitter_never_panics(body in "[\\[\\]{}\" a\\\\]{0,40}", size in 1..9_usize) {
             drop(split(&body, size));
         }
     }

@@ -5,26 +5,26 @@ use alloc::vec::Vec;
 use proptest::prelude::*;
 use prost::encoding::encode_varint;
 
-use crate::api::v3::{Answer, Code, Method, Request};
-use crate::messages::kv::{Compare, Operand, Operation, PutRequest, RangeRequest, TxnRequest};
-use crate::messages::kv::{RequestOp, SortOrder};
-use crate::messages::lease::LeaseGrantRequest;
+use crate::api::v3::{GrpcCode, RpcMethod, RpcRequest, RpcResponse};
+use crate::proto::kv::{Compare, Operand, Operation, PutRequest, RangeRequest, TxnRequest};
+use crate::proto::kv::{RequestOp, SortOrder};
+use crate::proto::lease::LeaseGrantRequest;
 
 fn range(text: &str) -> RangeRequest {
-    match Request::from_json(Method::Range, text.as_bytes()) {
-        Ok(Request::Range(request)) => request,
+    match RpcRequest::from_json(RpcMethod::Range, text.as_bytes()) {
+        Ok(RpcRequest::Range(request)) => request,
         other => panic!("{text}: {other:?}"),
     }
 }
 
-fn refused(method: Method, text: &str) -> String {
-    let status = Request::from_json(method, text.as_bytes()).expect_err(text);
-    assert_eq!(status.code, Code::InvalidArgument);
+fn parse_error(method: RpcMethod, text: &str) -> String {
+    let status = RpcRequest::from_json(method, text.as_bytes()).expect_err(text);
+    assert_eq!(status.code, GrpcCode::InvalidArgument);
     status.message.into()
 }
 
 #[test]
-fn fields_have_several_forms() {
+fn fields_are_accepted_in_several_forms() {
     let foo = || RangeRequest { key: "foo".into(), ..RangeRequest::default() };
     for text in [
         r#"{"key":"Zm9v"}"#,
@@ -48,7 +48,7 @@ fn fields_have_several_forms() {
 }
 
 #[test]
-fn bytes_are_any_base64() {
+fn bytes_accept_any_base64_variant() {
     for text in ["-_8=", "-_8", "+/8=", "+/8", "+/9"] {
         let read = range(&format!("{{\"key\":\"{text}\"}}"));
         assert_eq!(read.key, &[0xfb, 0xff][..], "{text}");
@@ -57,7 +57,7 @@ fn bytes_are_any_base64() {
 
 #[test]
 fn errors_name_the_field() {
-    for (text, wanted) in [
+    for (text, expected) in [
         ("{", "EOF while parsing an object at line 1 column 1"),
         ("[]", "invalid type: sequence, expected an object at line 1 column 0"),
         (r#"{"key":5}"#, "key: invalid type: integer `5`, expected base64 at line 1 column 8"),
@@ -75,34 +75,34 @@ fn errors_name_the_field() {
         (r#"{"limit":"9223372036854775808"}"#, ""),
         (r#"{"serializable":"yes"}"#, ""),
     ] {
-        let message = refused(Method::Range, text);
-        assert!(wanted.is_empty() || message == wanted, "{message}");
+        let message = parse_error(RpcMethod::Range, text);
+        assert!(expected.is_empty() || message == expected, "{message}");
     }
-    let message = refused(Method::Txn, r#"{"success":[{"request_put":{"key":1}}]}"#);
+    let message = parse_error(RpcMethod::Txn, r#"{"success":[{"request_put":{"key":1}}]}"#);
     assert!(message.starts_with("success: request_put: key: invalid type"), "{message}");
-    let status = Request::from_json(Method::Watch, b"[]").expect_err("a list");
-    assert_eq!(status.code, Code::Unknown, "etcd has another code for streams");
+    let status = RpcRequest::from_json(RpcMethod::Watch, b"[]").expect_err("a list");
+    assert_eq!(status.code, GrpcCode::Unknown, "etcd has another code for streams");
 }
 
 #[test]
 fn deep_nesting_is_refused() {
     let open = r#"{"success":[{"request_txn":"#;
-    refused(Method::Txn, &open.repeat(100_000));
+    parse_error(RpcMethod::Txn, &open.repeat(100_000));
 }
 
 #[test]
-fn what_is_zero_is_left_out_unless_it_was_chosen() {
+fn zero_fields_are_omitted_except_in_oneof() {
     let compare = Compare { target_union: Some(Operand::Version(0)), ..Compare::default() };
     let operations = [None, Some(Operation::Put(PutRequest::default()))];
-    let request = Request::Txn(TxnRequest {
+    let request = RpcRequest::Txn(TxnRequest {
         compare: [compare].into(),
         success: operations.map(|request| RequestOp { request }).into(),
         failure: [].into(),
     });
     let text = r#"{"compare":[{"version":"0"}],"success":[{},{"request_put":{}}]}"#;
     assert_eq!(request.to_json(), text);
-    assert_eq!(Request::from_json(Method::Txn, text.as_bytes()), Ok(request));
-    let grant = Request::LeaseGrant(LeaseGrantRequest { ttl: -5, id: 0 });
+    assert_eq!(RpcRequest::from_json(RpcMethod::Txn, text.as_bytes()), Ok(request));
+    let grant = RpcRequest::LeaseGrant(LeaseGrantRequest { ttl: -5, id: 0 });
     assert_eq!(grant.to_json(), r#"{"TTL":"-5"}"#);
 }
 
@@ -140,28 +140,28 @@ fn protobuf() -> impl Strategy<Value = Vec<u8>> {
 
 proptest! {
     #[test]
-    fn messages_come_back(message in protobuf()) {
-        for &method in Method::ALL {
-            if let Ok(request) = Request::decode(method, message.clone().into()) {
-                let read = Request::from_json(method, &request.to_json());
+    fn messages_round_trip(message in protobuf()) {
+        for &method in RpcMethod::ALL {
+            if let Ok(request) = RpcRequest::decode(method, message.clone().into()) {
+                let read = RpcRequest::from_json(method, &request.to_json());
                 prop_assert_eq!(read, Ok(request));
             }
-            if let Ok(answer) = Answer::decode(method, message.clone().into()) {
-                let read = Answer::from_json(method, &answer.to_json());
-                prop_assert_eq!(read, Ok(answer));
+            if let Ok(response) = RpcResponse::decode(method, message.clone().into()) {
+                let read = RpcResponse::from_json(method, &response.to_json());
+                prop_assert_eq!(read, Ok(response));
             }
         }
     }
 
     #[test]
-    fn any_bytes_are_read(
+    fn decoding_never_panics(
         bytes in prop::collection::vec(any::<u8>(), 0..40),
         json in "[\\[{\":,}\\]a0-9. -]{0,30}",
     ) {
-        for &method in Method::ALL {
-            drop(Request::decode(method, bytes.clone().into()));
-            drop(Request::from_json(method, &bytes));
-            drop(Request::from_json(method, json.as_bytes()));
+        for &method in RpcMethod::ALL {
+            drop(RpcRequest::decode(method, bytes.clone().into()));
+            drop(RpcRequest::from_json(method, &bytes));
+            drop(RpcRequest::from_json(method, json.as_bytes()));
         }
     }
 }

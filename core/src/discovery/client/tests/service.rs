@@ -10,80 +10,79 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use super::TOKEN;
-use crate::base::disk::double::Dice;
-use crate::base::http::{Answer, Call, Method};
-use crate::discovery::Entry;
+use crate::base::disk::mock::TestRng;
+use crate::base::http::{Call, CallResponse, Method};
+use crate::discovery::DiscoveryEntry;
 
 /// What becomes of a call.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Fate {
+pub(super) enum CallFault {
     /// It is answered.
-    Served,
+    None,
     /// It does not arrive.
-    Lost,
+    RequestLost,
     /// It is carried out, but its answer does not arrive.
-    AnswerLost,
+    ResponseLost,
     /// The service is unavailable.
     Unavailable,
     /// The service confirms a registration that it has not made.
     Forgotten,
 }
 
-impl Fate {
-    pub(super) fn draw(dice: &mut Dice) -> Self {
-        [Self::Lost, Self::AnswerLost, Self::Unavailable, Self::Forgotten][dice.below(4)]
+impl CallFault {
+    pub(super) fn random(rng: &mut TestRng) -> Self {
+        [Self::RequestLost, Self::ResponseLost, Self::Unavailable, Self::Forgotten][rng.below(4)]
     }
 }
 
-pub(super) struct Service {
+pub(super) struct MockService {
     size: usize,
-    members: Vec<Entry>,
+    members: Vec<DiscoveryEntry>,
     index: u64,
 }
 
-impl Service {
+impl MockService {
     pub(super) const fn new(size: usize) -> Self {
         Self { size, members: Vec::new(), index: 3 }
     }
 
-    pub(super) fn answer(&mut self, call: &Call, fate: Fate) -> Result<Answer, String> {
-        match fate {
-            Fate::Lost => return Err("connection refused".to_owned()),
-            Fate::Unavailable => return Ok(self.said(503, "")),
-            Fate::Forgotten if call.method == Method::Put => {
-                return Ok(self.said(201, r#"{"action":"create","node":{"createdIndex":9}}"#));
+    pub(super) fn handle(&mut self, call: &Call, fault: CallFault) -> Result<CallResponse, String> {
+        match fault {
+            CallFault::RequestLost => return Err("connection refused".to_owned()),
+            CallFault::Unavailable => return Ok(self.response(503, "")),
+            CallFault::Forgotten if call.method == Method::Put => {
+                return Ok(self.response(201, r#"{"action":"create","node":{"createdIndex":9}}"#));
             }
-            Fate::Served | Fate::AnswerLost | Fate::Forgotten => {}
+            CallFault::None | CallFault::ResponseLost | CallFault::Forgotten => {}
         }
-        let answer = self.carry_out(call);
-        if matches!(fate, Fate::AnswerLost) { Err("reset".to_owned()) } else { Ok(answer) }
+        let answer = self.execute(call);
+        if matches!(fault, CallFault::ResponseLost) { Err("reset".to_owned()) } else { Ok(answer) }
     }
 
-    fn said(&self, status: u16, body: &str) -> Answer {
+    fn response(&self, status: u16, body: &str) -> CallResponse {
         let headers = vec![("x-etcd-index".to_owned(), self.index.to_string())];
-        Answer { status, headers, body: Bytes::copy_from_slice(body.as_bytes()) }
+        CallResponse { status, headers, body: Bytes::copy_from_slice(body.as_bytes()) }
     }
 
-    fn carry_out(&mut self, call: &Call) -> Answer {
+    fn execute(&mut self, call: &Call) -> CallResponse {
         let rest = call.url.strip_prefix(TOKEN).expect("it asks for the token");
         let (path, query) = rest.split_once('?').unwrap_or((rest, ""));
         match (call.method, path) {
-            (Method::Get, "/_config/size") => self.said(
+            (Method::Get, "/_config/size") => self.response(
                 200,
                 &format!(r#"{{"node":{{"key":"/t/_config/size","value":"{}"}}}}"#, self.size),
             ),
             (Method::Get, "") if query.contains("wait=true") => {
                 let since = query.rsplit_once('=').and_then(|(_, n)| n.parse().ok()).unwrap_or(0);
                 match self.members.iter().find(|entry| entry.created >= since) {
-                    Some(entry) => {
-                        self.said(200, &format!(r#"{{"action":"create","node":{}}}"#, node(entry)))
-                    }
-                    None => self.said(200, ""),
+                    Some(entry) => self
+                        .response(200, &format!(r#"{{"action":"create","node":{}}}"#, node(entry))),
+                    None => self.response(200, ""),
                 }
             }
             (Method::Get, "") => {
                 let nodes: Vec<String> = self.members.iter().rev().map(node).collect();
-                self.said(
+                self.response(
                     200,
                     &format!(
                         r#"{{"node":{{"key":"/t","dir":true,"nodes":[{}]}}}}"#,
@@ -95,19 +94,24 @@ impl Service {
                 assert_eq!(query, "prevExist=false");
                 let key = path.trim_start_matches('/').to_owned();
                 if self.members.iter().any(|entry| entry.key == key) {
-                    return self.said(412, r#"{"errorCode":105,"message":"Key already exists"}"#);
+                    return self
+                        .response(412, r#"{"errorCode":105,"message":"Key already exists"}"#);
                 }
                 let value = form_urlencoded::parse(&call.body).next().expect("a value").1;
                 self.index += 1;
-                self.members.push(Entry { key, value: value.into_owned(), created: self.index });
-                self.said(201, r#"{"action":"create","node":{}}"#)
+                self.members.push(DiscoveryEntry {
+                    key,
+                    value: value.into_owned(),
+                    created: self.index,
+                });
+                self.response(201, r#"{"action":"create","node":{}}"#)
             }
             (method, path) => panic!("{method:?} {path}"),
         }
     }
 }
 
-fn node(entry: &Entry) -> String {
-    let Entry { key, value, created } = entry;
+fn node(entry: &DiscoveryEntry) -> String {
+    let DiscoveryEntry { key, value, created } = entry;
     format!(r#"{{"key":"/t/{key}","value":"{value}","createdIndex":{created}}}"#)
 }

@@ -5,15 +5,15 @@ use alloc::vec;
 
 use proptest::prelude::*;
 
-use super::world::World;
+use super::harness::WalHarness;
 
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Step {
+pub(super) enum WalOp {
     Entries { count: usize, size: usize, back: u64 },
     Vote,
     Mark { install: bool },
     Release,
-    CarryOut(usize),
+    RunDisk(usize),
     Deliver(usize),
     Full(bool),
     BreakNextSync,
@@ -21,45 +21,45 @@ pub(super) enum Step {
     Kill,
 }
 
-fn step() -> impl Strategy<Value = Step> {
+fn any_op() -> impl Strategy<Value = WalOp> {
     prop_oneof![
         8 => (1..6_usize, 0..1500_usize, prop_oneof![4 => Just(0), 1 => 0..8_u64])
-            .prop_map(|(count, size, back)| Step::Entries { count, size, back }),
+            .prop_map(|(count, size, back)| WalOp::Entries { count, size, back }),
         1 => (1..3_usize, 9_000..40_000_usize)
-            .prop_map(|(count, size)| Step::Entries { count, size, back: 0 }),
-        3 => Just(Step::Vote),
-        2 => prop::bool::weighted(0.2).prop_map(|install| Step::Mark { install }),
-        2 => Just(Step::Release),
-        8 => (1..12_usize).prop_map(Step::CarryOut),
-        8 => (1..12_usize).prop_map(Step::Deliver),
-        1 => any::<bool>().prop_map(Step::Full),
-        1 => Just(Step::BreakNextSync),
-        2 => Just(Step::Crash),
-        1 => Just(Step::Kill),
+            .prop_map(|(count, size)| WalOp::Entries { count, size, back: 0 }),
+        3 => Just(WalOp::Vote),
+        2 => prop::bool::weighted(0.2).prop_map(|install| WalOp::Mark { install }),
+        2 => Just(WalOp::Release),
+        8 => (1..12_usize).prop_map(WalOp::RunDisk),
+        8 => (1..12_usize).prop_map(WalOp::Deliver),
+        1 => any::<bool>().prop_map(WalOp::Full),
+        1 => Just(WalOp::BreakNextSync),
+        2 => Just(WalOp::Crash),
+        1 => Just(WalOp::Kill),
     ]
 }
 
-pub(super) fn run(world: &mut World, steps: &[Step]) {
+pub(super) fn run(world: &mut WalHarness, steps: &[WalOp]) {
     for step in steps {
-        world.revive();
+        world.restart_if_failed();
         match *step {
-            Step::Entries { count, size, back } => world.append_entries(count, size, back),
-            Step::Vote => world.append_vote(),
-            Step::Mark { install } => world.append_mark(install),
-            Step::Release => world.release(),
-            Step::CarryOut(count) => (0..count).for_each(|_| world.carry_out()),
-            Step::Deliver(count) => (0..count).for_each(|_| world.deliver()),
-            Step::Full(full) => {
+            WalOp::Entries { count, size, back } => world.append_entries(count, size, back),
+            WalOp::Vote => world.append_vote(),
+            WalOp::Mark { install } => world.append_mark(install),
+            WalOp::Release => world.release(),
+            WalOp::RunDisk(count) => (0..count).for_each(|_| world.step_disk()),
+            WalOp::Deliver(count) => (0..count).for_each(|_| world.deliver()),
+            WalOp::Full(full) => {
                 world.disk.full = full;
-                world.wal.retry(&mut world.script);
-                world.disk.take(&mut world.script);
+                world.wal.retry(&mut world.ops);
+                world.disk.submit(&mut world.ops);
             }
-            Step::BreakNextSync => world.disk.broken = true,
-            Step::Crash => {
-                world.disk.crash(&mut world.dice);
+            WalOp::BreakNextSync => world.disk.fail_next_sync = true,
+            WalOp::Crash => {
+                world.disk.crash(&mut world.rng);
                 world.restart();
             }
-            Step::Kill => {
+            WalOp::Kill => {
                 world.disk.kill();
                 world.restart();
             }
@@ -68,32 +68,32 @@ pub(super) fn run(world: &mut World, steps: &[Step]) {
 }
 
 /// Runs until nothing is left to do, on a disk that has space.
-pub(super) fn rest(world: &mut World) {
+pub(super) fn heal(world: &mut WalHarness) {
     world.disk.full = false;
-    world.disk.broken = false;
-    world.settle();
-    world.revive();
-    world.settle();
-    world.wal.retry(&mut world.script);
-    world.disk.take(&mut world.script);
-    world.settle();
+    world.disk.fail_next_sync = false;
+    world.run_until_idle();
+    world.restart_if_failed();
+    world.run_until_idle();
+    world.wal.retry(&mut world.ops);
+    world.disk.submit(&mut world.ops);
+    world.run_until_idle();
 }
 
 proptest! {
     #![proptest_config(ProptestConfig { cases: 2000, failure_persistence: None, ..Default::default() })]
 
     #[test]
-    fn what_was_answered_is_found_after_any_crash(
+    fn durable_batches_survive_any_crash(
         seed in any::<u64>(),
-        steps in prop::collection::vec(step(), 1..160),
+        steps in prop::collection::vec(any_op(), 1..160),
     ) {
-        let mut world = World::new(seed);
+        let mut world = WalHarness::new(seed);
         run(&mut world, &steps);
-        rest(&mut world);
+        heal(&mut world);
         prop_assert_eq!(world.durable, world.history.len() - 1, "everything is answered at last");
         prop_assert!(world.wal.has_room(1000));
-        prop_assert_eq!(world.found().unwrap().unwrap().tail, None, "a tail is cut once");
-        world.disk.crash(&mut world.dice);
+        prop_assert_eq!(world.recover().unwrap().unwrap().tail, None, "a tail is cut once");
+        world.disk.crash(&mut world.rng);
         world.restart();
         prop_assert_eq!(world.durable, world.history.len() - 1);
     }

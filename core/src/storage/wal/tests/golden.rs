@@ -7,11 +7,11 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use super::{OWNER, entry, replay};
-use crate::base::disk::double::Disk;
-use crate::base::disk::{Op, Script};
+use crate::base::disk::mock::MockDisk;
+use crate::base::disk::{DiskOps, Op};
 use crate::base::id::{LogId, MemberId};
 use crate::raft::HardState;
-use crate::storage::wal::{Batch, MIN_SEGMENT_BYTES, Mark, Wal};
+use crate::storage::wal::{MIN_SEGMENT_BYTES, SnapshotMark, Wal, WalBatch};
 
 const GOLDEN: &str = include_str!("../../../../tests/data/segment-v1.hex");
 const NAME: &str = "0000000000000000-0000000000000008.wal";
@@ -24,34 +24,37 @@ fn golden() -> Bytes {
 
 fn written() -> Bytes {
     let start = HardState { term: 2, vote: Some(MemberId(0xb2)), commit: 7 };
-    let (mut script, mut disk) = (Script::default(), Disk::default());
+    let (mut ops, mut disk) = (DiskOps::default(), MockDisk::default());
     let base = LogId { term: 2, index: 7 };
-    let mut wal = Wal::create(OWNER, 42, MIN_SEGMENT_BYTES, start, base, &mut script);
+    let mut wal = Wal::create(OWNER, 42, MIN_SEGMENT_BYTES, start, base, &mut ops);
     let entries = [entry(2, 8, b""), entry(2, 9, b"nine"), entry(2, 10, b"ten to go")];
     let batches = [
-        Batch { entries: &entries, ..Batch::default() },
-        Batch {
+        WalBatch { entries: &entries, ..WalBatch::default() },
+        WalBatch {
             hard_state: Some(HardState { term: 3, vote: None, commit: 8 }),
             entries: &[entry(3, 10, b"ten again")],
-            mark: Some(Mark::Saved(LogId { term: 2, index: 8 })),
+            mark: Some(SnapshotMark::Saved(LogId { term: 2, index: 8 })),
         },
-        Batch { mark: Some(Mark::Installed(LogId { term: 3, index: 20 })), ..Batch::default() },
-        Batch { entries: &[entry(4, 21, b"end")], ..Batch::default() },
+        WalBatch {
+            mark: Some(SnapshotMark::Installed(LogId { term: 3, index: 20 })),
+            ..WalBatch::default()
+        },
+        WalBatch { entries: &[entry(4, 21, b"end")], ..WalBatch::default() },
     ];
     for batch in &batches {
-        wal.append(batch, &mut script);
+        wal.append(batch, &mut ops);
         loop {
-            disk.take(&mut script);
-            let dones = disk.finish();
-            if dones.is_empty() {
+            disk.submit(&mut ops);
+            let results = disk.run_all();
+            if results.is_empty() {
                 break;
             }
-            for done in dones {
-                wal.handle(&done, &mut script);
+            for done in results {
+                wal.handle(&done, &mut ops);
             }
         }
     }
-    assert_eq!(script.drain().collect::<Vec<Op>>(), []);
+    assert_eq!(ops.drain().collect::<Vec<Op>>(), []);
     let file = disk.read(&format!("quorate/wal/{NAME}"));
     let len = file.iter().rposition(|byte| *byte != 0).unwrap() + 1;
     file.slice(..len.next_multiple_of(8))

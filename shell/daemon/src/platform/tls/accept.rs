@@ -4,48 +4,48 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_core::base::tls::{Failure, Role};
-use quorate_shell::{Caller, Pending};
+use quorate_core::base::tls::{HandshakeError, TlsRole};
+use quorate_shell::{ConnectInfo, PendingConnection};
 use rustls::ServerConfig;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
 
-use super::context::Context;
-use super::standing::CheckedConnection;
-use super::{Stream, Tls, certificate, explain, verdict};
+use super::context::TlsContext;
+use super::revalidate::RevocationCheck;
+use super::{MaybeTlsStream, TlsManager, certificate, explain, rejection};
 
 /// The first byte of a TLS connection: a handshake record (RFC 8446, 5.1). No HTTP method begins
 /// with it.
-const HANDSHAKE: u8 = 22;
+const HANDSHAKE_RECORD: u8 = 22;
 /// How long a refused client may take to read the reason.
-const LINGER: Duration = Duration::from_secs(1);
+const LINGER_TIMEOUT: Duration = Duration::from_secs(1);
 /// How many bytes are still read from a refused client. If bytes were left unread, the system would
 /// reset the connection before the answer has arrived.
 const LINGER_BYTES: u64 = 64 << 10;
 
 /// An incoming connection.
 #[derive(Debug)]
-pub(crate) struct Incoming {
+pub(crate) struct IncomingConnection {
     stream: TcpStream,
     origin: String,
-    tls: Option<(Arc<Tls>, Role)>,
+    tls: Option<(Arc<TlsManager>, TlsRole)>,
 }
 
-impl Incoming {
+impl IncomingConnection {
     /// `tls` is set if the port uses TLS.
     pub(crate) const fn new(
         stream: TcpStream,
         origin: String,
-        tls: Option<(Arc<Tls>, Role)>,
+        tls: Option<(Arc<TlsManager>, TlsRole)>,
     ) -> Self {
         Self { stream, origin, tls }
     }
 }
 
-impl Pending for Incoming {
-    type Stream = Stream;
+impl PendingConnection for IncomingConnection {
+    type Stream = MaybeTlsStream;
 
     fn origin(&self) -> &str {
         &self.origin
@@ -56,35 +56,42 @@ impl Pending for Incoming {
         let _ = first_byte(&self.stream).await;
     }
 
-    fn into_plain(self) -> Result<Stream, Self> {
-        if self.tls.is_none() { Ok(Stream::plain(self.stream)) } else { Err(self) }
+    fn into_plain(self) -> Result<MaybeTlsStream, Self> {
+        if self.tls.is_none() { Ok(MaybeTlsStream::plain(self.stream)) } else { Err(self) }
     }
 
-    async fn establish(self) -> Result<(Stream, Caller), Failure> {
+    async fn establish(self) -> Result<(MaybeTlsStream, ConnectInfo), HandshakeError> {
         let Self { stream, tls, .. } = self;
-        let first = first_byte(&stream).await.map_err(|error| Failure::Other(error.to_string()))?;
+        let first =
+            first_byte(&stream).await.map_err(|error| HandshakeError::Other(error.to_string()))?;
         let address = stream.peer_addr().ok().map(|address| address.ip().to_canonical());
-        let plain = Caller { address, ..Caller::default() };
+        let plain = ConnectInfo { address, ..ConnectInfo::default() };
         let Some(first) = first else {
             // The client closed the connection without sending anything, as health probes do. This
             // is not worth a log line.
-            return Ok((Stream::plain(stream), plain));
+            return Ok((MaybeTlsStream::plain(stream), plain));
         };
         match tls {
-            None if first == HANDSHAKE => Err(send_away(stream, Failure::TlsHello).await),
-            None => Ok((Stream::plain(stream), plain)),
-            Some(_) if first != HANDSHAKE => Err(send_away(stream, Failure::PlainRequest).await),
+            None if first == HANDSHAKE_RECORD => {
+                Err(reject(stream, HandshakeError::TlsHello).await)
+            }
+            None => Ok((MaybeTlsStream::plain(stream), plain)),
+            Some(_) if first != HANDSHAKE_RECORD => {
+                Err(reject(stream, HandshakeError::PlainRequest).await)
+            }
             Some((tls, role)) => {
-                let standing = CheckedConnection::new(&tls, role);
-                match tls.with(role, Context::acceptor).flatten() {
+                let revocation = RevocationCheck::new(&tls, role);
+                match tls.with_context(role, TlsContext::server_config).flatten() {
                     Some(config) => {
-                        let (stream, mut caller) = handshake(stream, config, standing).await?;
-                        if role == Role::Client && !tls.exposure.certificates_name_users() {
+                        let (stream, mut caller) = handshake(stream, config, revocation).await?;
+                        if role == TlsRole::Client && !tls.exposure.certificates_name_users() {
                             caller.certificate = None;
                         }
-                        Ok((stream, Caller { address, ..caller }))
+                        Ok((stream, ConnectInfo { address, ..caller }))
                     }
-                    None => Err(Failure::Other("this port no longer has a certificate".to_owned())),
+                    None => Err(HandshakeError::Other(
+                        "this port no longer has a certificate".to_owned(),
+                    )),
                 }
             }
         }
@@ -100,41 +107,41 @@ async fn first_byte(stream: &TcpStream) -> io::Result<Option<u8>> {
 async fn handshake(
     stream: TcpStream,
     config: Arc<ServerConfig>,
-    standing: CheckedConnection,
-) -> Result<(Stream, Caller), Failure> {
+    revocation: RevocationCheck,
+) -> Result<(MaybeTlsStream, ConnectInfo), HandshakeError> {
     let accepting = TlsAcceptor::from(config).accept(stream).into_fallible();
-    let (accepted, refused) = verdict::with_reason(accepting).await;
+    let (accepted, reason) = rejection::with_reason(accepting).await;
     match accepted {
         Ok(stream) => {
             let (_, session) = stream.get_ref();
-            let shown = session.peer_certificates().and_then(<[_]>::first);
-            let certificate = shown.map(certificate::names_in);
-            let caller = Caller { secure: true, certificate, ..Caller::default() };
-            Ok((Stream::tls(stream.into(), standing), caller))
+            let presented = session.peer_certificates().and_then(<[_]>::first);
+            let certificate = presented.map(certificate::names_in);
+            let caller = ConnectInfo { secure: true, certificate, ..ConnectInfo::default() };
+            Ok((MaybeTlsStream::tls(stream.into(), revocation), caller))
         }
         Err((error, stream)) => {
             // The alert tells the other end what is wrong, so it must arrive.
             linger(stream).await;
-            Err(refused.map_or_else(|| explain::handshake(&error), Failure::Theirs))
+            Err(reason.map_or_else(|| explain::handshake(&error), HandshakeError::Theirs))
         }
     }
 }
 
 /// Refuses a client that mixed up HTTP and HTTPS. The reason is in plain HTTP, which clients of
 /// both kinds show.
-async fn send_away(mut stream: TcpStream, failure: Failure) -> Failure {
-    let words = match failure {
+async fn reject(mut stream: TcpStream, failure: HandshakeError) -> HandshakeError {
+    let body = match failure {
         // Go's words, which users search for.
-        Failure::PlainRequest => "Client sent an HTTP request to an HTTPS server.\n",
+        HandshakeError::PlainRequest => "Client sent an HTTP request to an HTTPS server.\n",
         _ => "Client sent a TLS handshake to an HTTP server.\n",
     };
-    let answer = format!(
+    let response = format!(
         "HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain; charset=utf-8\r\nContent-Length: \
-         {}\r\nConnection: close\r\n\r\n{words}",
-        words.len()
+         {}\r\nConnection: close\r\n\r\n{body}",
+        body.len()
     );
     // The client may be gone already.
-    if stream.write_all(answer.as_bytes()).await.is_ok() {
+    if stream.write_all(response.as_bytes()).await.is_ok() {
         linger(stream).await;
     }
     failure
@@ -147,5 +154,5 @@ async fn linger(mut stream: TcpStream) {
         tokio::io::copy(&mut stream.take(LINGER_BYTES), &mut tokio::io::sink()).await
     };
     // The connection is closed in any case.
-    let _ = timeout(LINGER, drained).await;
+    let _ = timeout(LINGER_TIMEOUT, drained).await;
 }

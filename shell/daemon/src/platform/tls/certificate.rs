@@ -14,27 +14,27 @@ use x509_cert::ext::pkix::name::GeneralName;
 use x509_cert::ext::pkix::{BasicConstraints, ExtendedKeyUsage, SubjectAltName};
 use x509_cert::name::Name;
 
-use super::key::{self, Unusable};
+use super::key::{self, KeyDefect};
 
 /// The contents of a certificate that checks and messages need.
 #[derive(Clone, Debug)]
-pub(super) struct Facts {
+pub(super) struct CertInfo {
     pub(super) subject: String,
     pub(super) issuer: String,
     pub(super) names: Certificate,
     /// The purposes that it is limited to. If empty, there is no limit.
     pub(super) purposes: Vec<ObjectIdentifier>,
     /// Whether it may sign others. Version 1 cannot say, so it always may.
-    pub(super) may_sign: bool,
+    pub(super) is_ca: bool,
     /// Why its key cannot be used, if so.
-    pub(super) unusable: Option<Unusable>,
+    pub(super) key_defect: Option<KeyDefect>,
     /// The start and the end of its validity, in seconds since 1970.
-    pub(super) valid: (u64, u64),
+    pub(super) validity: (u64, u64),
 }
 
-impl Facts {
+impl CertInfo {
     /// Returns `None` if the certificate cannot be parsed.
-    pub(super) fn of(der: &CertificateDer<'_>) -> Option<Self> {
+    pub(super) fn parse(der: &CertificateDer<'_>) -> Option<Self> {
         let parsed = Parsed::from_der(der).ok()?;
         let body = parsed.tbs_certificate();
         let is_version_1 = body.version() == x509_cert::Version::V1;
@@ -43,28 +43,28 @@ impl Facts {
         let validity = body.validity();
         let (from, to) = (validity.not_before, validity.not_after);
         Some(Self {
-            subject: words(body.subject()),
-            issuer: words(body.issuer()),
+            subject: format_name(body.subject()),
+            issuer: format_name(body.issuer()),
             names: names(&parsed),
             purposes: purposes.map(|(_, ExtendedKeyUsage(purposes))| purposes).unwrap_or_default(),
-            may_sign: is_version_1 || constraints.is_some_and(|(_, said)| said.ca),
-            unusable: key::unusable(body.subject_public_key_info()),
-            valid: (from.to_unix_duration().as_secs(), to.to_unix_duration().as_secs()),
+            is_ca: is_version_1 || constraints.is_some_and(|(_, basic)| basic.ca),
+            key_defect: key::defect(body.subject_public_key_info()),
+            validity: (from.to_unix_duration().as_secs(), to.to_unix_duration().as_secs()),
         })
     }
 
     /// The subject, the names and the end of the validity.
-    pub(super) fn outline(&self) -> String {
+    pub(super) fn summary(&self) -> String {
         let Certificate { dns_names, addresses, .. } = &self.names;
         let addresses = addresses.iter().map(IpAddr::to_string);
         let names: Vec<String> = dns_names.iter().cloned().chain(addresses).collect();
-        format!("{} for {}, valid until {}", self.subject, names.join(", "), self.ends())
+        format!("{} for {}, valid until {}", self.subject, names.join(", "), self.expiry())
     }
 
     /// The end of its validity in RFC 3339.
-    pub(super) fn ends(&self) -> String {
+    pub(super) fn expiry(&self) -> String {
         let nanos =
-            i64::try_from(self.valid.1).ok().and_then(|ends| ends.checked_mul(1_000_000_000));
+            i64::try_from(self.validity.1).ok().and_then(|secs| secs.checked_mul(1_000_000_000));
         Rfc3339(nanos.unwrap_or(i64::MAX)).to_string()
     }
 
@@ -73,7 +73,7 @@ impl Facts {
     /// # Errors
     /// It has expired, or is not valid yet.
     pub(super) fn check_time(&self, now: UnixTime) -> Result<(), Error> {
-        let (from, to) = self.valid;
+        let (from, to) = self.validity;
         let at = |seconds| UnixTime::since_unix_epoch(std::time::Duration::from_secs(seconds));
         if now.as_secs() < from {
             Err(Error::CertNotValidYet { time: now, not_before: at(from) })
@@ -98,7 +98,7 @@ fn names(parsed: &Parsed) -> Certificate {
         .subject()
         .iter()
         .find(|attribute| attribute.oid == COMMON_NAME)
-        .and_then(|attribute| text(&attribute.value.to_der().ok()?));
+        .and_then(|attribute| decode_string(&attribute.value.to_der().ok()?));
     let Ok(Some((_, SubjectAltName(alternatives)))) = certificate.get_extension() else {
         return names;
     };
@@ -114,14 +114,14 @@ fn names(parsed: &Parsed) -> Certificate {
 
 /// Formats a distinguished name for a message. The name comes from outside, so control characters
 /// are replaced and its length is limited.
-fn words(name: &Name) -> String {
+fn format_name(name: &Name) -> String {
     let text = name.to_string();
     let text = text.chars().take(200).map(|c| if c.is_control() { '\u{fffd}' } else { c });
     let text: String = text.collect();
     if text.is_empty() { "(no name)".to_owned() } else { text }
 }
 
-fn text(der: &[u8]) -> Option<String> {
+fn decode_string(der: &[u8]) -> Option<String> {
     let utf8 = Utf8StringRef::from_der(der).map(|text| text.as_str().to_owned());
     let printable = || PrintableStringRef::from_der(der).map(|text| text.as_str().to_owned());
     let ascii = || Ia5StringRef::from_der(der).map(|text| text.as_str().to_owned());

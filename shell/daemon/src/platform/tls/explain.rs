@@ -3,12 +3,12 @@
 use std::io::{self, ErrorKind};
 
 use quorate_core::base::time::rfc3339::Rfc3339;
-use quorate_core::base::tls::Failure;
+use quorate_core::base::tls::HandshakeError;
 use rustls::pki_types::UnixTime;
 use rustls::{AlertDescription, CertificateError, Error, InvalidMessage, PeerIncompatible};
 
 /// Replaces the text of a TLS error by a helpful one. Other errors stay as they are.
-pub(super) fn in_words(error: io::Error) -> io::Error {
+pub(super) fn describe(error: io::Error) -> io::Error {
     match failure(&error) {
         Some(failure) => io::Error::new(error.kind(), failure.to_string()),
         None => error,
@@ -16,35 +16,37 @@ pub(super) fn in_words(error: io::Error) -> io::Error {
 }
 
 /// The reason why a handshake failed.
-pub(super) fn handshake(error: &io::Error) -> Failure {
-    failure(error).unwrap_or_else(|| Failure::Other(error.to_string()))
+pub(super) fn handshake(error: &io::Error) -> HandshakeError {
+    failure(error).unwrap_or_else(|| HandshakeError::Other(error.to_string()))
 }
 
-fn failure(error: &io::Error) -> Option<Failure> {
+fn failure(error: &io::Error) -> Option<HandshakeError> {
     let inner = error.get_ref().and_then(|inner| inner.downcast_ref::<Error>());
     match inner {
-        Some(error) => Some(of_tls(error)),
+        Some(error) => Some(from_tls_error(error)),
         None if error.kind() == ErrorKind::UnexpectedEof => {
-            Some(Failure::Other("it closed the TLS connection unexpectedly".to_owned()))
+            Some(HandshakeError::Other("it closed the TLS connection unexpectedly".to_owned()))
         }
         None => None,
     }
 }
 
-fn of_tls(error: &Error) -> Failure {
+fn from_tls_error(error: &Error) -> HandshakeError {
     match error {
-        Error::InvalidMessage(InvalidMessage::InvalidContentType) => Failure::NotTls,
-        Error::NoCertificatesPresented => Failure::NoCertificate,
-        Error::InvalidCertificate(error) => Failure::Theirs(of_certificate(error)),
-        Error::AlertReceived(alert) => Failure::Alert(of_alert(*alert)),
-        Error::PeerIncompatible(cause) => Failure::Other(of_incompatible(cause).to_owned()),
-        other => Failure::Other(other.to_string()),
+        Error::InvalidMessage(InvalidMessage::InvalidContentType) => HandshakeError::NotTls,
+        Error::NoCertificatesPresented => HandshakeError::NoCertificate,
+        Error::InvalidCertificate(error) => HandshakeError::Theirs(describe_certificate(error)),
+        Error::AlertReceived(alert) => HandshakeError::Alert(describe_alert(*alert)),
+        Error::PeerIncompatible(cause) => {
+            HandshakeError::Other(describe_mismatch(cause).to_owned())
+        }
+        other => HandshakeError::Other(other.to_string()),
     }
 }
 
 /// [`super::verdict`] explains why a certificate is refused. What is left is the proof that the
 /// other end has its key.
-fn of_certificate(error: &CertificateError) -> String {
+fn describe_certificate(error: &CertificateError) -> String {
     match error {
         CertificateError::BadSignature => {
             "the other end does not have the private key of this certificate".to_owned()
@@ -53,7 +55,7 @@ fn of_certificate(error: &CertificateError) -> String {
     }
 }
 
-fn of_incompatible(cause: &PeerIncompatible) -> &'static str {
+fn describe_mismatch(cause: &PeerIncompatible) -> &'static str {
     match cause {
         PeerIncompatible::NoCipherSuitesInCommon => {
             "the two ends have no cipher suite in common: see -cipher-suites"
@@ -67,8 +69,8 @@ fn of_incompatible(cause: &PeerIncompatible) -> &'static str {
     }
 }
 
-fn of_alert(alert: AlertDescription) -> String {
-    let words = match alert {
+fn describe_alert(alert: AlertDescription) -> String {
+    let message = match alert {
         AlertDescription::UnknownCA => {
             "the certificate sent to it is not signed by an authority that it trusts: see its \
              -trusted-ca-file and -peer-trusted-ca-file"
@@ -100,16 +102,16 @@ fn of_alert(alert: AlertDescription) -> String {
         }
         other => return format!("alert {other:?}"),
     };
-    words.to_owned()
+    message.to_owned()
 }
 
 /// Formats a time of rustls for a message.
-pub(super) fn when(time: UnixTime) -> String {
-    at(time.as_secs())
+pub(super) fn format_time(time: UnixTime) -> String {
+    format_unix(time.as_secs())
 }
 
 /// Formats a time in seconds since 1970 for a message.
-pub(super) fn at(seconds: u64) -> String {
+pub(super) fn format_unix(seconds: u64) -> String {
     let nanos = i64::try_from(seconds).unwrap_or(i64::MAX).saturating_mul(1_000_000_000);
     Rfc3339(nanos).to_string()
 }

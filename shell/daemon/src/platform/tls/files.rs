@@ -10,38 +10,38 @@ use rustls::pki_types::{
 use rustls::sign::CertifiedKey;
 use tracing::warn;
 
-use super::authorities::Authorities;
-use super::certificate::Facts;
-use super::explain::at;
-use super::outline::Outline;
-use super::pem::{File, Wanted};
-use super::revoked::Revoked;
+use super::certificate::CertInfo;
+use super::crl::RevocationSet;
+use super::explain::format_unix;
+use super::pem::{PemFile, PemKind};
+use super::raw_certificate::RawCertificate;
+use super::trust_store::TrustStore;
 
 /// Reads a certificate chain from one file and its key from another.
-pub(super) fn identity(
+pub(super) fn load_identity(
     certificate: &str,
     key: &str,
     provider: &CryptoProvider,
 ) -> Result<Arc<CertifiedKey>, String> {
-    let chain = certificates(certificate, Wanted::Certificate)?;
-    let read_key = private_key(key)?;
-    let facts: Vec<Facts> = chain.iter().filter_map(Facts::of).collect();
-    let subjects = || facts.iter().map(|facts| facts.subject.as_str()).collect::<Vec<_>>();
-    if let Some(facts) = facts.first()
-        && let Some(unusable) = facts.unusable
+    let chain = read_certificates(certificate, PemKind::Certificate)?;
+    let signing_key = read_private_key(key)?;
+    let infos: Vec<CertInfo> = chain.iter().filter_map(CertInfo::parse).collect();
+    let subjects = || infos.iter().map(|info| info.subject.as_str()).collect::<Vec<_>>();
+    if let Some(info) = infos.first()
+        && let Some(defect) = info.key_defect
     {
-        let (subject, words) = (&facts.subject, unusable.words());
-        return Err(format!("cannot use {certificate}: the key of {subject} is {words}"));
+        let (subject, reason) = (&info.subject, defect.describe());
+        return Err(format!("cannot use {certificate}: the key of {subject} is {reason}"));
     }
-    let read_key = provider.key_provider.load_private_key(read_key).map_err(|_| {
+    let signing_key = provider.key_provider.load_private_key(signing_key).map_err(|_| {
         format!(
             "cannot use the key in {key}: it is damaged, or not RSA with at least 2048 bits, ECDSA \
              on P-256, P-384 or P-521, or Ed25519. Inspect it with openssl pkey -in {key} -noout \
              -text, or create another with openssl req -newkey rsa:2048"
         )
     })?;
-    let public = read_key.public_key();
-    let Some(own) = chain.iter().position(|one| belongs(one, public.as_ref())) else {
+    let public = signing_key.public_key();
+    let Some(leaf) = chain.iter().position(|one| matches_key(one, public.as_ref())) else {
         return Err(format!(
             "the key in {key} does not belong to the certificate in {certificate} (subject {}). \
              For a matching pair, openssl pkey -in {key} -pubout and openssl x509 -in \
@@ -49,30 +49,36 @@ pub(super) fn identity(
             subjects().join("; ")
         ));
     };
-    if own > 0 {
+    if leaf > 0 {
         warn!(
             "the certificates in {certificate} are in the wrong order, and are sent in the right \
              one: first the certificate for {key}, then that of its authority, and so on"
         );
     }
-    Ok(Arc::new(CertifiedKey::new(in_order(chain, own), Arc::clone(&read_key))))
+    Ok(Arc::new(CertifiedKey::new(sort_chain(chain, leaf), Arc::clone(&signing_key))))
 }
 
 /// Whether a certificate belongs to a key. If the key does not reveal its public key, the
 /// certificate passes, as in rustls.
-fn belongs(certificate: &CertificateDer<'_>, key: Option<&SubjectPublicKeyInfoDer<'_>>) -> bool {
-    let outline = Outline::of(certificate);
-    key.is_none_or(|key| outline.is_some_and(|outline| outline.key == &**key))
+fn matches_key(
+    certificate: &CertificateDer<'_>,
+    key: Option<&SubjectPublicKeyInfoDer<'_>>,
+) -> bool {
+    let raw = RawCertificate::parse(certificate);
+    key.is_none_or(|key| raw.is_some_and(|raw| raw.key == &**key))
 }
 
-/// Sorts a chain: first the certificate at `own`, then the issuer of each one before.
-fn in_order(mut chain: Vec<CertificateDer<'static>>, own: usize) -> Vec<CertificateDer<'static>> {
-    let mut ordered = vec![chain.remove(own)];
+/// Sorts a chain: first the certificate at `leaf`, then the issuer of each one before.
+fn sort_chain(
+    mut chain: Vec<CertificateDer<'static>>,
+    leaf: usize,
+) -> Vec<CertificateDer<'static>> {
+    let mut ordered = vec![chain.remove(leaf)];
     while !chain.is_empty() {
-        let last = ordered.last().and_then(|last| Outline::of(last));
+        let last = ordered.last().and_then(|last| RawCertificate::parse(last));
         let next = last.and_then(|last| {
             let issued = |one: &CertificateDer<'_>| {
-                Outline::of(one).is_some_and(|one| one.subject == last.issuer)
+                RawCertificate::parse(one).is_some_and(|one| one.subject == last.issuer)
             };
             chain.iter().position(issued)
         });
@@ -86,9 +92,9 @@ fn in_order(mut chain: Vec<CertificateDer<'static>>, own: usize) -> Vec<Certific
 ///
 /// # Errors
 /// The file cannot be read, or holds none.
-pub(crate) fn private_key(path: &str) -> Result<PrivateKeyDer<'static>, String> {
-    let file = File::read(path)?;
-    if file.has_password() {
+pub(crate) fn read_private_key(path: &str) -> Result<PrivateKeyDer<'static>, String> {
+    let file = PemFile::read(path)?;
+    if file.is_encrypted() {
         return Err(format!(
             "the key in {path} is encrypted, which is not supported: remove its password with \
              openssl pkey -in {path} -out NEW"
@@ -97,9 +103,9 @@ pub(crate) fn private_key(path: &str) -> Result<PrivateKeyDer<'static>, String> 
     let found = PrivateKeyDer::pem_slice_iter(file.text.as_bytes()).next();
     match found {
         Some(Ok(key)) => Ok(key),
-        Some(Err(_)) => Err(damaged(path)),
+        Some(Err(_)) => Err(invalid_pem(path)),
         None => {
-            let instead = file.instead(Wanted::Key);
+            let instead = file.describe_content(PemKind::Key);
             Err(format!("{path} holds no private key in PEM: it {instead}"))
         }
     }
@@ -109,13 +115,14 @@ pub(crate) fn private_key(path: &str) -> Result<PrivateKeyDer<'static>, String> 
 ///
 /// # Errors
 /// The file cannot be read, or holds none.
-pub(crate) fn public_key(path: &str) -> Result<Vec<u8>, String> {
-    let file = File::read(path)?;
+pub(crate) fn read_public_key(path: &str) -> Result<Vec<u8>, String> {
+    let file = PemFile::read(path)?;
     if let Some(key) = sections::<SubjectPublicKeyInfoDer<'_>>(&file)?.first() {
         return Ok(key.to_vec());
     }
     let certificates: Vec<CertificateDer<'_>> = sections(&file)?;
-    let key = certificates.first().and_then(|first| Some(Outline::of(first)?.key.to_vec()));
+    let key =
+        certificates.first().and_then(|first| Some(RawCertificate::parse(first)?.key.to_vec()));
     key.ok_or_else(|| {
         format!(
             "{path} holds no public key in PEM: openssl pkey -in PRIV-KEY -pubout prints that of a \
@@ -125,55 +132,55 @@ pub(crate) fn public_key(path: &str) -> Result<Vec<u8>, String> {
 }
 
 /// Reads the authorities in a file.
-pub(super) fn authorities(path: &str) -> Result<Authorities, String> {
-    let mut authorities = Authorities::default();
-    for certificate in certificates(path, Wanted::Authority)? {
-        if !authorities.add(certificate) {
-            return Err(damaged(path));
+pub(super) fn load_trust_store(path: &str) -> Result<TrustStore, String> {
+    let mut roots = TrustStore::default();
+    for certificate in read_certificates(path, PemKind::Ca)? {
+        if !roots.add(certificate) {
+            return Err(invalid_pem(path));
         }
     }
     let now = UnixTime::now();
-    for facts in authorities.facts() {
-        let subject = &facts.subject;
-        if now.as_secs() > facts.valid.1 {
-            let end = at(facts.valid.1);
+    for info in roots.infos() {
+        let subject = &info.subject;
+        if now.as_secs() > info.validity.1 {
+            let expiry = format_unix(info.validity.1);
             warn!(
-                "the authority {subject} in {path} expired at {end}: certificates that it signed \
+                "the authority {subject} in {path} expired at {expiry}: certificates that it signed \
                  are refused"
             );
         }
-        if let Some(unusable) = facts.unusable {
-            let words = unusable.words();
+        if let Some(defect) = info.key_defect {
+            let reason = defect.describe();
             warn!(
-                "certificates that {subject} in {path} has signed are refused: its key is {words}"
+                "certificates that {subject} in {path} has signed are refused: its key is {reason}"
             );
         }
     }
-    Ok(authorities)
+    Ok(roots)
 }
 
 /// Reads the certificates in a file that one or more authorities have revoked. The file is in PEM,
 /// or in DER as most authorities publish it.
-pub(super) fn revoked(path: &str, authorities: &Authorities) -> Result<Revoked, String> {
-    let file = File::read(path)?;
+pub(super) fn load_crls(path: &str, roots: &TrustStore) -> Result<RevocationSet, String> {
+    let file = PemFile::read(path)?;
     let mut lists: Vec<CertificateRevocationListDer<'_>> = sections(&file)?;
-    lists.extend(file.bare().map(CertificateRevocationListDer::from));
+    lists.extend(file.raw_der().map(CertificateRevocationListDer::from));
     if lists.is_empty() {
-        let instead = file.instead(Wanted::List);
+        let instead = file.describe_content(PemKind::Crl);
         return Err(format!("{path} holds no certificate revocation list: it {instead}"));
     }
-    let mut revoked = Revoked::default();
+    let mut revoked = RevocationSet::default();
     for list in &lists {
-        let listed = revoked.add(list).map_err(|cause| format!("the list in {path} {cause}"))?;
-        let issuer = &listed.issuer;
-        if listed.is_old(UnixTime::now()) {
-            let until = at(listed.until.unwrap_or_default());
+        let crl = revoked.add(list).map_err(|cause| format!("the list in {path} {cause}"))?;
+        let issuer = &crl.issuer;
+        if crl.is_stale(UnixTime::now()) {
+            let until = format_unix(crl.next_update.unwrap_or_default());
             warn!(
                 "the revocation list of {issuer} in {path} should have been replaced by {until}: \
                  the old list stays in use"
             );
         }
-        if !authorities.facts().any(|facts| facts.subject == *issuer) {
+        if !roots.infos().any(|info| info.subject == *issuer) {
             warn!(
                 "the revocation list in {path} is from {issuer}, which is not a trusted authority: \
                  the list only has an effect if that is an intermediate authority"
@@ -183,22 +190,25 @@ pub(super) fn revoked(path: &str, authorities: &Authorities) -> Result<Revoked, 
     Ok(revoked)
 }
 
-fn certificates(path: &str, wanted: Wanted) -> Result<Vec<CertificateDer<'static>>, String> {
-    let file = File::read(path)?;
+fn read_certificates(
+    path: &str,
+    expected: PemKind,
+) -> Result<Vec<CertificateDer<'static>>, String> {
+    let file = PemFile::read(path)?;
     let read = sections(&file)?;
     if read.is_empty() {
-        let instead = file.instead(wanted);
+        let instead = file.describe_content(expected);
         return Err(format!("{path} holds no certificate in PEM: it {instead}"));
     }
     Ok(read)
 }
 
-fn sections<T: PemObject>(file: &File<'_>) -> Result<Vec<T>, String> {
+fn sections<T: PemObject>(file: &PemFile<'_>) -> Result<Vec<T>, String> {
     let read = T::pem_slice_iter(file.text.as_bytes()).collect::<Result<Vec<_>, _>>();
-    read.map_err(|_| damaged(file.path))
+    read.map_err(|_| invalid_pem(file.path))
 }
 
-fn damaged(path: &str) -> String {
+fn invalid_pem(path: &str) -> String {
     format!(
         "{path} is damaged: the text between a line with -----BEGIN and its line with -----END is \
          not valid"

@@ -5,10 +5,10 @@ use x509_cert::der::{Decode as _, Encode as _};
 use x509_cert::spki::SubjectPublicKeyInfoOwned;
 
 /// The minimum size of RSA keys. Current clients require it too.
-const RSA_BITS: usize = 2048;
+const MIN_RSA_BITS: usize = 2048;
 
 const RSA: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.2.840.113549.1.1.1");
-const ELLIPTIC: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.2.840.10045.2.1");
+const EC_PUBLIC_KEY: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.2.840.10045.2.1");
 const ED25519: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.3.101.112");
 const CURVES: [ObjectIdentifier; 3] = [
     ObjectIdentifier::new_unwrap("1.2.840.10045.3.1.7"),
@@ -18,27 +18,29 @@ const CURVES: [ObjectIdentifier; 3] = [
 
 /// Why a key cannot be used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Unusable {
+pub(super) enum KeyDefect {
     /// RSA with only this many bits.
-    Short(usize),
+    TooShort(usize),
     /// On a curve other than P-256, P-384 and P-521, or one with explicit parameters.
-    Curve,
+    UnsupportedCurve,
     /// Neither RSA, ECDSA nor Ed25519.
-    Kind,
+    UnsupportedType,
 }
 
-impl Unusable {
+impl KeyDefect {
     /// Describes the key, and gives the command that makes a better one.
-    pub(super) fn words(self) -> String {
+    pub(super) fn describe(self) -> String {
         match self {
-            Self::Short(bits) => format!(
-                "RSA with {bits} bits, but at least {RSA_BITS} are required: create a new one with \
-                 openssl req -newkey rsa:{RSA_BITS}"
+            Self::TooShort(bits) => format!(
+                "RSA with {bits} bits, but at least {MIN_RSA_BITS} are required: create a new one with \
+                 openssl req -newkey rsa:{MIN_RSA_BITS}"
             ),
-            Self::Curve => "on a curve other than P-256, P-384 and P-521: create a new one with \
+            Self::UnsupportedCurve => {
+                "on a curve other than P-256, P-384 and P-521: create a new one with \
                             openssl req -newkey ec -pkeyopt ec_paramgen_curve:P-256"
-                .to_owned(),
-            Self::Kind => {
+                    .to_owned()
+            }
+            Self::UnsupportedType => {
                 "neither RSA, ECDSA nor Ed25519: create a new one with openssl req -newkey rsa:2048"
                     .to_owned()
             }
@@ -47,19 +49,20 @@ impl Unusable {
 }
 
 /// Why a certificate with this key cannot be used, if so.
-pub(super) fn unusable(key: &SubjectPublicKeyInfoOwned) -> Option<Unusable> {
+pub(super) fn defect(key: &SubjectPublicKeyInfoOwned) -> Option<KeyDefect> {
     match key.algorithm.oid {
         RSA => {
             let bits = modulus_bits(key.subject_public_key.raw_bytes()).unwrap_or_default();
-            (bits < RSA_BITS).then_some(Unusable::Short(bits))
+            (bits < MIN_RSA_BITS).then_some(KeyDefect::TooShort(bits))
         }
-        ELLIPTIC => {
+        EC_PUBLIC_KEY => {
             let curve = key.algorithm.parameters.as_ref().and_then(|any| any.to_der().ok());
             let curve = curve.and_then(|der| ObjectIdentifier::from_der(&der).ok());
-            (!curve.is_some_and(|curve| CURVES.contains(&curve))).then_some(Unusable::Curve)
+            (!curve.is_some_and(|curve| CURVES.contains(&curve)))
+                .then_some(KeyDefect::UnsupportedCurve)
         }
         ED25519 => None,
-        _ => Some(Unusable::Kind),
+        _ => Some(KeyDefect::UnsupportedType),
     }
 }
 

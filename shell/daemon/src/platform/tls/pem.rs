@@ -6,18 +6,18 @@ use rustls::pki_types::CertificateDer;
 use x509_cert::der::asn1::AnyRef;
 use x509_cert::der::{Decode as _, SliceReader, Tag};
 
-use super::certificate::Facts;
+use super::certificate::CertInfo;
 
 /// The contents of a file.
 #[derive(Debug)]
-pub(super) struct File<'a> {
+pub(super) struct PemFile<'a> {
     pub(super) path: &'a str,
     bytes: Vec<u8>,
     /// The contents as clean UTF-8 text.
     pub(super) text: String,
 }
 
-impl<'a> File<'a> {
+impl<'a> PemFile<'a> {
     /// Reads a file.
     ///
     /// # Errors
@@ -28,12 +28,12 @@ impl<'a> File<'a> {
     }
 
     fn new(path: &'a str, bytes: Vec<u8>) -> Self {
-        let text = tidy(&plain(&bytes));
+        let text = normalize(&decode_text(&bytes));
         Self { path, bytes, text }
     }
 
     /// The contents, if they are DER without PEM around it.
-    pub(super) fn bare(&self) -> Option<&[u8]> {
+    pub(super) fn raw_der(&self) -> Option<&[u8]> {
         (self.labels().next().is_none() && self.bytes.first() == Some(&0x30))
             .then_some(self.bytes.as_slice())
     }
@@ -43,56 +43,63 @@ impl<'a> File<'a> {
         self.text.lines().filter_map(label)
     }
 
-    fn has(&self, part: &str) -> bool {
-        self.labels().any(|label| label.ends_with(part))
+    fn has_label(&self, suffix: &str) -> bool {
+        self.labels().any(|label| label.ends_with(suffix))
     }
 
     /// Whether its key is encrypted.
-    pub(super) fn has_password(&self) -> bool {
-        let old = |line: &str| line.starts_with("Proc-Type:") && line.ends_with("ENCRYPTED");
-        self.has("ENCRYPTED PRIVATE KEY") || self.text.lines().any(old)
+    pub(super) fn is_encrypted(&self) -> bool {
+        let is_legacy_header =
+            |line: &str| line.starts_with("Proc-Type:") && line.ends_with("ENCRYPTED");
+        self.has_label("ENCRYPTED PRIVATE KEY") || self.text.lines().any(is_legacy_header)
     }
 
     /// What the file holds instead, and how openssl converts it, as the rest of a sentence.
-    pub(super) fn instead(&self, of: Wanted) -> String {
+    pub(super) fn describe_content(&self, expected: PemKind) -> String {
         let path = self.path;
         if self.bytes.iter().all(u8::is_ascii_whitespace) {
             return "is empty".to_owned();
         }
-        let swapped = match of {
-            Wanted::Certificate | Wanted::Key => ": are the certificate and key files swapped?",
-            Wanted::Authority | Wanted::List => "",
+        let swapped = match expected {
+            PemKind::Certificate | PemKind::Key => ": are the certificate and key files swapped?",
+            PemKind::Ca | PemKind::Crl => "",
         };
-        let (what, command) = match self.bare().map(Bare::of) {
-            Some(Bare::Certificate) => {
+        let (what, command) = match self.raw_der().map(DerKind::detect) {
+            Some(DerKind::Certificate) => {
                 ("a certificate in DER", format!("x509 -inform DER -in {path}"))
             }
-            Some(Bare::Both) if of == Wanted::Key => {
+            Some(DerKind::Pkcs12) if expected == PemKind::Key => {
                 ("PKCS#12", format!("pkcs12 -in {path} -nocerts -nodes"))
             }
-            Some(Bare::Both) => ("PKCS#12", format!("pkcs12 -in {path} -nokeys")),
-            Some(Bare::Key) => ("a key in DER", format!("pkey -inform DER -in {path}")),
-            None if self.has("CERTIFICATE REQUEST") => {
+            Some(DerKind::Pkcs12) => ("PKCS#12", format!("pkcs12 -in {path} -nokeys")),
+            Some(DerKind::Key) => ("a key in DER", format!("pkey -inform DER -in {path}")),
+            None if self.has_label("CERTIFICATE REQUEST") => {
                 let sign = format!("x509 -req -in {path} -CA CA.pem -CAkey CA.key -CAcreateserial");
                 return format!(
                     "holds a certificate request, which an authority must sign first: openssl \
                      {sign} -out NEW"
                 );
             }
-            None if self.has("PKCS7") || self.has("CMS") => {
+            None if self.has_label("PKCS7") || self.has_label("CMS") => {
                 ("PKCS#7", format!("pkcs7 -in {path} -print_certs"))
             }
-            None if self.has("TRUSTED CERTIFICATE") || self.has("X509 CERTIFICATE") => {
+            None if self.has_label("TRUSTED CERTIFICATE") || self.has_label("X509 CERTIFICATE") => {
                 ("a certificate in OpenSSL's own format", format!("x509 -in {path}"))
             }
-            None if self.has("OPENSSH PRIVATE KEY") => {
+            None if self.has_label("OPENSSH PRIVATE KEY") => {
                 return "holds an OpenSSH key: create one for TLS with openssl req -newkey rsa:2048"
                     .to_owned();
             }
-            None if self.has("PRIVATE KEY") => return format!("holds a private key{swapped}"),
-            None if self.has("CERTIFICATE") => return format!("holds a certificate{swapped}"),
-            None if self.has("CRL") => return "holds a certificate revocation list".to_owned(),
-            None if self.has("PUBLIC KEY") => return "holds only a public key".to_owned(),
+            None if self.has_label("PRIVATE KEY") => {
+                return format!("holds a private key{swapped}");
+            }
+            None if self.has_label("CERTIFICATE") => {
+                return format!("holds a certificate{swapped}");
+            }
+            None if self.has_label("CRL") => {
+                return "holds a certificate revocation list".to_owned();
+            }
+            None if self.has_label("PUBLIC KEY") => return "holds only a public key".to_owned(),
             None if self.labels().next().is_some() => return "holds something else".to_owned(),
             None => return "has no line with -----BEGIN".to_owned(),
         };
@@ -102,25 +109,25 @@ impl<'a> File<'a> {
 
 /// What a file should hold.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Wanted {
+pub(super) enum PemKind {
     Certificate,
     Key,
-    Authority,
+    Ca,
     /// Revoked certificates.
-    List,
+    Crl,
 }
 
 /// The contents of a DER file.
-enum Bare {
+enum DerKind {
     Certificate,
     Key,
     /// A certificate and its key, encrypted with a password (PKCS#12).
-    Both,
+    Pkcs12,
 }
 
-impl Bare {
-    fn of(bytes: &[u8]) -> Self {
-        if Facts::of(&CertificateDer::from(bytes)).is_some() {
+impl DerKind {
+    fn detect(bytes: &[u8]) -> Self {
+        if CertInfo::parse(&CertificateDer::from(bytes)).is_some() {
             return Self::Certificate;
         }
         // PKCS#12 begins with version 3 and a sequence, keys with 0 or 1.
@@ -130,9 +137,9 @@ impl Bare {
             Ok((version.value().to_vec(), Tag::peek(&parts)?))
         });
         match version {
-            Ok((version, Tag::Sequence)) if version == [3] => Self::Both,
+            Ok((version, Tag::Sequence)) if version == [3] => Self::Pkcs12,
             // Some programs write PKCS#12 with indefinite lengths, which no key has.
-            Err(_) => Self::Both,
+            Err(_) => Self::Pkcs12,
             Ok(_) => Self::Key,
         }
     }
@@ -143,9 +150,9 @@ fn label(line: &str) -> Option<&str> {
 }
 
 /// Decodes text, also the UTF-16 that editors and shells on Windows write.
-fn plain(bytes: &[u8]) -> String {
-    let units = |of: fn([u8; 2]) -> u16| {
-        let units = bytes.chunks_exact(2).map(|pair| of([pair[0], pair[1]]));
+fn decode_text(bytes: &[u8]) -> String {
+    let units = |decode: fn([u8; 2]) -> u16| {
+        let units = bytes.chunks_exact(2).map(|pair| decode([pair[0], pair[1]]));
         char::decode_utf16(units).map(|char| char.unwrap_or('\u{fffd}')).collect()
     };
     match bytes {
@@ -156,7 +163,7 @@ fn plain(bytes: &[u8]) -> String {
 }
 
 /// Removes what editors, copying and `cat` leave around lines.
-fn tidy(text: &str) -> String {
+fn normalize(text: &str) -> String {
     let text = text.replace("----------BEGIN ", "-----\n-----BEGIN ");
     let blank = |c: char| c.is_whitespace() || c == '\u{feff}';
     let lines = text.split(['\r', '\n']).map(|line| line.trim_matches(blank));
@@ -170,8 +177,8 @@ mod tests {
     const PEM: &str = "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n";
 
     #[test]
-    fn what_other_systems_leave_around_the_lines_is_passed_over() {
-        let read = |bytes: &[u8]| File::new("f", bytes.to_vec()).text;
+    fn pem_tolerates_crlf_indentation_bom_and_utf16() {
+        let read = |bytes: &[u8]| PemFile::new("f", bytes.to_vec()).text;
         assert_eq!(read(PEM.replace('\n', "\r\n").as_bytes()), PEM);
         assert_eq!(read(PEM.replace('\n', "\r").as_bytes()), PEM);
         assert_eq!(read(PEM.replace('\n', "\n    ").as_bytes()), PEM);
@@ -184,14 +191,15 @@ mod tests {
     }
 
     #[test]
-    fn what_a_file_holds_instead_is_named() {
-        let instead = |text: &str| File::new("f", text.into()).instead(Wanted::Certificate);
-        let of = |label: &str| instead(&PEM.replace("CERTIFICATE", label));
-        assert_eq!(instead(" \n"), "is empty");
-        assert_eq!(instead("x"), "has no line with -----BEGIN");
-        assert!(of("EC PRIVATE KEY").contains("swapped"));
-        assert!(of("NEW CERTIFICATE REQUEST").contains("openssl x509 -req -in f -CA"));
-        assert!(of("PKCS7").contains("openssl pkcs7 -in f -print_certs"));
-        assert!(of("TRUSTED CERTIFICATE").contains("openssl x509 -in f -out NEW"));
+    fn unexpected_content_is_described() {
+        let describe =
+            |text: &str| PemFile::new("f", text.into()).describe_content(PemKind::Certificate);
+        let with_label = |label: &str| describe(&PEM.replace("CERTIFICATE", label));
+        assert_eq!(describe(" \n"), "is empty");
+        assert_eq!(describe("x"), "has no line with -----BEGIN");
+        assert!(with_label("EC PRIVATE KEY").contains("swapped"));
+        assert!(with_label("NEW CERTIFICATE REQUEST").contains("openssl x509 -req -in f -CA"));
+        assert!(with_label("PKCS7").contains("openssl pkcs7 -in f -print_certs"));
+        assert!(with_label("TRUSTED CERTIFICATE").contains("openssl x509 -in f -out NEW"));
     }
 }

@@ -6,29 +6,29 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use quorate_core::config::Security;
-use quorate_core::config::security::{Own, Tls as Asked};
+use quorate_core::config::security::{CertSource, TlsConfig as Asked};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::time::sleep;
 use tracing::{error, info};
 
-use super::Tls;
+use super::TlsManager;
 
 /// How often the files are checked for changes.
-const INTERVAL: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The metadata of each file that change with its contents.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Stamps(Vec<(String, Option<Stamp>)>);
+pub(super) struct FileStamps(Vec<(String, Option<FileStamp>)>);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Stamp {
+struct FileStamp {
     inode: u64,
     len: u64,
     seconds: i64,
     nanos: i64,
 }
 
-impl Stamps {
+impl FileStamps {
     /// The stamps of all files that the flags name.
     pub(super) fn of(security: &Security) -> Self {
         let files = [&security.peer, &security.client].into_iter().flat_map(files);
@@ -36,23 +36,23 @@ impl Stamps {
     }
 }
 
-fn files(asked: &Asked) -> impl Iterator<Item = &str> {
-    let own = match &asked.own {
-        Own::Files { certificate, key } => vec![certificate.as_str(), key.as_str()],
-        Own::Nothing | Own::SelfSigned => Vec::new(),
+fn files(settings: &Asked) -> impl Iterator<Item = &str> {
+    let own = match &settings.own {
+        CertSource::Files { certificate, key } => vec![certificate.as_str(), key.as_str()],
+        CertSource::Nothing | CertSource::SelfSigned => Vec::new(),
     };
-    own.into_iter().chain(asked.authorities.as_deref()).chain(asked.revoked.as_deref())
+    own.into_iter().chain(settings.authorities.as_deref()).chain(settings.revoked.as_deref())
 }
 
-fn stamp(file: &str) -> Option<Stamp> {
+fn stamp(file: &str) -> Option<FileStamp> {
     let meta = fs::metadata(file).ok()?;
     let (seconds, nanos) = (meta.mtime(), meta.mtime_nsec());
-    Some(Stamp { inode: meta.ino(), len: meta.len(), seconds, nanos })
+    Some(FileStamp { inode: meta.ino(), len: meta.len(), seconds, nanos })
 }
 
 /// Reads the files again whenever they change from `stamps`, and on SIGHUP, until `tls` is dropped.
 /// Does nothing if the flags name no file.
-pub(super) fn keep_fresh(tls: &Arc<Tls>, stamps: Stamps) {
+pub(super) fn spawn_watcher(tls: &Arc<TlsManager>, stamps: FileStamps) {
     if stamps.0.is_empty() {
         return;
     }
@@ -62,16 +62,16 @@ pub(super) fn keep_fresh(tls: &Arc<Tls>, stamps: Stamps) {
     tokio::spawn(watch(Arc::downgrade(tls), stamps, hangup.ok()));
 }
 
-async fn watch(tls: Weak<Tls>, mut read: Stamps, mut hangup: Option<Signal>) {
+async fn watch(tls: Weak<TlsManager>, mut loaded: FileStamps, mut hangup: Option<Signal>) {
     loop {
-        let asked = tokio::select! {
+        let is_sighup = tokio::select! {
             biased;
-            () = hung_up(&mut hangup) => true,
-            () = sleep(INTERVAL) => false,
+            () = next_sighup(&mut hangup) => true,
+            () = sleep(POLL_INTERVAL) => false,
         };
         let Some(tls) = tls.upgrade() else { return };
-        let now = Stamps::of(&tls.security);
-        if now == read && !asked {
+        let current = FileStamps::of(&tls.security);
+        if current == loaded && !is_sighup {
             continue;
         }
         // A certificate and its key are seldom replaced at the same moment. In between they do not
@@ -80,16 +80,16 @@ async fn watch(tls: Weak<Tls>, mut read: Stamps, mut hangup: Option<Signal>) {
             Ok(()) => info!("reloaded the TLS files: new connections use them"),
             Err(cause) => error!("cannot reload TLS files, the old ones stay in use: {cause}"),
         }
-        read = now;
+        loaded = current;
     }
 }
 
-async fn hung_up(signal: &mut Option<Signal>) {
-    let heard = match signal {
+async fn next_sighup(signal: &mut Option<Signal>) {
+    let received = match signal {
         Some(signal) => signal.recv().await,
         None => None,
     };
-    if heard.is_none() {
+    if received.is_none() {
         std::future::pending::<()>().await;
     }
 }

@@ -32,7 +32,7 @@ pub(super) fn identity(
         let certificate = params.self_signed(&key)?;
         Ok((vec![certificate.der().clone()], key.into()))
     };
-    let words = |error: &dyn Display| format!("cannot create a self-signed certificate: {error}");
-    let (chain, key) = make().map_err(|error: rcgen::Error| words(&error))?;
-    CertifiedKey::from_der(chain, key, provider).map(Arc::new).map_err(|error| words(&error))
+    let message = |error: &dyn Display| format!("cannot create a self-signed certificate: {error}");
+    let (chain, key) = make().map_err(|error: rcgen::Error| message(&error))?;
+    CertifiedKey::from_der(chain, key, provider).map(Arc::new).map_err(|error| message(&error))
 }

@@ -9,22 +9,26 @@ use rustls::pki_types::{CertificateDer, SubjectPublicKeyInfoDer};
 use rustls::{CertificateError, DigitallySignedStruct, Error, SignatureScheme};
 use webpki::RawPublicKeyEntity;
 
-use super::outline::Outline;
+use super::raw_certificate::RawCertificate;
 
 /// The supported signature algorithms.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Signatures(pub(super) WebPkiSupportedAlgorithms);
+pub(super) struct SignatureVerifier(pub(super) WebPkiSupportedAlgorithms);
 
-impl Signatures {
+impl SignatureVerifier {
     pub(super) const fn of(provider: &CryptoProvider) -> Self {
         Self(provider.signature_verification_algorithms)
     }
 
     /// Whether the holder of `key` has signed this certificate.
-    pub(super) fn has_signed(&self, key: &SubjectPublicKeyInfoDer<'_>, of: &Outline<'_>) -> bool {
+    pub(super) fn has_signed(
+        &self,
+        key: &SubjectPublicKeyInfoDer<'_>,
+        cert: &RawCertificate<'_>,
+    ) -> bool {
         let Ok(key) = RawPublicKeyEntity::try_from(key) else { return false };
-        let fitting = self.0.all.iter().filter(|one| *one.signature_alg_id() == *of.algorithm);
-        fitting.copied().any(|one| key.verify_signature(one, of.signed, of.signature).is_ok())
+        let matching = self.0.all.iter().filter(|one| *one.signature_alg_id() == *cert.algorithm);
+        matching.copied().any(|one| key.verify_signature(one, cert.signed, cert.signature).is_ok())
     }
 
     pub(super) fn verify_tls12(
@@ -33,7 +37,7 @@ impl Signatures {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        let Some(key) = key_of_version_1(certificate) else {
+        let Some(key) = v1_public_key(certificate) else {
             return verify_tls12_signature(message, certificate, signature, &self.0);
         };
         let invalid = || Error::InvalidCertificate(CertificateError::BadSignature);
@@ -54,7 +58,7 @@ impl Signatures {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        match key_of_version_1(certificate) {
+        match v1_public_key(certificate) {
             Some(key) => verify_tls13_signature_with_raw_key(message, &key, signature, &self.0),
             None => verify_tls13_signature(message, certificate, signature, &self.0),
         }
@@ -67,7 +71,7 @@ impl Signatures {
 
 /// The key of a certificate of version 1. The library cannot read such certificates, but their keys
 /// are like any other.
-fn key_of_version_1(certificate: &CertificateDer<'_>) -> Option<SubjectPublicKeyInfoDer<'static>> {
-    let outline = Outline::of(certificate).filter(|outline| outline.is_version_1)?;
-    Some(SubjectPublicKeyInfoDer::from(outline.key.to_vec()))
+fn v1_public_key(certificate: &CertificateDer<'_>) -> Option<SubjectPublicKeyInfoDer<'static>> {
+    let raw = RawCertificate::parse(certificate).filter(|raw| raw.is_version_1)?;
+    Some(SubjectPublicKeyInfoDer::from(raw.key.to_vec()))
 }

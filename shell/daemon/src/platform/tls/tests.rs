@@ -5,10 +5,10 @@ use std::path::Path;
 use std::sync::Arc;
 
 use quorate_core::Config;
-use quorate_core::base::tls::{Certificate, Failure, Role};
+use quorate_core::base::tls::{Certificate, HandshakeError, TlsRole};
 use quorate_core::base::url::Scheme;
 use quorate_core::config::Settings;
-use quorate_shell::{Caller, Endpoint, Listener as _, Pending as _};
+use quorate_shell::{ConnectInfo, Endpoint, Listener as _, PendingConnection as _};
 use rustls::client::Resumption;
 use rustls::{ClientConfig, HandshakeKind};
 use tempfile::TempDir;
@@ -16,48 +16,48 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpListener;
 use tokio_rustls::TlsConnector;
 
-use super::super::listener::Bound;
-use super::{Context, Stream, Tls};
+use super::super::listener::BoundListener;
+use super::{MaybeTlsStream, TlsContext, TlsManager};
 
 /// Shared with the black-box tests.
 #[path = "../../../../../tests/support/certificates.rs"]
 mod certificates;
-use certificates::{Authority, Issued, Valid};
+use certificates::{IssuedCert, TestCa, ValidityPeriod};
 
 const HELLO: &[u8] = b"hello";
 
 /// The results at both ends of a connection.
-struct Met {
-    accepted: Result<Caller, Failure>,
+struct HandshakeResults {
+    accepted: Result<ConnectInfo, HandshakeError>,
     /// The bytes read, or the error.
     dialled: Result<Vec<u8>, String>,
 }
 
 /// The files and flags of one end.
-struct End {
+struct TlsPeer {
     dir: TempDir,
     flags: Vec<(&'static str, String)>,
 }
 
-impl End {
+impl TlsPeer {
     fn new() -> Self {
         Self { dir: tempfile::tempdir().unwrap(), flags: Vec::new() }
     }
 
-    fn showing(mut self, issued: &Issued) -> Self {
+    fn with_cert(mut self, issued: &IssuedCert) -> Self {
         issued.write(self.dir.path(), "own");
         self.set("peer-cert-file", "own.pem");
         self.set("peer-key-file", "own.key");
         self
     }
 
-    fn believing(mut self, authority: &Authority) -> Self {
-        authority.write(&self.dir.path().join("ca.pem"));
+    fn with_ca(mut self, ca: &TestCa) -> Self {
+        ca.write(&self.dir.path().join("ca.pem"));
         self.set("peer-trusted-ca-file", "ca.pem");
         self
     }
 
-    fn demanding(mut self) -> Self {
+    fn requiring_cert(mut self) -> Self {
         self.flags.push(("peer-client-cert-auth", "true".into()));
         self
     }
@@ -66,17 +66,17 @@ impl End {
         self.flags.push((flag, path(self.dir.path(), file)));
     }
 
-    fn tls(&self) -> Arc<Tls> {
+    fn tls(&self) -> Arc<TlsManager> {
         let settings = self
             .flags
             .iter()
             .fold(Settings::new(), |settings, (flag, value)| settings.flag(flag, value.as_str()));
-        Arc::new(Tls::new(&Config::validate(settings, [0; 32]).unwrap()))
+        Arc::new(TlsManager::new(&Config::validate(settings, [0; 32]).unwrap()))
     }
 
-    fn prepared(&self) -> Arc<Tls> {
+    fn loaded(&self) -> Arc<TlsManager> {
         let tls = self.tls();
-        tls.prepare().unwrap();
+        tls.ensure_loaded().unwrap();
         tls
     }
 }
@@ -86,15 +86,20 @@ fn path(dir: &Path, file: &str) -> String {
 }
 
 /// Connects to `host` at an address of this machine. The server greets clients that it accepts.
-async fn meet(server: &End, client: &End, host: &str) -> Met {
-    let (server, client) = (server.prepared(), client.prepared());
-    met(Some(server), &client, Scheme::Https, host).await
+async fn handshake(server: &TlsPeer, client: &TlsPeer, host: &str) -> HandshakeResults {
+    let (server, client) = (server.loaded(), client.loaded());
+    connect(Some(server), &client, Scheme::Https, host).await
 }
 
-async fn met(server: Option<Arc<Tls>>, client: &Arc<Tls>, scheme: Scheme, host: &str) -> Met {
+async fn connect(
+    server: Option<Arc<TlsManager>>,
+    client: &Arc<TlsManager>,
+    scheme: Scheme,
+    host: &str,
+) -> HandshakeResults {
     let socket = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = socket.local_addr().unwrap();
-    let mut listener = Bound::new(socket, server.map(|tls| (tls, Role::Peer)));
+    let mut listener = BoundListener::new(socket, server.map(|tls| (tls, TlsRole::Peer)));
     let accepting = async {
         let (mut stream, caller) = listener.accept().await.unwrap().establish().await?;
         stream.write_all(HELLO).await.unwrap();
@@ -103,211 +108,223 @@ async fn met(server: Option<Arc<Tls>>, client: &Arc<Tls>, scheme: Scheme, host: 
     };
     let dialling = async {
         let stream = tokio::net::TcpStream::connect(address).await.unwrap();
-        let to = Endpoint { role: Role::Peer, scheme, host: host.into(), port: address.port() };
+        let to = Endpoint { role: TlsRole::Peer, scheme, host: host.into(), port: address.port() };
         let mut stream = match to.scheme {
-            Scheme::Http => Stream::plain(stream),
+            Scheme::Http => MaybeTlsStream::plain(stream),
             Scheme::Https => client.connect(to.role, &to.host, stream).await?,
         };
         stream.write_all(b"GET / HTTP/1.1\r\n\r\n").await?;
         stream.flush().await?;
-        let mut said = Vec::with_capacity(4096);
-        stream.read_buf(&mut said).await?;
-        Ok(said)
+        let mut received = Vec::with_capacity(4096);
+        stream.read_buf(&mut received).await?;
+        Ok(received)
     };
     let (accepted, dialled) = tokio::join!(accepting, dialling);
-    Met { accepted, dialled: dialled.map_err(|error: std::io::Error| error.to_string()) }
+    HandshakeResults {
+        accepted,
+        dialled: dialled.map_err(|error: std::io::Error| error.to_string()),
+    }
 }
 
 /// The errors of the server and of the client, when one refuses the other.
-async fn refused(server: &End, client: &End, host: &str) -> (String, String) {
-    let met = meet(server, client, host).await;
-    (met.accepted.unwrap_err().to_string(), met.dialled.unwrap_err())
+async fn handshake_errors(server: &TlsPeer, client: &TlsPeer, host: &str) -> (String, String) {
+    let results = handshake(server, client, host).await;
+    (results.accepted.unwrap_err().to_string(), results.dialled.unwrap_err())
 }
 
 #[track_caller]
-fn assert_says(text: &str, part: &str) {
+fn assert_contains(text: &str, part: &str) {
     assert!(text.contains(part), "{text:?} does not say {part:?}");
 }
 
 #[tokio::test]
-async fn the_holder_of_a_good_certificate_gets_through_and_is_known() {
-    let authority = Authority::new("one");
-    let server = End::new().showing(&authority.issue(&["127.0.0.1"])).believing(&authority);
-    let shown = authority.issue(&["infra1.example.com", "10.0.0.1", "::1"]);
-    let client = End::new().showing(&shown).believing(&authority);
-    let met = meet(&server.demanding(), &client, "127.0.0.1").await;
-    assert_eq!(met.dialled.unwrap(), HELLO);
+async fn valid_client_certificate_is_accepted_and_identified() {
+    let ca = TestCa::new("one");
+    let server = TlsPeer::new().with_cert(&ca.issue(&["127.0.0.1"])).with_ca(&ca);
+    let presented = ca.issue(&["infra1.example.com", "10.0.0.1", "::1"]);
+    let client = TlsPeer::new().with_cert(&presented).with_ca(&ca);
+    let results = handshake(&server.requiring_cert(), &client, "127.0.0.1").await;
+    assert_eq!(results.dialled.unwrap(), HELLO);
     let certificate = Certificate {
         common_name: Some("infra".into()),
         dns_names: vec!["infra1.example.com".into()],
         addresses: vec!["10.0.0.1".parse().unwrap(), "::1".parse().unwrap()],
     };
-    let accepted = met.accepted.unwrap();
+    let accepted = results.accepted.unwrap();
     assert_eq!((accepted.secure, accepted.certificate), (true, Some(certificate)));
     assert!(accepted.address.is_some_and(|address| address.is_loopback()));
 }
 
 #[tokio::test]
-async fn nobody_is_asked_for_a_certificate_unless_it_is_demanded() {
-    let authority = Authority::new("one");
-    let server = End::new().showing(&authority.issue(&["localhost"])).believing(&authority);
-    let client = End::new().believing(&authority);
-    let met = meet(&server, &client, "localhost").await;
-    assert_eq!(met.dialled.unwrap(), HELLO);
-    let accepted = met.accepted.unwrap();
+async fn client_certificate_is_optional_without_client_cert_auth() {
+    let ca = TestCa::new("one");
+    let server = TlsPeer::new().with_cert(&ca.issue(&["localhost"])).with_ca(&ca);
+    let client = TlsPeer::new().with_ca(&ca);
+    let results = handshake(&server, &client, "localhost").await;
+    assert_eq!(results.dialled.unwrap(), HELLO);
+    let accepted = results.accepted.unwrap();
     assert_eq!((accepted.secure, accepted.certificate), (true, None));
 }
 
 #[tokio::test]
-async fn a_certificate_of_a_server_that_fails_a_check_is_named_at_both_ends() {
-    let (one, other) = (Authority::new("one"), Authority::new("other"));
-    let client = End::new().believing(&one);
-    let server = |issued: &Issued| End::new().showing(issued);
+async fn invalid_server_certificate_is_reported_at_both_ends() {
+    let (one, other) = (TestCa::new("one"), TestCa::new("other"));
+    let client = TlsPeer::new().with_ca(&one);
+    let server = |issued: &IssuedCert| TlsPeer::new().with_cert(issued);
 
-    let (there, here) = refused(&server(&other.issue(&["a"])), &client, "a").await;
-    assert_says(&here, "it is not signed by an authority that is trusted here");
-    assert_says(&here, "(subject CN=infra, issuer CN=other)");
-    assert_says(&there, "not signed by an authority that it trusts");
+    let (there, here) = handshake_errors(&server(&other.issue(&["a"])), &client, "a").await;
+    assert_contains(&here, "it is not signed by an authority that is trusted here");
+    assert_contains(&here, "(subject CN=infra, issuer CN=other)");
+    assert_contains(&there, "not signed by an authority that it trusts");
 
-    let expired = one.issue_for(&["a"], Valid::Once);
-    let (there, here) = refused(&server(&expired), &client, "a").await;
-    assert_says(&here, "it expired at 2001-01-01T00:00:00Z, and the time here is 20");
-    assert_says(&there, "has expired or is not valid yet");
+    let expired = one.issue_with(&["a"], ValidityPeriod::Expired);
+    let (there, here) = handshake_errors(&server(&expired), &client, "a").await;
+    assert_contains(&here, "it expired at 2001-01-01T00:00:00Z, and the time here is 20");
+    assert_contains(&there, "has expired or is not valid yet");
 
-    let early = one.issue_for(&["a"], Valid::Later);
-    let (there, here) = refused(&server(&early), &client, "a").await;
-    assert_says(&here, "it is not valid before 2200-01-01T00:00:00Z");
-    assert_says(&there, "it refused the handshake");
+    let early = one.issue_with(&["a"], ValidityPeriod::NotYetValid);
+    let (there, here) = handshake_errors(&server(&early), &client, "a").await;
+    assert_contains(&here, "it is not valid before 2200-01-01T00:00:00Z");
+    assert_contains(&there, "it refused the handshake");
 
-    let (there, here) = refused(&server(&one.issue(&["b", "10.0.0.1"])), &client, "a").await;
-    assert_says(&here, "it is not valid for a, only for ");
-    assert_says(&here, "10.0.0.1");
-    assert_says(&there, "it rejected the certificate sent to it");
+    let (there, here) =
+        handshake_errors(&server(&one.issue(&["b", "10.0.0.1"])), &client, "a").await;
+    assert_contains(&here, "it is not valid for a, only for ");
+    assert_contains(&here, "10.0.0.1");
+    assert_contains(&there, "it rejected the certificate sent to it");
 }
 
 #[tokio::test]
-async fn a_certificate_of_a_client_that_fails_a_check_is_named_at_both_ends() {
-    let (one, other) = (Authority::new("one"), Authority::new("other"));
-    let server = End::new().showing(&one.issue(&["a"])).believing(&one).demanding();
-    let client = || End::new().believing(&one);
+async fn invalid_client_certificate_is_reported_at_both_ends() {
+    let (one, other) = (TestCa::new("one"), TestCa::new("other"));
+    let server = TlsPeer::new().with_cert(&one.issue(&["a"])).with_ca(&one).requiring_cert();
+    let client = || TlsPeer::new().with_ca(&one);
 
-    let (here, there) = refused(&server, &client(), "a").await;
-    assert_says(&here, "it sent no certificate");
-    assert_says(&there, "it requires a certificate, and none was sent");
+    let (here, there) = handshake_errors(&server, &client(), "a").await;
+    assert_contains(&here, "it sent no certificate");
+    assert_contains(&there, "it requires a certificate, and none was sent");
 
-    let (here, there) = refused(&server, &client().showing(&other.issue(&["a"])), "a").await;
-    assert_says(&here, "it is not signed by an authority that is trusted here");
-    assert_says(&there, "not signed by an authority that it trusts");
+    let (here, there) =
+        handshake_errors(&server, &client().with_cert(&other.issue(&["a"])), "a").await;
+    assert_contains(&here, "it is not signed by an authority that is trusted here");
+    assert_contains(&there, "not signed by an authority that it trusts");
 
-    let expired = client().showing(&one.issue_for(&["a"], Valid::Once));
-    let (here, there) = refused(&server, &expired, "a").await;
-    assert_says(&here, "it expired at 2001-01-01T00:00:00Z");
-    assert_says(&there, "has expired or is not valid yet");
+    let expired = client().with_cert(&one.issue_with(&["a"], ValidityPeriod::Expired));
+    let (here, there) = handshake_errors(&server, &expired, "a").await;
+    assert_contains(&here, "it expired at 2001-01-01T00:00:00Z");
+    assert_contains(&there, "has expired or is not valid yet");
 }
 
 #[tokio::test]
-async fn sides_that_differ_about_tls_are_told() {
-    let authority = Authority::new("one");
-    let server = End::new().showing(&authority.issue(&["a"]));
-    let client = End::new().believing(&authority);
-    let (server, client) = (server.prepared(), client.prepared());
+async fn http_https_mismatch_is_reported_at_both_ends() {
+    let ca = TestCa::new("one");
+    let server = TlsPeer::new().with_cert(&ca.issue(&["a"]));
+    let client = TlsPeer::new().with_ca(&ca);
+    let (server, client) = (server.loaded(), client.loaded());
 
-    let plain_to_tls = met(Some(server), &client, Scheme::Http, "a").await;
-    assert_eq!(plain_to_tls.accepted, Err(Failure::PlainRequest));
-    let answer = String::from_utf8(plain_to_tls.dialled.unwrap()).unwrap();
-    assert!(answer.starts_with("HTTP/1.1 400 Bad Request\r\n"), "{answer}");
-    assert_says(&answer, "Client sent an HTTP request to an HTTPS server.");
+    let plain_to_tls = connect(Some(server), &client, Scheme::Http, "a").await;
+    assert_eq!(plain_to_tls.accepted, Err(HandshakeError::PlainRequest));
+    let response = String::from_utf8(plain_to_tls.dialled.unwrap()).unwrap();
+    assert!(response.starts_with("HTTP/1.1 400 Bad Request\r\n"), "{response}");
+    assert_contains(&response, "Client sent an HTTP request to an HTTPS server.");
 
-    let tls_to_plain = met(None, &client, Scheme::Https, "a").await;
-    assert_eq!(tls_to_plain.accepted, Err(Failure::TlsHello));
-    assert_eq!(tls_to_plain.dialled, Err(Failure::NotTls.to_string()));
+    let tls_to_plain = connect(None, &client, Scheme::Https, "a").await;
+    assert_eq!(tls_to_plain.accepted, Err(HandshakeError::TlsHello));
+    assert_eq!(tls_to_plain.dialled, Err(HandshakeError::NotTls.to_string()));
 
-    let plain = met(None, &client, Scheme::Http, "a").await;
-    let caller = Caller { address: Some(Ipv4Addr::LOCALHOST.into()), ..Caller::default() };
+    let plain = connect(None, &client, Scheme::Http, "a").await;
+    let caller =
+        ConnectInfo { address: Some(Ipv4Addr::LOCALHOST.into()), ..ConnectInfo::default() };
     assert_eq!((plain.accepted, plain.dialled), (Ok(caller), Ok(HELLO.to_vec())));
 }
 
 #[tokio::test]
-async fn members_that_make_their_certificates_meet_and_nobody_else_believes_them() {
-    let mut auto = End::new();
+async fn auto_tls_certificate_is_accepted_only_by_auto_tls_peers() {
+    let mut auto = TlsPeer::new();
     auto.flags.push(("peer-auto-tls", "true".into()));
-    assert_eq!(meet(&auto, &auto, "anywhere").await.dialled.unwrap(), HELLO);
-    let strict = End::new().believing(&Authority::new("one"));
-    assert!(meet(&auto, &strict, "localhost").await.dialled.is_err());
+    assert_eq!(handshake(&auto, &auto, "anywhere").await.dialled.unwrap(), HELLO);
+    let strict = TlsPeer::new().with_ca(&TestCa::new("one"));
+    assert!(handshake(&auto, &strict, "localhost").await.dialled.is_err());
 }
 
 #[tokio::test]
-async fn files_that_cannot_be_used_are_named() {
-    let authority = Authority::new("one");
-    let (one, two) = (authority.issue(&["a"]), authority.issue(&["a"]));
-    let cause = |end: &End| end.tls().prepare().unwrap_err();
-    let spoilt = |file: &str, text: &str| {
-        let end = End::new().showing(&one).believing(&authority);
+async fn unusable_file_is_named_in_the_error() {
+    let ca = TestCa::new("one");
+    let (one, two) = (ca.issue(&["a"]), ca.issue(&["a"]));
+    let cause = |end: &TlsPeer| end.tls().ensure_loaded().unwrap_err();
+    let error_with = |file: &str, text: &str| {
+        let end = TlsPeer::new().with_cert(&one).with_ca(&ca);
         std::fs::write(end.dir.path().join(file), text).unwrap();
         cause(&end)
     };
-    assert_says(&spoilt("own.pem", ""), "own.pem holds no certificate in PEM");
-    assert_says(&spoilt("own.key", "x"), "own.key holds no private key in PEM");
-    assert_says(&spoilt("ca.pem", &one.key), "ca.pem holds no certificate in PEM");
-    assert_says(&spoilt("own.key", &two.key), "own.key does not belong to the certificate in ");
+    assert_contains(&error_with("own.pem", ""), "own.pem holds no certificate in PEM");
+    assert_contains(&error_with("own.key", "x"), "own.key holds no private key in PEM");
+    assert_contains(&error_with("ca.pem", &one.key), "ca.pem holds no certificate in PEM");
+    assert_contains(
+        &error_with("own.key", &two.key),
+        "own.key does not belong to the certificate in ",
+    );
 
-    assert_says(&spoilt("own.pem", &one.key), "are the certificate and key files swapped?");
-    let halved = one.certificate.replace("-----END", "----END");
-    assert_says(&spoilt("own.pem", &halved), "own.pem is damaged");
+    assert_contains(&error_with("own.pem", &one.key), "are the certificate and key files swapped?");
+    let truncated = one.certificate.replace("-----END", "----END");
+    assert_contains(&error_with("own.pem", &truncated), "own.pem is damaged");
 
-    let mut absent = End::new();
+    let mut absent = TlsPeer::new();
     absent.set("peer-trusted-ca-file", "absent");
-    assert_says(&cause(&absent), "absent: No such file");
+    assert_contains(&cause(&absent), "absent: No such file");
 }
 
 #[tokio::test]
-async fn a_file_that_changes_counts_for_the_next_connection_unless_it_is_spoilt() {
-    let authority = Authority::new("one");
-    let server = End::new().showing(&authority.issue(&["a"]));
-    let client = End::new().believing(&authority);
-    let (tls, client) = (server.prepared(), client.prepared());
-    let asked_for_b = async || met(Some(Arc::clone(&tls)), &client, Scheme::Https, "b").await;
-    assert!(asked_for_b().await.dialled.is_err());
+async fn reloaded_file_applies_to_new_connections_unless_invalid() {
+    let ca = TestCa::new("one");
+    let server = TlsPeer::new().with_cert(&ca.issue(&["a"]));
+    let client = TlsPeer::new().with_ca(&ca);
+    let (tls, client) = (server.loaded(), client.loaded());
+    let connect_to_b = async || connect(Some(Arc::clone(&tls)), &client, Scheme::Https, "b").await;
+    assert!(connect_to_b().await.dialled.is_err());
 
     std::fs::write(server.dir.path().join("own.pem"), "spoilt").unwrap();
     assert!(tls.load().is_err());
-    assert!(met(Some(Arc::clone(&tls)), &client, Scheme::Https, "a").await.dialled.is_ok());
+    assert!(connect(Some(Arc::clone(&tls)), &client, Scheme::Https, "a").await.dialled.is_ok());
 
-    authority.issue(&["b"]).write(server.dir.path(), "own");
+    ca.issue(&["b"]).write(server.dir.path(), "own");
     tls.load().unwrap();
-    assert_eq!(asked_for_b().await.dialled.unwrap(), HELLO);
+    assert_eq!(connect_to_b().await.dialled.unwrap(), HELLO);
 }
 
 #[tokio::test]
-async fn revoked_certificates_are_refused_at_both_ends_and_cut_off_where_they_stand() {
-    let authority = Authority::new("one");
-    let (good, bad) = (authority.issue(&["a"]), authority.issue(&["a"]));
-    let end = |issued: &Issued, revoked: &[&Issued]| {
-        let mut end = End::new().showing(issued).believing(&authority).demanding();
-        certificates::replace(&end.dir.path().join("crl.pem"), &authority.revoke(revoked));
+async fn revoked_certificate_fails_new_and_open_connections() {
+    let ca = TestCa::new("one");
+    let (good, bad) = (ca.issue(&["a"]), ca.issue(&["a"]));
+    let end = |issued: &IssuedCert, revoked: &[&IssuedCert]| {
+        let mut end = TlsPeer::new().with_cert(issued).with_ca(&ca).requiring_cert();
+        certificates::replace_file(&end.dir.path().join("crl.pem"), &ca.crl(revoked));
         end.set("peer-crl-file", "crl.pem");
         end
     };
-    assert_eq!(meet(&end(&good, &[&bad]), &end(&good, &[&bad]), "a").await.dialled.unwrap(), HELLO);
-    let (here, there) = refused(&end(&good, &[&bad]), &end(&bad, &[]), "a").await;
-    assert_says(&here, "it was revoked");
-    assert_says(&there, "the certificate sent to it was revoked");
-    let (there, here) = refused(&end(&bad, &[]), &end(&good, &[&bad]), "a").await;
-    assert_says(&here, "it was revoked");
-    assert_says(&there, "the certificate sent to it was revoked");
+    assert_eq!(
+        handshake(&end(&good, &[&bad]), &end(&good, &[&bad]), "a").await.dialled.unwrap(),
+        HELLO
+    );
+    let (here, there) = handshake_errors(&end(&good, &[&bad]), &end(&bad, &[]), "a").await;
+    assert_contains(&here, "it was revoked");
+    assert_contains(&there, "the certificate sent to it was revoked");
+    let (there, here) = handshake_errors(&end(&bad, &[]), &end(&good, &[&bad]), "a").await;
+    assert_contains(&here, "it was revoked");
+    assert_contains(&there, "the certificate sent to it was revoked");
 
     // Another authority uses the same serial numbers.
-    let other = Authority::new("other");
+    let other = TestCa::new("other");
     let server = end(&good, &[]);
-    certificates::replace(&server.dir.path().join("crl.pem"), &other.revoke(&[&bad]));
-    let tls = server.prepared();
+    certificates::replace_file(&server.dir.path().join("crl.pem"), &other.crl(&[&bad]));
+    let tls = server.loaded();
     let socket = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = socket.local_addr().unwrap();
-    let mut listener = Bound::new(socket, Some((Arc::clone(&tls), Role::Peer)));
-    let client = end(&bad, &[]).prepared();
+    let mut listener = BoundListener::new(socket, Some((Arc::clone(&tls), TlsRole::Peer)));
+    let client = end(&bad, &[]).loaded();
     let dialling = async {
         let stream = tokio::net::TcpStream::connect(address).await.unwrap();
-        client.connect(Role::Peer, "a", stream).await.unwrap()
+        client.connect(TlsRole::Peer, "a", stream).await.unwrap()
     };
     let accepting = async { listener.accept().await.unwrap().establish().await.unwrap() };
     let ((mut accepted, _), mut dialled) = tokio::join!(accepting, dialling);
@@ -316,34 +333,35 @@ async fn revoked_certificates_are_refused_at_both_ends_and_cut_off_where_they_st
     dialled.flush().await.unwrap();
     accepted.read_exact(&mut byte).await.unwrap();
 
-    certificates::replace(&server.dir.path().join("crl.pem"), &authority.revoke(&[&bad]));
+    certificates::replace_file(&server.dir.path().join("crl.pem"), &ca.crl(&[&bad]));
     tls.load().unwrap();
     dialled.write_all(b"2").await.unwrap();
     dialled.flush().await.unwrap();
     let error = accepted.read_exact(&mut byte).await.unwrap_err();
-    assert_says(&error.to_string(), "it was revoked while the connection was open");
+    assert_contains(&error.to_string(), "it was revoked while the connection was open");
     assert!(accepted.write_all(b"3").await.is_err());
 }
 
 /// A resumed session does not show the certificate again, and it may have expired since.
 #[tokio::test]
-async fn a_client_certificate_is_required_for_each_connection() {
-    let authority = Authority::new("one");
-    let own = authority.issue(&["a"]);
-    let open = End::new().showing(&own).believing(&authority);
-    let closed = End::new().showing(&own).believing(&authority).demanding();
+async fn client_cert_auth_disables_session_resumption() {
+    let ca = TestCa::new("one");
+    let own = ca.issue(&["a"]);
+    let open = TlsPeer::new().with_cert(&own).with_ca(&ca);
+    let closed = TlsPeer::new().with_cert(&own).with_ca(&ca).requiring_cert();
     for (server, expected) in [(open, HandshakeKind::Resumed), (closed, HandshakeKind::Full)] {
-        let tls = server.prepared();
+        let tls = server.loaded();
         // Other clients keep sessions. This member's own client keeps none.
-        let mut config =
-            ClientConfig::clone(&tls.with(Role::Peer, Context::dialler).unwrap().unwrap());
+        let mut config = ClientConfig::clone(
+            &tls.with_context(TlsRole::Peer, TlsContext::client_config).unwrap().unwrap(),
+        );
         config.resumption = Resumption::in_memory_sessions(8);
         let config = Arc::new(config);
         let mut kind = HandshakeKind::Full;
         for _ in 0..2 {
             let socket = TcpListener::bind("127.0.0.1:0").await.unwrap();
             let address = socket.local_addr().unwrap();
-            let mut listener = Bound::new(socket, Some((Arc::clone(&tls), Role::Peer)));
+            let mut listener = BoundListener::new(socket, Some((Arc::clone(&tls), TlsRole::Peer)));
             let accepting = async {
                 let (mut stream, _) = listener.accept().await.unwrap().establish().await.unwrap();
                 stream.write_all(HELLO).await.unwrap();
@@ -364,11 +382,11 @@ async fn a_client_certificate_is_required_for_each_connection() {
 }
 
 #[tokio::test]
-async fn only_certificates_with_an_allowed_name_count() {
-    let authority = Authority::new("one");
-    let own = authority.issue(&["a", "members.example.com"]);
+async fn certificate_without_allowed_name_is_rejected() {
+    let ca = TestCa::new("one");
+    let own = ca.issue(&["a", "members.example.com"]);
     let end = |flag: &'static str, value: &str| {
-        let mut end = End::new().showing(&own).believing(&authority);
+        let mut end = TlsPeer::new().with_cert(&own).with_ca(&ca);
         end.flags.push((flag, value.into()));
         end
     };
@@ -377,62 +395,67 @@ async fn only_certificates_with_an_allowed_name_count() {
         ("peer-cert-allowed-cn", "infra", "other"),
         ("peer-cert-allowed-hostname", "members.example.com", "b"),
     ] {
-        let met = meet(&end(flag, allowed), &end(flag, allowed), "a").await;
-        assert_eq!(met.dialled.unwrap(), HELLO, "{flag}");
-        let (here, there) = refused(&end(flag, other), &any, "a").await;
-        assert_says(&here, other);
-        assert_says(&there, "it does not allow the certificate sent to it");
-        let (there, here) = refused(&any, &end(flag, other), "a").await;
-        assert_says(&here, other);
-        assert_says(&there, "it does not allow the certificate sent to it");
+        let results = handshake(&end(flag, allowed), &end(flag, allowed), "a").await;
+        assert_eq!(results.dialled.unwrap(), HELLO, "{flag}");
+        let (here, there) = handshake_errors(&end(flag, other), &any, "a").await;
+        assert_contains(&here, other);
+        assert_contains(&there, "it does not allow the certificate sent to it");
+        let (there, here) = handshake_errors(&any, &end(flag, other), "a").await;
+        assert_contains(&here, other);
+        assert_contains(&there, "it does not allow the certificate sent to it");
     }
 }
 
 #[tokio::test]
-async fn an_authority_vouches_for_nobody_after_its_end_or_without_the_right_to() {
-    let old = Authority::valid("old", Valid::Once);
-    let client = End::new().believing(&old);
-    let (_, here) = refused(&End::new().showing(&old.issue(&["a"])), &client, "a").await;
-    assert_says(&here, "the authority CN=old in its chain expired at 2001-01-01T00:00:00Z");
+async fn certificate_from_expired_ca_or_non_ca_is_rejected() {
+    let old = TestCa::with_validity("old", ValidityPeriod::Expired);
+    let client = TlsPeer::new().with_ca(&old);
+    let (_, here) =
+        handshake_errors(&TlsPeer::new().with_cert(&old.issue(&["a"])), &client, "a").await;
+    assert_contains(&here, "the authority CN=old in its chain expired at 2001-01-01T00:00:00Z");
 
     // A certificate that is listed for itself, like that of another member, must not sign others.
-    let (holder, itself) = certificates::alone(&["a"]);
-    let client = End::new().believing(&holder);
-    assert_eq!(meet(&End::new().showing(&itself), &client, "a").await.dialled.unwrap(), HELLO);
-    let (_, here) = refused(&End::new().showing(&holder.issue(&["a"])), &client, "a").await;
-    assert_says(&here, "may not sign other certificates");
+    let (holder, itself) = certificates::self_signed_leaf(&["a"]);
+    let client = TlsPeer::new().with_ca(&holder);
+    assert_eq!(
+        handshake(&TlsPeer::new().with_cert(&itself), &client, "a").await.dialled.unwrap(),
+        HELLO
+    );
+    let (_, here) =
+        handshake_errors(&TlsPeer::new().with_cert(&holder.issue(&["a"])), &client, "a").await;
+    assert_contains(&here, "may not sign other certificates");
 }
 
 #[tokio::test]
-async fn a_wildcard_stands_for_one_label() {
-    let authority = Authority::new("one");
-    let server = End::new().showing(&authority.issue(&["*.example.com"]));
-    let client = End::new().believing(&authority);
-    assert_eq!(meet(&server, &client, "a.example.com").await.dialled.unwrap(), HELLO);
-    let (_, here) = refused(&server, &client, "a.b.example.com").await;
-    assert_says(&here, "it is not valid for a.b.example.com, only for *.example.com (subject");
+async fn wildcard_matches_only_one_label() {
+    let ca = TestCa::new("one");
+    let server = TlsPeer::new().with_cert(&ca.issue(&["*.example.com"]));
+    let client = TlsPeer::new().with_ca(&ca);
+    assert_eq!(handshake(&server, &client, "a.example.com").await.dialled.unwrap(), HELLO);
+    let (_, here) = handshake_errors(&server, &client, "a.b.example.com").await;
+    assert_contains(&here, "it is not valid for a.b.example.com, only for *.example.com (subject");
 }
 
 #[tokio::test]
-async fn only_the_cipher_suites_that_were_chosen_are_spoken_with_tls_1_2() {
-    let authority = Authority::new("one");
-    let mut server = End::new().showing(&authority.issue(&["a"]));
+async fn cipher_suites_flag_restricts_only_tls_1_2() {
+    let ca = TestCa::new("one");
+    let mut server = TlsPeer::new().with_cert(&ca.issue(&["a"]));
     let suite = "TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384";
     server.flags.push(("cipher-suites", suite.into()));
-    let provider = server.prepared().shared.algorithms();
+    let provider = server.loaded().shared.crypto_provider();
     let suites = &provider.cipher_suites;
     let old = suites.iter().filter(|suite| suite.tls13().is_none());
     assert_eq!(old.map(|old| format!("{:?}", old.suite())).collect::<Vec<_>>(), [suite]);
     assert_eq!(suites.iter().filter(|suite| suite.tls13().is_some()).count(), 3);
-    let client = End::new().believing(&authority);
-    assert_eq!(meet(&server, &client, "a").await.dialled.unwrap(), HELLO);
+    let client = TlsPeer::new().with_ca(&ca);
+    assert_eq!(handshake(&server, &client, "a").await.dialled.unwrap(), HELLO);
 }
 
 #[tokio::test]
-async fn ends_without_a_common_tls_version_do_not_connect() {
-    let authority = Authority::new("ours");
+async fn handshake_fails_without_common_tls_version() {
+    let ca = TestCa::new("ours");
     let end = |flag, version: &str| {
-        let mut end = End::new().showing(&authority.issue(&["a.test"])).believing(&authority);
+        let mut end = TlsPeer::new().with_cert(&ca.issue(&["a.test"])).with_ca(&ca);
         end.flags.push((flag, version.into()));
         end
     };
@@ -441,6 +464,6 @@ async fn ends_without_a_common_tls_version_do_not_connect() {
     for (server, client, connects) in
         [(&new, &old, false), (&old, &new, false), (&new, &any, true), (&old, &any, true)]
     {
-        assert_eq!(meet(server, client, "a.test").await.dialled.is_ok(), connects);
+        assert_eq!(handshake(server, client, "a.test").await.dialled.is_ok(), connects);
     }
 }

@@ -12,160 +12,167 @@
 use std::fmt::Debug;
 use std::sync::Arc;
 
-use quorate_core::base::tls::Allowed;
+use quorate_core::base::tls::AllowedCerts;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::pki_types::{CertificateDer, ServerName, TrustAnchor, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
 use webpki::{EndEntityCert, Error as Flaw, VerifiedPath, spki_for_anchor};
 
-use super::authorities::Authorities;
-use super::certificate::{Facts, names_in};
-use super::outline::Outline;
-use super::purpose::Purpose;
-use super::revoked::Revoked;
-use super::signatures::Signatures;
-use super::verdict::{self, Chain, Refused};
+use super::certificate::{CertInfo, names_in};
+use super::crl::RevocationSet;
+use super::key_usage::KeyPurpose;
+use super::raw_certificate::RawCertificate;
+use super::rejection::{self, CertChain, CertRejection};
+use super::signatures::SignatureVerifier;
+use super::trust_store::TrustStore;
 
 /// Verifies the certificates of the other end in one role.
 #[derive(Clone, Debug)]
-pub(super) struct Verifier {
-    pub(super) authorities: Arc<Authorities>,
-    pub(super) revoked: Arc<Revoked>,
-    pub(super) allowed: Allowed,
-    pub(super) signatures: Signatures,
+pub(super) struct ChainVerifier {
+    pub(super) roots: Arc<TrustStore>,
+    pub(super) revoked: Arc<RevocationSet>,
+    pub(super) allowed: AllowedCerts,
+    pub(super) signatures: SignatureVerifier,
 }
 
-impl Verifier {
+impl ChainVerifier {
     /// Checks whether the holder of a chain of certificates is accepted.
     ///
     /// # Errors
     /// The reason for the refusal.
-    pub(super) fn judge(
+    pub(super) fn verify(
         &self,
-        chain: Chain<'_>,
-        purpose: Purpose,
+        chain: CertChain<'_>,
+        purpose: KeyPurpose,
         now: UnixTime,
-    ) -> Result<(), Refused> {
-        let facts = Facts::of(chain.own);
-        if let Some(unusable) = facts.as_ref().and_then(|facts| facts.unusable) {
-            return Err(Refused::of_key(chain, unusable));
+    ) -> Result<(), CertRejection> {
+        let info = CertInfo::parse(chain.leaf);
+        if let Some(defect) = info.as_ref().and_then(|info| info.key_defect) {
+            return Err(CertRejection::bad_key(chain, defect));
         }
-        let believed = self.believe(chain, facts.as_ref(), purpose, now);
-        believed.map_err(|flaw| Refused::new(&flaw, chain, purpose, &self.authorities))?;
-        let allowed = self.allowed.check(&names_in(chain.own));
-        allowed.map_err(|cause| Refused::not_allowed(chain, &cause))
+        let verified = self.verify_chain(chain, info.as_ref(), purpose, now);
+        verified.map_err(|error| CertRejection::new(&error, chain, purpose, &self.roots))?;
+        let allowed = self.allowed.check(&names_in(chain.leaf));
+        allowed.map_err(|cause| CertRejection::not_allowed(chain, &cause))
     }
 
-    fn believe(
+    fn verify_chain(
         &self,
-        chain: Chain<'_>,
-        facts: Option<&Facts>,
-        purpose: Purpose,
+        chain: CertChain<'_>,
+        info: Option<&CertInfo>,
+        purpose: KeyPurpose,
         now: UnixTime,
     ) -> Result<(), Flaw> {
-        let listed = self.authorities.list(chain.own);
-        let own = match EndEntityCert::try_from(chain.own) {
-            Ok(own) if !listed => own,
-            Ok(_) => return self.believe_itself(chain, facts, purpose, now),
+        let listed = self.roots.contains(chain.leaf);
+        let leaf = match EndEntityCert::try_from(chain.leaf) {
+            Ok(leaf) if !listed => leaf,
+            Ok(_) => return self.verify_leaf(chain, info, purpose, now),
             Err(Flaw::UnsupportedCertVersion) if listed => {
-                return self.believe_itself(chain, facts, purpose, now);
+                return self.verify_leaf(chain, info, purpose, now);
             }
-            Err(flaw @ Flaw::UnsupportedCertVersion) => {
-                return self.believe_issuer(chain, facts, purpose, now, flaw);
+            Err(error @ Flaw::UnsupportedCertVersion) => {
+                return self.verify_direct_issuer(chain, info, purpose, now, error);
             }
-            Err(flaw) => return Err(flaw),
+            Err(error) => return Err(error),
         };
-        let check = |path: &VerifiedPath<'_>| self.check(path, now);
-        let (algorithms, anchors) = (self.signatures.0.all, &self.authorities.anchors);
-        let verified =
-            own.verify_for_usage(algorithms, anchors, chain.rest, now, purpose, None, Some(&check));
+        let check = |path: &VerifiedPath<'_>| self.check_path(path, now);
+        let (algorithms, anchors) = (self.signatures.0.all, &self.roots.anchors);
+        let verified = leaf.verify_for_usage(
+            algorithms,
+            anchors,
+            chain.intermediates,
+            now,
+            purpose,
+            None,
+            Some(&check),
+        );
         match verified {
             Ok(_) => Ok(()),
-            Err(flaw @ Flaw::CaUsedAsEndEntity) => {
-                self.believe_issuer(chain, facts, purpose, now, flaw)
+            Err(error @ Flaw::CaUsedAsEndEntity) => {
+                self.verify_direct_issuer(chain, info, purpose, now, error)
             }
-            Err(flaw) => Err(flaw),
+            Err(error) => Err(error),
         }
     }
 
     /// Checks what the library does not: revocation, and the authority at the end of the chain.
-    fn check(&self, path: &VerifiedPath<'_>, now: UnixTime) -> Result<(), Flaw> {
-        let own = path.end_entity();
+    fn check_path(&self, path: &VerifiedPath<'_>, now: UnixTime) -> Result<(), Flaw> {
+        let leaf = path.end_entity();
         let mut certificates = path.intermediate_certificates();
-        let revoked = self.revoked.holds(own.issuer(), own.serial())
-            || certificates.any(|one| self.revoked.holds(one.issuer(), one.serial()));
+        let revoked = self.revoked.contains(leaf.issuer(), leaf.serial())
+            || certificates.any(|one| self.revoked.contains(one.issuer(), one.serial()));
         if revoked {
             return Err(Flaw::CertRevoked);
         }
-        self.authorities.check(path.anchor(), now)
+        self.roots.check(path.anchor(), now)
     }
 
     /// Checks everything but the signature.
-    fn believe_itself(
+    fn verify_leaf(
         &self,
-        chain: Chain<'_>,
-        facts: Option<&Facts>,
-        purpose: Purpose,
+        chain: CertChain<'_>,
+        info: Option<&CertInfo>,
+        purpose: KeyPurpose,
         now: UnixTime,
     ) -> Result<(), Flaw> {
-        let (facts, outline) = facts.zip(Outline::of(chain.own)).ok_or(Flaw::BadDer)?;
-        facts.check_time(now)?;
-        purpose.check(&facts.purposes)?;
-        let revoked = self.revoked.holds(outline.issuer, outline.serial);
+        let (info, raw) = info.zip(RawCertificate::parse(chain.leaf)).ok_or(Flaw::BadDer)?;
+        info.check_time(now)?;
+        purpose.check(&info.purposes)?;
+        let revoked = self.revoked.contains(raw.issuer, raw.serial);
         if revoked { Err(Flaw::CertRevoked) } else { Ok(()) }
     }
 
     /// Checks everything, and that a trusted authority has signed the certificate directly.
-    /// `otherwise` is the library's own error, which applies if the chain is longer.
-    fn believe_issuer(
+    /// `fallback` is the library's own error, which applies if the chain is longer.
+    fn verify_direct_issuer(
         &self,
-        chain: Chain<'_>,
-        facts: Option<&Facts>,
-        purpose: Purpose,
+        chain: CertChain<'_>,
+        info: Option<&CertInfo>,
+        purpose: KeyPurpose,
         now: UnixTime,
-        otherwise: Flaw,
+        fallback: Flaw,
     ) -> Result<(), Flaw> {
-        self.believe_itself(chain, facts, purpose, now)?;
-        let outline = Outline::of(chain.own).ok_or(Flaw::BadDer)?;
-        let mut flaw = match chain.issuer_is_shown(&outline) {
+        self.verify_leaf(chain, info, purpose, now)?;
+        let raw = RawCertificate::parse(chain.leaf).ok_or(Flaw::BadDer)?;
+        let mut error = match chain.contains_issuer(&raw) {
             // The chain may be valid, but only the library could verify it, and it cannot.
-            true => otherwise,
+            true => fallback,
             false => Flaw::UnknownIssuer,
         };
-        let named = |anchor: &&TrustAnchor<'_>| *anchor.subject == *outline.issuer;
-        for anchor in self.authorities.anchors.iter().filter(named) {
+        let is_issuer = |anchor: &&TrustAnchor<'_>| *anchor.subject == *raw.issuer;
+        for anchor in self.roots.anchors.iter().filter(is_issuer) {
             // Only the library can check name constraints.
-            let unlimited = anchor.name_constraints.is_none();
-            if !unlimited || !self.signatures.has_signed(&spki_for_anchor(anchor), &outline) {
-                flaw = Flaw::InvalidSignatureForPublicKey;
+            let unconstrained = anchor.name_constraints.is_none();
+            if !unconstrained || !self.signatures.has_signed(&spki_for_anchor(anchor), &raw) {
+                error = Flaw::InvalidSignatureForPublicKey;
                 continue;
             }
-            match self.authorities.check(anchor, now) {
+            match self.roots.check(anchor, now) {
                 Ok(()) => return Ok(()),
-                Err(other) => flaw = other,
+                Err(other) => error = other,
             }
         }
-        Err(flaw)
+        Err(error)
     }
 }
 
-impl ServerCertVerifier for Verifier {
+impl ServerCertVerifier for ChainVerifier {
     fn verify_server_cert(
         &self,
-        own: &CertificateDer<'_>,
-        rest: &[CertificateDer<'_>],
+        leaf: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
         host: &ServerName<'_>,
         _: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        let chain = Chain { own, rest };
-        let judged = self.judge(chain, Purpose::Server, now).and_then(|()| {
-            let names_host = EndEntityCert::try_from(own)
-                .is_ok_and(|own| own.verify_is_valid_for_subject_name(host).is_ok());
-            if names_host { Ok(()) } else { Err(Refused::for_host(chain, host)) }
+        let chain = CertChain { leaf, intermediates };
+        let result = self.verify(chain, KeyPurpose::Server, now).and_then(|()| {
+            let matches_host = EndEntityCert::try_from(leaf)
+                .is_ok_and(|leaf| leaf.verify_is_valid_for_subject_name(host).is_ok());
+            if matches_host { Ok(()) } else { Err(CertRejection::wrong_host(chain, host)) }
         });
-        judged.map(|()| ServerCertVerified::assertion()).map_err(verdict::report)
+        result.map(|()| ServerCertVerified::assertion()).map_err(rejection::report)
     }
 
     fn verify_tls12_signature(
@@ -191,19 +198,19 @@ impl ServerCertVerifier for Verifier {
     }
 }
 
-impl ClientCertVerifier for Verifier {
+impl ClientCertVerifier for ChainVerifier {
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
-        &self.authorities.subjects
+        &self.roots.subjects
     }
 
     fn verify_client_cert(
         &self,
-        own: &CertificateDer<'_>,
-        rest: &[CertificateDer<'_>],
+        leaf: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        let judged = self.judge(Chain { own, rest }, Purpose::Client, now);
-        judged.map(|()| ClientCertVerified::assertion()).map_err(verdict::report)
+        let result = self.verify(CertChain { leaf, intermediates }, KeyPurpose::Client, now);
+        result.map(|()| ClientCertVerified::assertion()).map_err(rejection::report)
     }
 
     fn verify_tls12_signature(
@@ -232,9 +239,9 @@ impl ClientCertVerifier for Verifier {
 /// Accepts every certificate, if the other end holds its key. Nothing more can be checked when
 /// members sign their own certificates.
 #[derive(Debug)]
-pub(super) struct Anybody(pub(super) Signatures);
+pub(super) struct AcceptAnyCert(pub(super) SignatureVerifier);
 
-impl ServerCertVerifier for Anybody {
+impl ServerCertVerifier for AcceptAnyCert {
     fn verify_server_cert(
         &self,
         _: &CertificateDer<'_>,

@@ -6,73 +6,74 @@ use bytes::{Bytes, BytesMut};
 use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HeaderName, HeaderValue};
 use hyper::http::request::Parts as Head;
 use hyper::{HeaderMap, Response};
-use quorate_core::api::v3::caller::{Credentials, bare};
+use quorate_core::api::v3::caller::{Credentials, strip_bearer};
+use quorate_core::api::v3::chunks::{FramedResponse as Written, framed};
 use quorate_core::api::v3::frame::CONTENT_TYPE as GRPC;
-use quorate_core::api::v3::method::Streams;
-use quorate_core::api::v3::pieces::{Framed as Written, framed};
+use quorate_core::api::v3::method::Streaming;
 use quorate_core::api::v3::status::trailers;
-use quorate_core::api::v3::{Code, Method, Status, timeout};
-use quorate_core::auth::Shown;
-use quorate_core::messages::health::WATCH_PATH as HEALTH_WATCH;
+use quorate_core::api::v3::{GrpcCode, RpcMethod, Status, timeout};
+use quorate_core::proto::health::WATCH_PATH as HEALTH_WATCH;
+use quorate_core::state::v2::auth::V2Credentials;
 
-use super::long::{Long, let_others};
-use super::requests::Framed;
-use super::{Answered, Outbox, Requests, Terms};
-use crate::client::port::{Audience, Port};
-use crate::counted::OpenCall;
-use crate::http::{Broken, Call, Outgoing, Parts, RequestBody};
-use crate::platform::{Caller, Platform};
+use super::large_response::{LargeResponse, yield_now};
+use super::requests::GrpcRequests;
+use super::{CallMetadata, Outbox, RequestStream, UnaryResponse};
+use crate::client::port::{Audience, ClientPort};
+use crate::http::{BodyError, BodyStream, Http2Request, RequestBody, ResponseBody};
+use crate::metrics::CallTracker;
+use crate::platform::{ConnectInfo, Platform};
 
 /// Answers that are known together are sent together, up to about this many bytes.
-const TOGETHER: usize = 64 * 1024;
+const MAX_BATCH_BYTES: usize = 64 * 1024;
 
 /// The header by which a client says that it wants an error if there is no leader.
-const NEEDS_LEADER: &str = "hasleader";
+const REQUIRE_LEADER_HEADER: &str = "hasleader";
 
 /// The header with the token of a login. Without it, the token can be in `authorization`.
-const TOKEN: &str = "token";
+const TOKEN_HEADER: &str = "token";
 
-impl<P: Platform> Port<P> {
+impl<P: Platform> ClientPort<P> {
     /// Answers a call.
-    pub(in crate::client) async fn grpc(
+    pub(in crate::client) async fn handle_grpc(
         &self,
-        call: Call,
-        caller: &Caller,
+        call: Http2Request,
+        caller: &ConnectInfo,
         audience: Audience,
-    ) -> Response<Outgoing> {
+    ) -> Response<ResponseBody> {
         let (head, body) = call.into_parts();
-        let asked = self.asked(&head, &body, caller, audience).await;
-        let watches_health = head.uri.path() == HEALTH_WATCH;
+        let parsed = self.parse_call(&head, &body, caller, audience).await;
+        let is_health_watch = head.uri.path() == HEALTH_WATCH;
         // It would be kept until the answer is known.
         drop(head);
-        let answered = match asked {
-            Ok((method, terms)) => {
+        let result = match parsed {
+            Ok((method, metadata)) => {
                 let now = self.platform.mono();
-                let mut open = Some(OpenCall::begin(self.shared.counted.clone(), method, now));
+                let mut tracker =
+                    Some(CallTracker::start(self.shared.metrics.clone(), method, now));
                 let limit = self.shared.options.v3.limits.message_bytes();
-                let requests = Framed::new(method, body, limit, self.shared.counted.clone());
-                let answering = async {
-                    if method.streams() == Streams::None && !watches_health {
-                        self.grpc_unary(requests, &terms, &mut open).await
+                let requests = GrpcRequests::new(method, body, limit, self.shared.metrics.clone());
+                let responding = async {
+                    if method.streams() == Streaming::None && !is_health_watch {
+                        self.grpc_unary(requests, &metadata, &mut tracker).await
                     } else {
-                        Box::pin(self.grpc_stream(method, requests, &terms, &mut open)).await
+                        Box::pin(self.grpc_stream(method, requests, &metadata, &mut tracker)).await
                     }
                 };
-                let answered = self.until(terms.deadline, answering).await;
-                if let Some(mut open) = open {
-                    let outcome = answered.as_ref().map(drop).map_err(Status::clone);
-                    open.end(self.platform.mono(), &outcome);
+                let result = self.with_deadline(metadata.deadline, responding).await;
+                if let Some(mut tracker) = tracker {
+                    let outcome = result.as_ref().map(drop).map_err(Status::clone);
+                    tracker.finish(self.platform.mono(), &outcome);
                 }
-                answered
+                result
             }
             Err(status) => Err(status),
         };
-        let mut response = Response::new(Outgoing::EMPTY);
-        match answered {
+        let mut response = Response::new(ResponseBody::EMPTY);
+        match result {
             Ok(body) => *response.body_mut() = body,
             // Without a body, the trailers are sent as headers.
             Err(status) => {
-                *response.headers_mut() = outcome(&Err(status));
+                *response.headers_mut() = status_trailers(&Err(status));
                 // gRPC wants this with the refusal of a compressed message.
                 let identity = HeaderValue::from_static("identity");
                 response.headers_mut().insert("grpc-accept-encoding", identity);
@@ -83,105 +84,118 @@ impl<P: Platform> Port<P> {
     }
 
     /// The method that is called, and what the client says besides.
-    async fn asked(
+    async fn parse_call(
         &self,
         head: &Head,
         body: &RequestBody,
-        caller: &Caller,
+        caller: &ConnectInfo,
         audience: Audience,
-    ) -> Result<(Method, Terms), Status> {
-        if audience == Audience::Observers {
-            return Err(not_here("this port serves only metrics and health"));
+    ) -> Result<(RpcMethod, CallMetadata), Status> {
+        if audience == Audience::Metrics {
+            return Err(unimplemented("this port serves only metrics and health"));
         }
         if self.shared.published.routes().is_some() {
-            return Err(not_here("a proxy does not forward gRPC: connect to a member"));
+            return Err(unimplemented("a proxy does not forward gRPC: connect to a member"));
         }
         let method = match head.uri.path() {
-            HEALTH_WATCH => Method::HealthCheck,
-            path => Method::of_grpc(path)?,
+            HEALTH_WATCH => RpcMethod::HealthCheck,
+            path => RpcMethod::of_grpc(path)?,
         };
-        let deadline = self.deadline(head.headers.get(timeout::HEADER).map(text))?;
-        let needs_leader = head.headers.get(NEEDS_LEADER).is_some_and(|value| value == "true");
+        let deadline = self.parse_deadline(head.headers.get(timeout::HEADER).map(header_str))?;
+        let needs_leader =
+            head.headers.get(REQUIRE_LEADER_HEADER).is_some_and(|value| value == "true");
         let certificate = caller.certificate.as_ref();
-        let common_name = certificate.and_then(|shown| shown.common_name.as_deref());
-        let authorization = head.headers.get(AUTHORIZATION).map(text);
+        let common_name = certificate.and_then(|cert| cert.common_name.as_deref());
+        let authorization = head.headers.get(AUTHORIZATION).map(header_str);
         let credentials = Credentials {
-            token: head.headers.get(TOKEN).map(text).or(authorization).map(bare),
+            token: head
+                .headers
+                .get(TOKEN_HEADER)
+                .map(header_str)
+                .or(authorization)
+                .map(strip_bearer),
             signed: None,
             common_name,
-            v2: Shown { authorization, common_name },
+            v2: V2Credentials { authorization, common_name },
         };
-        let terms = self.terms(method, caller.address, credentials, body.account()).await?;
-        if terms.is_anonymous {
+        let metadata =
+            self.call_metadata(method, caller.address, credentials, body.account()).await?;
+        if metadata.is_anonymous {
             body.make_anonymous()?;
         }
-        Ok((method, Terms { needs_leader, deadline, ..terms }))
+        Ok((method, CallMetadata { needs_leader, deadline, ..metadata }))
     }
 
     async fn grpc_stream(
         &self,
-        method: Method,
-        requests: Framed,
-        terms: &Terms,
-        open: &mut Option<OpenCall>,
-    ) -> Result<Outgoing, Status> {
-        let answers = self.stream(method, Requests::Framed(requests), terms).await?;
+        method: RpcMethod,
+        requests: GrpcRequests,
+        metadata: &CallMetadata,
+        tracker: &mut Option<CallTracker>,
+    ) -> Result<ResponseBody, Status> {
+        let responses = self.start_stream(method, RequestStream::Grpc(requests), metadata).await?;
         // From now on, the body knows how the call goes on.
-        let (open, platform) = (open.take(), self.platform.clone());
-        Ok(Outgoing::Parts(Box::new(Stream { answers, outcome: None, open, platform })))
+        let (tracker, platform) = (tracker.take(), self.platform.clone());
+        Ok(ResponseBody::Stream(Box::new(GrpcStreamBody {
+            responses,
+            outcome: None,
+            tracker,
+            platform,
+        })))
     }
 
     async fn grpc_unary(
         &self,
-        requests: Framed,
-        terms: &Terms,
-        open: &mut Option<OpenCall>,
-    ) -> Result<Outgoing, Status> {
-        let (request, _request_memory) = self.receive(requests.only()).await?;
-        let mut sent = |len| open.iter_mut().for_each(|open| open.sent(1, len));
-        let answer = match self.unary(request, terms).await? {
-            Answered::Known(answer) => answer,
-            Answered::Listing(mut listing) => {
+        requests: GrpcRequests,
+        metadata: &CallMetadata,
+        tracker: &mut Option<CallTracker>,
+    ) -> Result<ResponseBody, Status> {
+        let (request, _request_memory) = self.receive_request(requests.read_unary()).await?;
+        let mut sent = |len| tracker.iter_mut().for_each(|tracker| tracker.record_sent(1, len));
+        let response = match self.unary(request, metadata).await? {
+            UnaryResponse::Complete(response) => response,
+            UnaryResponse::Listing(mut listing) => {
                 while listing.measure() {
-                    let_others().await;
+                    yield_now().await;
                 }
                 let history = listing.pinned();
                 let (len, chunks) = listing.framed()?;
                 sent(len);
-                let long = Long::stored(chunks, self, history, terms.account.responses());
-                return Ok(Outgoing::Parts(Box::new(long.with_trailers(success()))));
+                let body =
+                    LargeResponse::from_store(chunks, self, history, metadata.account.responses());
+                return Ok(ResponseBody::Stream(Box::new(body.with_trailers(ok_trailers()))));
             }
         };
-        let reservation = self.room_for(&answer, terms).await?;
-        let framed = framed(answer)?;
+        let reservation = self.reserve_encoding(&response, metadata).await?;
+        let framed = framed(response)?;
         sent(framed.len());
         Ok(match framed {
-            Written::Whole(message) => Outgoing::Whole(message, Some(success())),
-            Written::Pieces(pieces) => {
-                let long = Long::<P, _>::built(pieces, reservation);
-                Outgoing::Parts(Box::new(long.with_trailers(success())))
+            Written::Whole(message) => ResponseBody::Full(message, Some(ok_trailers())),
+            Written::Pieces(chunks) => {
+                let body = LargeResponse::<P, _>::from_memory(chunks, reservation);
+                ResponseBody::Stream(Box::new(body.with_trailers(ok_trailers())))
             }
         })
     }
 }
 
 /// The text of a header. No token has other characters than those of ASCII.
-fn text(value: &HeaderValue) -> &str {
+fn header_str(value: &HeaderValue) -> &str {
     value.to_str().unwrap_or_default()
 }
 
-fn not_here(why: &'static str) -> Status {
-    Status::new(Code::Unimplemented, why)
+fn unimplemented(message: &'static str) -> Status {
+    Status::new(GrpcCode::Unimplemented, message)
 }
 
 /// The trailers of a call that has succeeded.
-fn success() -> HeaderMap {
+fn ok_trailers() -> HeaderMap {
     let mut trailers = HeaderMap::with_capacity(1);
     trailers.insert("grpc-status", HeaderValue::from_static("0"));
     trailers
 }
 
-fn outcome(outcome: &Result<(), Status>) -> HeaderMap {
+fn status_trailers(outcome: &Result<(), Status>) -> HeaderMap {
     let mut headers = HeaderMap::new();
     for (name, value) in trailers(outcome) {
         if let Ok(value) = HeaderValue::try_from(value) {
@@ -192,23 +206,23 @@ fn outcome(outcome: &Result<(), Status>) -> HeaderMap {
 }
 
 /// Answers as the body of a response.
-struct Stream<P: Platform> {
-    answers: Outbox<P>,
+struct GrpcStreamBody<P: Platform> {
+    responses: Outbox<P>,
     /// How the call has ended.
     outcome: Option<Result<(), Status>>,
-    open: Option<OpenCall>,
+    tracker: Option<CallTracker>,
     platform: P,
 }
 
-impl<P: Platform> Parts for Stream<P> {
-    fn poll_part(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Bytes, Broken>>> {
+impl<P: Platform> BodyStream for GrpcStreamBody<P> {
+    fn poll_chunk(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Bytes, BodyError>>> {
         let (mut out, mut messages) = (BytesMut::new(), 0);
-        let mut batch = self.answers.batch();
-        while self.outcome.is_none() && out.len() < TOGETHER {
-            self.outcome = match self.answers.poll_next(cx, &mut batch) {
-                Poll::Ready(Some(Ok(answer))) => {
+        let mut batch = self.responses.new_batch();
+        while self.outcome.is_none() && out.len() < MAX_BATCH_BYTES {
+            self.outcome = match self.responses.poll_next(cx, &mut batch) {
+                Poll::Ready(Some(Ok(response))) => {
                     messages += 1;
-                    answer.write_frame(&mut out).err().map(Err)
+                    response.write_frame(&mut out).err().map(Err)
                 }
                 Poll::Ready(Some(Err(status))) => Some(Err(status)),
                 Poll::Ready(None) => Some(Ok(())),
@@ -216,20 +230,20 @@ impl<P: Platform> Parts for Stream<P> {
                 Poll::Pending => break,
             };
         }
-        if let Some(open) = &mut self.open {
-            open.sent(messages, out.len());
+        if let Some(tracker) = &mut self.tracker {
+            tracker.record_sent(messages, out.len());
             if let Some(outcome) = &self.outcome {
-                open.end(self.platform.mono(), outcome);
+                tracker.finish(self.platform.mono(), outcome);
             }
         }
         Poll::Ready((!out.is_empty()).then(|| Ok(out.freeze())))
     }
 
-    fn review(&mut self) -> Result<(), Broken> {
-        self.answers.review()
+    fn check_budget(&mut self) -> Result<(), BodyError> {
+        self.responses.check_budget()
     }
 
     fn trailers(&mut self) -> Option<HeaderMap> {
-        self.outcome.as_ref().map(outcome)
+        self.outcome.as_ref().map(status_trailers)
     }
 }

@@ -5,10 +5,10 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 
 use quorate_core::api::budget::Reservation;
-use quorate_core::api::v3::{Answer, Request, Status};
+use quorate_core::api::v3::{RpcRequest, RpcResponse, Status};
 
-use super::{Answers, Ending, Requests, Terms};
-use crate::client::port::Port;
+use super::{CallMetadata, RequestStream, ResponseStream, StreamCloser};
+use crate::client::port::ClientPort;
 use crate::platform::Platform;
 
 /// Renewals of one stream that are in flight together. They share a round of heartbeats and a log
@@ -18,34 +18,39 @@ const MAX_IN_FLIGHT: usize = 128;
 /// Bytes of a renewal in flight. The first is part of the stream.
 const RENEWAL_BYTES: usize = 2048;
 
-type Outcome = Result<Answer, Status>;
+type RenewalResult = Result<RpcResponse, Status>;
 
 enum Renewal {
-    Running(Pin<Box<dyn Future<Output = Outcome> + Send>>),
-    Done(Box<Outcome>),
+    Running(Pin<Box<dyn Future<Output = RenewalResult> + Send>>),
+    Done(Box<RenewalResult>),
 }
 
 /// The responses to a client that renews leases.
-pub(super) struct KeepAlive<P: Platform> {
-    port: Port<P>,
-    terms: Terms,
+pub(super) struct KeepAliveStream<P: Platform> {
+    port: ClientPort<P>,
+    metadata: CallMetadata,
     /// `None` once the client sends no more.
-    requests: Option<Requests>,
+    requests: Option<RequestStream>,
     renewals: VecDeque<Renewal>,
     reservation: Reservation,
-    ending: Ending,
+    closer: StreamCloser,
 }
 
-impl<P: Platform> KeepAlive<P> {
-    pub(super) fn new(port: Port<P>, requests: Requests, ending: Ending, terms: Terms) -> Self {
-        let (renewals, reservation) = (VecDeque::new(), terms.account.charge(0));
-        Self { port, terms, requests: Some(requests), renewals, reservation, ending }
+impl<P: Platform> KeepAliveStream<P> {
+    pub(super) fn new(
+        port: ClientPort<P>,
+        requests: RequestStream,
+        closer: StreamCloser,
+        metadata: CallMetadata,
+    ) -> Self {
+        let (renewals, reservation) = (VecDeque::new(), metadata.account.charge(0));
+        Self { port, metadata, requests: Some(requests), renewals, reservation, closer }
     }
 
     /// Starts the renewals that have arrived, as far as there is room.
-    fn take_requests(&mut self, cx: &mut Context<'_>) {
+    fn handle_requests(&mut self, cx: &mut Context<'_>) {
         while self.renewals.len() < MAX_IN_FLIGHT
-            && (self.renewals.is_empty() || self.terms.account.fits(RENEWAL_BYTES))
+            && (self.renewals.is_empty() || self.metadata.account.fits(RENEWAL_BYTES))
             && let Some(Poll::Ready(next)) = self.requests.as_mut().map(|from| from.poll_next(cx))
         {
             match next {
@@ -59,20 +64,20 @@ impl<P: Platform> KeepAlive<P> {
         }
     }
 
-    fn start(&mut self, request: Request) {
+    fn start(&mut self, request: RpcRequest) {
         if !self.renewals.is_empty() {
             self.reservation.charge(RENEWAL_BYTES);
         }
-        let (port, terms) = (self.port.clone(), self.terms.clone());
-        let renewal = async move { port.unary(request, &terms).await?.known() };
+        let (port, metadata) = (self.port.clone(), self.metadata.clone());
+        let renewal = async move { port.unary(request, &metadata).await?.into_complete() };
         self.renewals.push_back(Renewal::Running(Box::pin(renewal)));
     }
 }
 
-impl<P: Platform> Answers for KeepAlive<P> {
-    fn poll_answer(&mut self, cx: &mut Context<'_>) -> Poll<Option<Outcome>> {
+impl<P: Platform> ResponseStream for KeepAliveStream<P> {
+    fn poll_response(&mut self, cx: &mut Context<'_>) -> Poll<Option<RenewalResult>> {
         if !matches!(self.renewals.front(), Some(Renewal::Done(_))) {
-            self.take_requests(cx);
+            self.handle_requests(cx);
             for renewal in &mut self.renewals {
                 if let Renewal::Running(running) = renewal
                     && let Poll::Ready(outcome) = running.as_mut().poll(cx)
@@ -88,7 +93,7 @@ impl<P: Platform> Answers for KeepAlive<P> {
             }
             _ if !self.renewals.is_empty() => Poll::Pending,
             _ if self.requests.is_none() => Poll::Ready(None),
-            _ => self.ending.poll(cx).map(|status| Some(Err(status))),
+            _ => self.closer.poll(cx).map(|status| Some(Err(status))),
         }
     }
 }

@@ -2,46 +2,51 @@
 
 use std::task::{Context, Poll};
 
-use quorate_core::api::v3::caller::Guard;
-use quorate_core::api::v3::observe::Observer;
-use quorate_core::api::v3::{Answer, Status};
+use quorate_core::api::v3::caller::StreamGuard;
+use quorate_core::api::v3::observe::ElectionObserver;
+use quorate_core::api::v3::{RpcResponse, Status};
 use quorate_core::interface::View;
 
-use super::{Answers, Ending};
-use crate::client::port::Port;
+use super::{ResponseStream, StreamCloser};
+use crate::client::port::ClientPort;
 use crate::platform::Platform;
-use crate::published::Listener;
+use crate::published::KeyListener;
 
 /// The answers to a client that observes an election.
-pub(super) struct Observe<P: Platform> {
-    port: Port<P>,
-    observer: Observer,
-    listener: Listener,
-    ending: Ending,
-    guard: Guard,
+pub(super) struct ObserveStream<P: Platform> {
+    port: ClientPort<P>,
+    observer: ElectionObserver,
+    listener: KeyListener,
+    closer: StreamCloser,
+    guard: StreamGuard,
 }
 
-impl<P: Platform> Observe<P> {
-    pub(super) fn new(port: Port<P>, observer: Observer, ending: Ending, guard: Guard) -> Self {
+impl<P: Platform> ObserveStream<P> {
+    pub(super) fn new(
+        port: ClientPort<P>,
+        observer: ElectionObserver,
+        closer: StreamCloser,
+        guard: StreamGuard,
+    ) -> Self {
         let published = &port.shared.published;
         let listener = published.listeners.add();
         let watched = observer.watched();
-        published.look(|view| listener.listen(0, &watched, &view.keys));
-        Self { port, observer, listener, ending, guard }
+        published.with_view(|view| listener.listen(0, &watched, &view.keys));
+        Self { port, observer, listener, closer, guard }
     }
 }
 
-impl<P: Platform> Answers for Observe<P> {
-    fn poll_answer(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Answer, Status>>> {
-        self.listener.wake(cx.waker());
+impl<P: Platform> ResponseStream for ObserveStream<P> {
+    fn poll_response(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<RpcResponse, Status>>> {
+        self.listener.register_waker(cx.waker());
         let (observer, guard) = (&mut self.observer, &mut self.guard);
         let next = |view: &View| match guard.review_observer(observer, view) {
             Ok(()) => observer.next(view).map(Ok),
             Err(status) => Some(Err(status)),
         };
-        match self.port.shared.published.look(next).flatten() {
-            Some(answer) => Poll::Ready(Some(answer)),
-            None => self.ending.poll(cx).map(|status| Some(Err(status))),
+        match self.port.shared.published.with_view(next).flatten() {
+            Some(response) => Poll::Ready(Some(response)),
+            None => self.closer.poll(cx).map(|status| Some(Err(status))),
         }
     }
 }

@@ -1,35 +1,41 @@
 //! Logins and new passwords.
 
-use quorate_core::api::v3::call::{Claim, Next, Step};
-use quorate_core::api::v3::{Error, Status};
+use quorate_core::api::v3::call::{CallStep, Continuation, PasswordClaim};
+use quorate_core::api::v3::{RpcError, Status};
 
-use super::Terms;
-use crate::client::port::Port;
+use super::CallMetadata;
+use crate::client::port::ClientPort;
 use crate::platform::Platform;
 
-impl<P: Platform> Port<P> {
+impl<P: Platform> ClientPort<P> {
     /// Compares a password with its hash.
     pub(super) async fn verify_claim(
         &self,
-        claim: Claim,
-        next: Next,
-        terms: &Terms,
-    ) -> Result<Step, Status> {
+        claim: PasswordClaim,
+        next: Continuation,
+        metadata: &CallMetadata,
+    ) -> Result<CallStep, Status> {
         // No user of the v2 API has such a name.
-        let claim = Claim { user: ["v3/", &claim.user].concat(), ..claim };
-        let fits = self.fits(terms.address, claim).await.map_err(|_| Error::TooManyRequests)?;
-        let (drawn, now) = (self.platform.entropy(), self.platform.now());
-        self.scene(terms, |scene| next.verified(fits, drawn, now, scene))
+        let claim = PasswordClaim { user: ["v3/", &claim.user].concat(), ..claim };
+        let is_match = self
+            .password_matches(metadata.address, claim)
+            .await
+            .map_err(|_| RpcError::TooManyRequests)?;
+        let (entropy, now) = (self.platform.entropy(), self.platform.now());
+        self.with_context(metadata, |context| next.verified(is_match, entropy, now, context))
     }
 
     /// Hashes a new password.
     pub(super) async fn hash_password(
         &self,
         password: String,
-        next: Next,
-        terms: &Terms,
-    ) -> Result<Step, Status> {
-        let hash = self.hash(terms.address, password).await.map_err(|_| Error::TooManyRequests)?;
-        self.scene(terms, |scene| next.hashed(&hash, scene))
+        next: Continuation,
+        metadata: &CallMetadata,
+    ) -> Result<CallStep, Status> {
+        let hash = self
+            .hash_new_password(metadata.address, password)
+            .await
+            .map_err(|_| RpcError::TooManyRequests)?;
+        self.with_context(metadata, |context| next.hashed(&hash, context))
     }
 }

@@ -7,52 +7,52 @@ use std::vec;
 
 use bytes::Bytes;
 use quorate_core::api::budget::Reservation;
-use quorate_core::api::v3::frame::Reader;
-use quorate_core::api::v3::method::Streams;
-use quorate_core::api::v3::{Code, Method, Request, Status, cost};
+use quorate_core::api::v3::frame::FrameReader;
+use quorate_core::api::v3::method::Streaming;
+use quorate_core::api::v3::{GrpcCode, RpcMethod, RpcRequest, Status, cost};
 use tokio::sync::mpsc;
 
-use super::websocket::Queued;
-use crate::counted::Counted;
+use super::websocket::QueuedRequest;
 use crate::http::RequestBody;
+use crate::metrics::NodeMetrics;
 
 /// The requests of a call that may have several.
-pub(super) enum Requests {
+pub(super) enum RequestStream {
     /// All are known.
-    Known { requests: vec::IntoIter<Request>, _reservation: Reservation },
+    Buffered { requests: vec::IntoIter<RpcRequest>, _reservation: Reservation },
     /// They come over gRPC.
-    Framed(Framed),
+    Grpc(GrpcRequests),
     /// They come over a WebSocket. The reservation is that of the last one.
-    Queued { queue: mpsc::Receiver<Queued>, _reservation: Option<Reservation> },
+    WebSocket { queue: mpsc::Receiver<QueuedRequest>, _reservation: Option<Reservation> },
 }
 
 /// Messages that come over gRPC.
-pub(super) struct Framed {
-    method: Method,
+pub(super) struct GrpcRequests {
+    method: RpcMethod,
     body: RequestBody,
-    reader: Reader,
+    reader: FrameReader,
     /// What has arrived and was not looked at.
     data: Bytes,
     /// The memory of `data` and of the current message.
     reservation: Reservation,
-    counted: Arc<Counted>,
+    metrics: Arc<NodeMetrics>,
 }
 
 /// The error of a call that lacks its request.
-pub(super) fn missing() -> Status {
-    Status::new(Code::Internal, "the call has no request")
+pub(super) fn missing_request() -> Status {
+    Status::new(GrpcCode::Internal, "the call has no request")
 }
 
-impl Requests {
+impl RequestStream {
     /// Returns the next request, or `None` if the client sends no more. An error is the last one.
     pub(super) fn poll_next(
         &mut self,
         cx: &mut Context<'_>,
-    ) -> Poll<Option<Result<Request, Status>>> {
+    ) -> Poll<Option<Result<RpcRequest, Status>>> {
         match self {
-            Self::Known { requests, .. } => Poll::Ready(requests.next().map(Ok)),
-            Self::Framed(framed) => framed.poll_request(cx),
-            Self::Queued { queue, _reservation: last } => {
+            Self::Buffered { requests, .. } => Poll::Ready(requests.next().map(Ok)),
+            Self::Grpc(framed) => framed.poll_request(cx),
+            Self::WebSocket { queue, _reservation: last } => {
                 *last = None;
                 let (request, reservation) = ready!(queue.poll_recv(cx)).unzip();
                 *last = reservation;
@@ -62,35 +62,42 @@ impl Requests {
     }
 }
 
-impl Framed {
+impl GrpcRequests {
     /// The messages of a body, each with up to `limit` bytes.
     pub(super) fn new(
-        method: Method,
+        method: RpcMethod,
         body: RequestBody,
         limit: usize,
-        counted: Arc<Counted>,
+        metrics: Arc<NodeMetrics>,
     ) -> Self {
         let reservation = body.account().charge(0);
-        Self { method, body, reader: Reader::new(limit), data: Bytes::new(), reservation, counted }
+        Self {
+            method,
+            body,
+            reader: FrameReader::new(limit),
+            data: Bytes::new(),
+            reservation,
+            metrics,
+        }
     }
 
     /// Reads the request of a call that has only one. The reservation must last as long as the call.
-    pub(super) async fn only(mut self) -> Result<(Request, Reservation), Status> {
-        let request = poll_fn(|cx| self.poll_request(cx)).await.ok_or_else(missing)??;
+    pub(super) async fn read_unary(mut self) -> Result<(RpcRequest, Reservation), Status> {
+        let request = poll_fn(|cx| self.poll_request(cx)).await.ok_or_else(missing_request)??;
         Ok((request, self.reservation))
     }
 
-    fn poll_request(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Request, Status>>> {
+    fn poll_request(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<RpcRequest, Status>>> {
         let Some(mut message) = ready!(self.poll_message(cx)).transpose()? else {
             return Poll::Ready(None);
         };
-        self.counted.metrics.calls.received(self.method, message.len());
+        self.metrics.registry.grpc.record_received(self.method, message.len());
         self.reservation.grow(cost::decoding(self.method, &message)).map_err(Status::from)?;
-        if self.method.waits() || self.method.streams() != Streams::None {
+        if self.method.waits() || self.method.streams() != Streaming::None {
             // The keys of such a call are kept for long. The copy lets the connection's buffer go.
             message = Bytes::copy_from_slice(&message);
         }
-        Poll::Ready(Some(Request::decode(self.method, message)))
+        Poll::Ready(Some(RpcRequest::decode(self.method, message)))
     }
 
     fn poll_message(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Bytes, Status>>> {
@@ -106,7 +113,7 @@ impl Framed {
             match ready!(self.body.poll_data(cx)) {
                 None => return Poll::Ready(self.reader.finish().err().map(Err)),
                 Some(Err(error)) => {
-                    let status = Status::new(Code::Canceled, error.to_string());
+                    let status = Status::new(GrpcCode::Canceled, error.to_string());
                     return Poll::Ready(Some(Err(status)));
                 }
                 Some(Ok(data)) => self.data = data,

@@ -6,162 +6,179 @@ use std::task::Poll;
 use bytes::Bytes;
 use quorate_core::api::budget::Reservation;
 use quorate_core::api::v3::admission::{is_ready, is_undecided};
-use quorate_core::api::v3::call::{Next, Scene, Step, begin};
-use quorate_core::api::v3::listing::Listing;
-use quorate_core::api::v3::{Answer, Code, Error, Method, Request, Status, cost};
+use quorate_core::api::v3::call::{CallContext, CallStep, Continuation, begin};
+use quorate_core::api::v3::large_range::LargeRange;
+use quorate_core::api::v3::{GrpcCode, RpcError, RpcMethod, RpcRequest, RpcResponse, Status, cost};
 use quorate_core::interface::{Request as Asked, View};
-use quorate_core::messages::watch::WatchCreateRequest;
+use quorate_core::proto::watch::WatchCreateRequest;
 
-use super::Terms;
+use super::CallMetadata;
 use super::throttle::Throttle;
-use crate::client::port::Port;
+use crate::client::port::ClientPort;
 use crate::platform::Platform;
-use crate::published::Listener;
+use crate::published::KeyListener;
 
 /// Bytes of a response that the memory of its stream or connection covers.
-const SMALL_RESPONSE: usize = 2048;
+const SMALL_RESPONSE_BYTES: usize = 2048;
 
 /// What a request with one answer is answered with.
-pub(super) enum Answered {
-    Known(Answer),
+pub(super) enum UnaryResponse {
+    Complete(RpcResponse),
     /// It has very many keys, which are read as the client takes them.
-    Listing(Box<Listing>),
+    Listing(Box<LargeRange>),
 }
 
-impl Answered {
+impl UnaryResponse {
     /// The answer to a request that is not about a range of keys.
-    pub(super) fn known(self) -> Result<Answer, Status> {
+    pub(super) fn into_complete(self) -> Result<RpcResponse, Status> {
         match self {
-            Self::Known(answer) => Ok(answer),
-            Self::Listing(_) => Err(Status::new(Code::Internal, "the request reads no range")),
+            Self::Complete(response) => Ok(response),
+            Self::Listing(_) => Err(Status::new(GrpcCode::Internal, "the request reads no range")),
         }
     }
 }
 
-impl<P: Platform> Port<P> {
+impl<P: Platform> ClientPort<P> {
     /// Carries out a request with one answer.
-    pub(super) async fn unary(&self, request: Request, terms: &Terms) -> Result<Answered, Status> {
+    pub(super) async fn unary(
+        &self,
+        request: RpcRequest,
+        metadata: &CallMetadata,
+    ) -> Result<UnaryResponse, Status> {
         let method = request.method();
-        let outcome = self.carry_out_call(request, terms).await;
+        let outcome = self.execute_call(request, metadata).await;
         let ranges = match &outcome {
-            Ok(Answered::Known(answer)) => answer.ranges(),
-            Ok(Answered::Listing(_)) => 1,
+            Ok(UnaryResponse::Complete(response)) => response.ranges(),
+            Ok(UnaryResponse::Listing(_)) => 1,
             Err(_) => 0,
         };
-        self.shared.counted.metrics.keys.ranges.inc_by(ranges);
+        self.shared.metrics.registry.keys.ranges.inc_by(ranges);
         outcome.map_err(|status| status.sent_by(method))
     }
 
     /// Reserves the memory for encoding a response. One with many keys was admitted before it was built.
-    pub(super) async fn room_for(
+    pub(super) async fn reserve_encoding(
         &self,
-        answer: &Answer,
-        terms: &Terms,
+        response: &RpcResponse,
+        metadata: &CallMetadata,
     ) -> Result<Reservation, Status> {
-        let (account, bytes) = (terms.account.responses(), cost::encoding(answer));
-        match answer {
-            _ if bytes <= SMALL_RESPONSE => Ok(account.charge(0)),
+        let (account, bytes) = (metadata.account.responses(), cost::encoding(response));
+        match response {
+            _ if bytes <= SMALL_RESPONSE_BYTES => Ok(account.charge(0)),
             // The value is shared with the store, so waiting costs nothing.
-            Answer::Range(range) if range.kvs.len() == 1 && bytes <= account.share() => {
+            RpcResponse::Range(range) if range.kvs.len() == 1 && bytes <= account.share() => {
                 let mut throttle = Box::new(Throttle::new(self));
                 let attempt = || account.fits(bytes).then(|| account.charge(bytes));
                 poll_fn(|cx| throttle.poll(cx, attempt)).await
             }
-            Answer::Range(_) | Answer::Put(_) | Answer::DeleteRange(_) | Answer::Txn(_) => {
-                Ok(account.charge(bytes))
-            }
+            RpcResponse::Range(_)
+            | RpcResponse::Put(_)
+            | RpcResponse::DeleteRange(_)
+            | RpcResponse::Txn(_) => Ok(account.charge(bytes)),
             _ => Ok(account.reserve(bytes)?),
         }
     }
 
-    async fn carry_out_call(&self, request: Request, terms: &Terms) -> Result<Answered, Status> {
+    async fn execute_call(
+        &self,
+        request: RpcRequest,
+        metadata: &CallMetadata,
+    ) -> Result<UnaryResponse, Status> {
         self.await_ready(request.method()).await?;
-        let mut step = self.scene(terms, |scene| begin(request, scene))?;
+        let mut step = self.with_context(metadata, |context| begin(request, context))?;
         loop {
             step = match step {
-                Step::Done(outcome) => return outcome.map(Answered::Known),
-                Step::List(listing) => return Ok(Answered::Listing(listing)),
-                Step::Ask(ask, next) => {
-                    let account = terms.account.responses();
-                    let cost = self.look(|view| cost::response(&ask, view, account.share()))?;
+                CallStep::Done(outcome) => return outcome.map(UnaryResponse::Complete),
+                CallStep::List(listing) => return Ok(UnaryResponse::Listing(listing)),
+                CallStep::Ask(node_request, next) => {
+                    let account = metadata.account.responses();
+                    let cost = self
+                        .with_view(|view| cost::response(&node_request, view, account.share()))?;
                     let _reservation = account.reserve(cost)?;
-                    let answered = self.ask(Asked::V3(ask)).await;
-                    self.scene(terms, |scene| next.answered(answered, scene))?
+                    let response = self.send_to_node(Asked::V3(node_request)).await;
+                    self.with_context(metadata, |context| next.answered(response, context))?
                 }
-                Step::Change(change, next) => {
-                    let answered = self.ask(Asked::Members(change)).await;
-                    self.scene(terms, |scene| next.answered(answered, scene))?
+                CallStep::Change(change, next) => {
+                    let response = self.send_to_node(Asked::Members(change)).await;
+                    self.with_context(metadata, |context| next.answered(response, context))?
                 }
-                Step::Compute(task, next) => {
+                CallStep::Compute(task, next) => {
                     let computed =
-                        Box::pin(self.compute_in_turn(task)).await.ok_or(Error::Stopped)?;
-                    self.scene(terms, |scene| next.computed(computed, scene))?
+                        Box::pin(self.compute_limited(task)).await.ok_or(RpcError::Stopped)?;
+                    self.with_context(metadata, |context| next.computed(computed, context))?
                 }
-                Step::Verify(claim, next) => {
-                    Box::pin(self.verify_claim(claim, next, terms)).await?
+                CallStep::Verify(claim, next) => {
+                    Box::pin(self.verify_claim(claim, next, metadata)).await?
                 }
-                Step::Sign(text, next) => self.sign(&text, next, terms)?,
-                Step::Hash(password, next) => {
-                    Box::pin(self.hash_password(password, next, terms)).await?
+                CallStep::Sign(text, next) => self.sign_token(&text, next, metadata)?,
+                CallStep::Hash(password, next) => {
+                    Box::pin(self.hash_password(password, next, metadata)).await?
                 }
-                Step::Wait(key, next) => Box::pin(self.wait(key, next, terms)).await?,
+                CallStep::Wait(key, next) => {
+                    Box::pin(self.wait_for_key(key, next, metadata)).await?
+                }
             };
         }
     }
 
-    /// Calls `then` with what decides about calls now.
-    pub(super) fn scene<T>(
+    /// Calls `f` with what decides about calls now.
+    pub(super) fn with_context<T>(
         &self,
-        terms: &Terms,
-        then: impl FnOnce(Scene<'_>) -> T,
+        metadata: &CallMetadata,
+        f: impl FnOnce(CallContext<'_>) -> T,
     ) -> Result<T, Status> {
-        let (settings, chance) = (&self.shared.options.v3, self.chance.draw());
-        let Terms { needs_leader, caller, .. } = terms;
+        let (settings, chance) = (&self.shared.options.v3, self.rng.next_u64());
+        let CallMetadata { needs_leader, caller, .. } = metadata;
         let needs_leader = *needs_leader;
-        self.look(|view| then(Scene { view, settings, needs_leader, chance, caller }))
+        self.with_view(|view| f(CallContext { view, settings, needs_leader, chance, caller }))
     }
 
-    /// Calls `then` with the last published view.
-    pub(super) fn look<T>(&self, then: impl FnOnce(&View) -> T) -> Result<T, Status> {
-        self.shared.published.look(then).ok_or_else(|| Error::TimedOut.into())
+    /// Calls `f` with the last published view.
+    pub(super) fn with_view<T>(&self, f: impl FnOnce(&View) -> T) -> Result<T, Status> {
+        self.shared.published.with_view(f).ok_or_else(|| RpcError::TimedOut.into())
     }
 
     /// Waits until this member can begin with a request, but not for too long.
-    pub(super) async fn await_ready(&self, method: Method) -> Result<(), Status> {
+    pub(super) async fn await_ready(&self, method: RpcMethod) -> Result<(), Status> {
         let published = &self.shared.published;
         let ready = move |view: &View| is_ready(method, view) && !is_undecided(method, view);
-        if published.look(ready) == Some(true) {
+        if published.with_view(ready) == Some(true) {
             return Ok(());
         }
-        let waiting = async {
+        let guard = async {
             tokio::select! {
                 biased;
-                _ = published.once(ready) => Ok(()),
+                _ = published.wait_for(ready) => Ok(()),
                 () = self.platform.sleep(self.shared.options.request_timeout) => {
-                    Err(Error::TimedOut.into())
+                    Err(RpcError::TimedOut.into())
                 }
             }
         };
-        Box::pin(waiting).await
+        Box::pin(guard).await
     }
 
     /// Waits until changes of keys lead to another step.
-    async fn wait(&self, mut key: Bytes, next: Next, terms: &Terms) -> Result<Step, Status> {
+    async fn wait_for_key(
+        &self,
+        mut key: Bytes,
+        next: Continuation,
+        metadata: &CallMetadata,
+    ) -> Result<CallStep, Status> {
         let listener = self.shared.published.listeners.add();
-        self.listen(&listener, &key);
-        let mut waiting = Waiting { port: self, next: Some(next) };
+        self.listen_to_key(&listener, &key);
+        let mut guard = KeyWaitGuard { port: self, next: Some(next) };
         let changed = poll_fn(|cx| {
-            listener.wake(cx.waker());
+            listener.register_waker(cx.waker());
             loop {
-                let Some(next) = waiting.next.take() else { return Poll::Pending };
-                match self.scene(terms, |scene| next.changed(scene)) {
-                    Ok(Step::Wait(now, next)) => {
-                        waiting.next = Some(next);
-                        if now == key {
+                let Some(next) = guard.next.take() else { return Poll::Pending };
+                match self.with_context(metadata, |context| next.changed(context)) {
+                    Ok(CallStep::Wait(next_key, next)) => {
+                        guard.next = Some(next);
+                        if next_key == key {
                             return Poll::Pending;
                         }
-                        self.listen(&listener, &now);
-                        key = now;
+                        self.listen_to_key(&listener, &next_key);
+                        key = next_key;
                     }
                     step => return Poll::Ready(step),
                 }
@@ -170,29 +187,29 @@ impl<P: Platform> Port<P> {
         tokio::select! {
             biased;
             step = changed => step,
-            () = self.life.draining() => Err(Error::Stopped.into()),
+            () = self.tasks.draining() => Err(RpcError::Stopped.into()),
         }
     }
 
-    fn listen(&self, listener: &Listener, key: &Bytes) {
+    fn listen_to_key(&self, listener: &KeyListener, key: &Bytes) {
         let watched = WatchCreateRequest { key: key.clone(), ..WatchCreateRequest::default() };
-        self.shared.published.look(|view| listener.listen(0, &watched, &view.keys));
+        self.shared.published.with_view(|view| listener.listen(0, &watched, &view.keys));
     }
 }
 
 /// A call that waits for a key. If the client gives up, this tells the node.
-struct Waiting<'a, P: Platform> {
-    port: &'a Port<P>,
-    next: Option<Next>,
+struct KeyWaitGuard<'a, P: Platform> {
+    port: &'a ClientPort<P>,
+    next: Option<Continuation>,
 }
 
-impl<P: Platform> Drop for Waiting<'_, P> {
+impl<P: Platform> Drop for KeyWaitGuard<'_, P> {
     fn drop(&mut self) {
-        let Some(ask) = self.next.take().and_then(|next| next.abandoned()) else { return };
+        let Some(node_request) = self.next.take().and_then(|next| next.abandoned()) else { return };
         let port = self.port.clone();
-        self.port.life.spawn(&self.port.platform, async move {
+        self.port.tasks.spawn(&self.port.platform, async move {
             // Nobody is left to tell.
-            drop(port.asker.once(None, Asked::V3(ask)).await);
+            drop(port.node.request(None, Asked::V3(node_request)).await);
         });
     }
 }

@@ -10,69 +10,74 @@ use std::task::{Context, Poll};
 use quorate_core::api::budget::Reservation;
 use quorate_core::api::limits::too_many_watches;
 use quorate_core::api::v3::call::header;
-use quorate_core::api::v3::caller::Guard;
-use quorate_core::api::v3::{Answer, Request, Status, cost};
+use quorate_core::api::v3::caller::StreamGuard;
+use quorate_core::api::v3::{RpcRequest, RpcResponse, Status, cost};
 use quorate_core::interface::View;
-use quorate_core::keyspace::watch::Stream;
-use quorate_core::messages::watch::{WatchAsked, WatchCreateRequest, WatchRequest};
+use quorate_core::proto::watch::{WatchCreateRequest, WatchRequest, WatchRequestUnion};
+use quorate_core::state::v3::keyspace::watch::WatchStream;
 use tokio::sync::OwnedSemaphorePermit;
 
-use super::{Answers, Ending, Requests, Terms};
-use crate::alarm::Alarm;
-use crate::client::port::Port;
+use super::{CallMetadata, RequestStream, ResponseStream, StreamCloser};
+use crate::client::port::ClientPort;
 use crate::platform::Platform;
-use crate::published::Listener;
+use crate::published::KeyListener;
+use crate::timer::DeadlineTimer;
 
 /// While so many answers to requests wait for the client, no more requests are read.
-const ANSWERS: usize = 8;
+const MAX_PENDING_RESPONSES: usize = 8;
 
 /// The answers to a client that watches keys.
-pub(super) struct Watch<P: Platform> {
-    port: Port<P>,
+pub(super) struct WatchCall<P: Platform> {
+    port: ClientPort<P>,
     /// `None` once the client sends no more.
-    requests: Option<Requests>,
-    stream: Stream,
+    requests: Option<RequestStream>,
+    stream: WatchStream,
     /// The watches of the stream that the metrics have.
-    counted: i64,
-    listener: Listener,
+    reported_watches: i64,
+    listener: KeyListener,
     /// A permit for each watch.
-    room: Option<OwnedSemaphorePermit>,
+    permits: Option<OwnedSemaphorePermit>,
     /// The memory of all watches, and the part of each.
     reservation: Reservation,
     costs: BTreeMap<i64, usize>,
     /// When clients are told how far their silent watches are.
-    progress: Alarm<P>,
-    ending: Ending,
-    guard: Guard,
+    progress: DeadlineTimer<P>,
+    closer: StreamCloser,
+    guard: StreamGuard,
 }
 
-impl<P: Platform> Watch<P> {
-    pub(super) fn new(port: Port<P>, requests: Requests, ending: Ending, terms: &Terms) -> Self {
-        port.shared.counted.metrics.watch_requests.inc();
-        port.shared.counted.metrics.keys.watch_streams.inc();
+impl<P: Platform> WatchCall<P> {
+    pub(super) fn new(
+        port: ClientPort<P>,
+        requests: RequestStream,
+        closer: StreamCloser,
+        metadata: &CallMetadata,
+    ) -> Self {
+        port.shared.metrics.registry.watch_requests.inc();
+        port.shared.metrics.registry.keys.watch_streams.inc();
         let listener = port.shared.published.listeners.add();
         Self {
             port,
             requests: Some(requests),
-            stream: Stream::new(),
-            counted: 0,
+            stream: WatchStream::new(),
+            reported_watches: 0,
             listener,
-            room: None,
-            reservation: terms.account.charge(0),
+            permits: None,
+            reservation: metadata.account.charge(0),
             costs: BTreeMap::new(),
-            progress: Alarm::new(),
-            ending,
-            guard: Guard::new(terms.caller.clone()),
+            progress: DeadlineTimer::new(),
+            closer,
+            guard: StreamGuard::new(metadata.caller.clone()),
         }
     }
 
     /// Takes the requests that have arrived.
-    fn take_requests(&mut self, cx: &mut Context<'_>) -> Result<(), Status> {
-        while self.stream.unsent_answers() < ANSWERS
+    fn handle_requests(&mut self, cx: &mut Context<'_>) -> Result<(), Status> {
+        while self.stream.unsent_answers() < MAX_PENDING_RESPONSES
             && let Some(requests) = &mut self.requests
         {
             match requests.poll_next(cx) {
-                Poll::Ready(Some(request)) => self.take(request?),
+                Poll::Ready(Some(request)) => self.handle_request(request?),
                 Poll::Ready(None) => self.requests = None,
                 Poll::Pending => break,
             }
@@ -80,17 +85,17 @@ impl<P: Platform> Watch<P> {
         Ok(())
     }
 
-    fn take(&mut self, request: Request) {
-        let Request::Watch(WatchRequest { request_union: Some(asked) }) = request else { return };
+    fn handle_request(&mut self, request: RpcRequest) {
+        let RpcRequest::Watch(WatchRequest { request_union: Some(kind) }) = request else { return };
         let Some(view) = self.port.shared.published.view() else { return };
-        match asked {
-            WatchAsked::CreateRequest(request) => self.create(&request, &view),
-            WatchAsked::CancelRequest(request) => {
+        match kind {
+            WatchRequestUnion::CreateRequest(request) => self.create(&request, &view),
+            WatchRequestUnion::CancelRequest(request) => {
                 if self.stream.cancel(&view.keys, request.watch_id) {
-                    self.ended(request.watch_id);
+                    self.release_watch(request.watch_id);
                 }
             }
-            WatchAsked::ProgressRequest(_) => self.stream.request_progress(&view.keys),
+            WatchRequestUnion::ProgressRequest(_) => self.stream.request_progress(&view.keys),
         }
     }
 
@@ -110,73 +115,73 @@ impl<P: Platform> Watch<P> {
             return self.reservation.release(cost);
         };
         self.costs.insert(id, cost);
-        match &mut self.room {
-            Some(room) => room.merge(permit),
-            None => self.room = Some(permit),
+        match &mut self.permits {
+            Some(permits) => permits.merge(permit),
+            None => self.permits = Some(permit),
         }
         self.listener.listen(id, request, &view.keys);
-        self.count();
+        self.update_gauge();
         if request.progress_notify {
-            self.await_progress();
+            self.schedule_progress();
         }
     }
 
-    fn await_progress(&mut self) {
-        let due = self.port.shared.options.v3.next_progress(self.port.chance.draw());
-        self.progress.set(Some(self.port.platform.mono() + due));
+    fn schedule_progress(&mut self) {
+        let delay = self.port.shared.options.v3.next_progress(self.port.rng.next_u64());
+        self.progress.set(Some(self.port.platform.mono() + delay));
     }
 
     /// Counts the open watches anew.
-    fn count(&mut self) {
+    fn update_gauge(&mut self) {
         let open = i64::try_from(self.stream.len()).unwrap_or(i64::MAX);
-        self.port.shared.counted.metrics.keys.watches.add(open - self.counted);
-        self.counted = open;
+        self.port.shared.metrics.registry.keys.watches.add(open - self.reported_watches);
+        self.reported_watches = open;
     }
 
     /// Releases what a watch has held.
-    fn ended(&mut self, id: i64) {
-        self.listener.ignore(id);
+    fn release_watch(&mut self, id: i64) {
+        self.listener.unlisten(id);
         self.reservation.release(self.costs.remove(&id).unwrap_or(0));
-        self.count();
-        if self.room.as_ref().is_some_and(|room| room.num_permits() > self.stream.len()) {
-            drop(self.room.as_mut().and_then(|room| room.split(1)));
+        self.update_gauge();
+        if self.permits.as_ref().is_some_and(|permits| permits.num_permits() > self.stream.len()) {
+            drop(self.permits.as_mut().and_then(|permits| permits.split(1)));
         }
     }
 }
 
-impl<P: Platform> Drop for Watch<P> {
+impl<P: Platform> Drop for WatchCall<P> {
     fn drop(&mut self) {
-        let counts = &self.port.shared.counted.metrics.keys;
-        counts.watches.sub(self.counted);
+        let counts = &self.port.shared.metrics.registry.keys;
+        counts.watches.sub(self.reported_watches);
         counts.watch_streams.dec();
     }
 }
 
-impl<P: Platform> Answers for Watch<P> {
-    fn poll_answer(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Answer, Status>>> {
-        if let Err(status) = self.take_requests(cx) {
+impl<P: Platform> ResponseStream for WatchCall<P> {
+    fn poll_response(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<RpcResponse, Status>>> {
+        if let Err(status) = self.handle_requests(cx) {
             return Poll::Ready(Some(Err(status)));
         }
         while self.progress.poll(&self.port.platform, cx).is_ready() {
             self.stream.progress_due();
-            self.await_progress();
+            self.schedule_progress();
         }
         // A change after this wakes the task, and one before it is in the view.
-        self.listener.wake(cx.waker());
+        self.listener.register_waker(cx.waker());
         let (stream, guard) = (&mut self.stream, &mut self.guard);
         let next = |view: &View| {
             guard.review(stream, view);
             stream.next(&view.keys, header(view, 0))
         };
-        if let Some(message) = self.port.shared.published.look(next).flatten() {
-            let counts = &self.port.shared.counted.metrics.keys;
+        if let Some(message) = self.port.shared.published.with_view(next).flatten() {
+            let counts = &self.port.shared.metrics.registry.keys;
             counts.events.inc_by(message.events.len() as u64);
             // A refusal has no watch, even if a client has chosen its ID for one.
             if message.canceled && !message.created {
-                self.ended(message.watch_id);
+                self.release_watch(message.watch_id);
             }
             return Poll::Ready(Some(Ok(message.into())));
         }
-        self.ending.poll(cx).map(|status| Some(Err(status)))
+        self.closer.poll(cx).map(|status| Some(Err(status)))
     }
 }

@@ -5,22 +5,22 @@ use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
 use quorate_core::api::budget::Reservation;
-use quorate_core::api::v3::gateway::{body_limit, last_line, line};
+use quorate_core::api::v3::gateway::{body_limit, error_line, line};
 use quorate_core::api::v3::json::Splitter;
-use quorate_core::api::v3::{Method, Request, Status, cost};
-use quorate_core::base::http::websocket::{self, Decoder, Received};
-use quorate_core::base::http::{Head, Reply};
+use quorate_core::api::v3::{RpcMethod, RpcRequest, Status, cost};
+use quorate_core::base::http::websocket::{self, WebSocketDecoder, WebSocketEvent};
+use quorate_core::base::http::{Reply, RequestHead};
 use tokio::sync::mpsc;
 
-use super::{Outbox, Requests, Terms};
-use crate::client::port::Port;
-use crate::http::{Answer, Broken, Parts, Streamed};
+use super::{CallMetadata, Outbox, RequestStream};
+use crate::client::port::ClientPort;
+use crate::http::{BodyError, BodyStream, ServerResponse, StreamedBody};
 use crate::platform::Platform;
 
 /// A request, and its memory.
-pub(super) type Queued = (Request, Reservation);
+pub(super) type QueuedRequest = (RpcRequest, Reservation);
 
-enum Call<P: Platform> {
+enum CallState<P: Platform> {
     Starting(Pin<Box<dyn Future<Output = Result<Outbox<P>, Status>> + Send>>),
     Running(Box<Outbox<P>>),
     /// The last message was sent, and the closing frame is next.
@@ -30,45 +30,46 @@ enum Call<P: Platform> {
 
 /// One connection after its upgrade.
 struct WebSocket<P: Platform> {
-    method: Method,
-    call: Call<P>,
+    method: RpcMethod,
+    call: CallState<P>,
     /// What the client has sent: as frames, and as their payload.
     input: Bytes,
     payload: Bytes,
-    decoder: Decoder,
+    decoder: WebSocketDecoder,
     splitter: Splitter,
     /// The memory of a request that is not complete.
     partial: Reservation,
-    requests: mpsc::Sender<Queued>,
+    requests: mpsc::Sender<QueuedRequest>,
 }
 
-impl<P: Platform> Port<P> {
+impl<P: Platform> ClientPort<P> {
     /// Upgrades a connection, and begins a call on it.
-    pub(super) fn websocket(
+    pub(super) fn upgrade_websocket(
         &self,
-        method: Method,
-        head: &Head,
-        terms: Terms,
-    ) -> Result<Answer, Reply> {
+        method: RpcMethod,
+        head: &RequestHead,
+        metadata: CallMetadata,
+    ) -> Result<ServerResponse, Reply> {
         let accepted = websocket::accept(head)?;
         let (requests, queue) = mpsc::channel(1);
-        let (port, partial) = (self.clone(), terms.account.charge(0));
+        let (port, partial) = (self.clone(), metadata.account.charge(0));
         let starting = async move {
-            let requests = Requests::Queued { queue, _reservation: None };
-            port.until(terms.deadline, port.stream(method, requests, &terms)).await
+            let requests = RequestStream::WebSocket { queue, _reservation: None };
+            port.with_deadline(metadata.deadline, port.start_stream(method, requests, &metadata))
+                .await
         };
-        let parts = Box::new(WebSocket {
+        let chunks = Box::new(WebSocket {
             method,
-            call: Call::Starting(Box::pin(starting)),
+            call: CallState::Starting(Box::pin(starting)),
             input: Bytes::new(),
             payload: Bytes::new(),
-            decoder: Decoder::default(),
+            decoder: WebSocketDecoder::default(),
             splitter: Splitter::new(body_limit(self.shared.options.v3.limits.message_bytes())),
             partial,
             requests,
         });
-        Ok(Answer {
-            streamed: Some(Streamed { parts, length: None, waits: false }),
+        Ok(ServerResponse {
+            streamed: Some(StreamedBody { chunks, length: None, long_poll: false }),
             ..accepted.into()
         })
     }
@@ -83,16 +84,16 @@ impl<P: Platform> WebSocket<P> {
             if let Some(text) = self.splitter.read(&mut self.payload)? {
                 let bytes = cost::message(text.len()) + cost::decoding_json(&text);
                 let reservation = self.partial.account().reserve(bytes)?;
-                let request = Request::from_json(self.method, &text)?;
+                let request = RpcRequest::from_json(self.method, &text)?;
                 // A call that has failed takes no more requests.
                 drop(self.requests.try_send((request, reservation)));
                 continue;
             }
             match self.decoder.read(&mut self.input) {
-                Some(Received::Data(payload)) => self.payload = payload,
-                Some(Received::Reply(frame)) => return Ok(Some(frame)),
-                Some(Received::Close(frame)) => {
-                    self.call = Call::Closed;
+                Some(WebSocketEvent::Data(payload)) => self.payload = payload,
+                Some(WebSocketEvent::Reply(frame)) => return Ok(Some(frame)),
+                Some(WebSocketEvent::Close(frame)) => {
+                    self.call = CallState::Closed;
                     return Ok(Some(frame));
                 }
                 _ => break,
@@ -104,61 +105,61 @@ impl<P: Platform> WebSocket<P> {
     /// Returns the next frame, or `None` after the last.
     fn poll_frame(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Bytes, Status>>> {
         loop {
-            if matches!(self.call, Call::Starting(_) | Call::Running(_))
+            if matches!(self.call, CallState::Starting(_) | CallState::Running(_))
                 && let Some(frame) = self.receive()?
             {
                 return Poll::Ready(Some(Ok(frame)));
             }
             let was_full = self.requests.capacity() == 0;
             match &mut self.call {
-                Call::Starting(starting) => {
-                    self.call = Call::Running(Box::new(ready!(starting.as_mut().poll(cx))?));
+                CallState::Starting(starting) => {
+                    self.call = CallState::Running(Box::new(ready!(starting.as_mut().poll(cx))?));
                 }
-                Call::Running(answers) => {
-                    let mut batch = answers.batch();
-                    match answers.poll_next(cx, &mut batch)? {
-                        Poll::Ready(Some(answer)) => {
-                            return Poll::Ready(Some(Ok(message(&line(&answer)))));
+                CallState::Running(responses) => {
+                    let mut batch = responses.new_batch();
+                    match responses.poll_next(cx, &mut batch)? {
+                        Poll::Ready(Some(response)) => {
+                            return Poll::Ready(Some(Ok(text_frame(&line(&response)))));
                         }
-                        Poll::Ready(None) => self.call = Call::Closing,
+                        Poll::Ready(None) => self.call = CallState::Closing,
                         // The call has taken a request, so the next one can follow.
                         Poll::Pending if was_full && self.requests.capacity() > 0 => {}
                         Poll::Pending => return Poll::Pending,
                     }
                 }
-                Call::Closing => {
-                    self.call = Call::Closed;
+                CallState::Closing => {
+                    self.call = CallState::Closed;
                     return Poll::Ready(Some(Ok(websocket::close())));
                 }
-                Call::Closed => return Poll::Ready(None),
+                CallState::Closed => return Poll::Ready(None),
             }
         }
     }
 }
 
 /// A line of the gateway as a frame.
-fn message(line: &[u8]) -> Bytes {
+fn text_frame(line: &[u8]) -> Bytes {
     websocket::text(line.trim_ascii_end())
 }
 
-impl<P: Platform> Parts for WebSocket<P> {
-    fn poll_part(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Bytes, Broken>>> {
+impl<P: Platform> BodyStream for WebSocket<P> {
+    fn poll_chunk(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Bytes, BodyError>>> {
         Poll::Ready(ready!(self.poll_frame(cx)).map(|frame| {
             Ok(frame.unwrap_or_else(|status| {
-                self.call = Call::Closing;
-                message(&last_line(&status))
+                self.call = CallState::Closing;
+                text_frame(&error_line(&status))
             }))
         }))
     }
 
-    fn review(&mut self) -> Result<(), Broken> {
+    fn check_budget(&mut self) -> Result<(), BodyError> {
         match &mut self.call {
-            Call::Running(answers) => answers.review(),
+            CallState::Running(responses) => responses.check_budget(),
             _ => Ok(()),
         }
     }
 
-    fn input(&mut self) -> Option<&mut Bytes> {
+    fn upgrade_input(&mut self) -> Option<&mut Bytes> {
         self.input.is_empty().then_some(&mut self.input)
     }
 }

@@ -20,10 +20,10 @@ const FILLERS: [u32; 4] = [0b0_0011, 0b10_0011, 0b111_0100, 0b1111_1100];
 
 /// Unpacks a text. Also returns how many bits it takes. `None` if it is malformed, or has characters
 /// with longer codes.
-pub(super) fn decode(packed: &[u8]) -> Option<(Vec<u8>, usize)> {
-    let (mut text, mut bits) = (Vec::with_capacity(packed.len() * 2), 0);
+pub(super) fn decode(encoded: &[u8]) -> Option<(Vec<u8>, usize)> {
+    let (mut text, mut bits) = (Vec::with_capacity(encoded.len() * 2), 0);
     let (mut code, mut length) = (0_u32, 0_u32);
-    for bit in packed.iter().flat_map(|byte| (0..8).rev().map(move |at| (byte >> at) & 1)) {
+    for bit in encoded.iter().flat_map(|byte| (0..8).rev().map(move |at| (byte >> at) & 1)) {
         (code, length) = (code << 1 | u32::from(bit), length + 1);
         let found = CODES
             .iter()
@@ -43,10 +43,10 @@ pub(super) fn decode(packed: &[u8]) -> Option<(Vec<u8>, usize)> {
 
 /// Overwrites a text of so many characters and bits by another one that has as many of both. `None`
 /// if there is none.
-pub(super) fn fill(packed: &mut [u8], characters: usize, bits: usize) -> Option<()> {
+pub(super) fn fill(encoded: &mut [u8], characters: usize, bits: usize) -> Option<()> {
     let mut extra = bits.checked_sub(5 * characters).filter(|extra| *extra <= 3 * characters)?;
     let (mut code, mut length) = (0_u32, 0);
-    let mut bytes = packed.iter_mut();
+    let mut bytes = encoded.iter_mut();
     for _ in 0..characters {
         let more = extra.min(3);
         extra -= more;
@@ -86,7 +86,7 @@ mod tests {
 
     /// The examples of RFC 7541, appendix C.
     #[test]
-    fn texts_are_unpacked() {
+    fn decoder_matches_rfc_7541_examples() {
         let host = b"\xf1\xe3\xc2\xe5\xf2\x3a\x6b\xa0\xab\x90\xf4\xff";
         assert_eq!(decode(host), Some((b"www.example.com".to_vec(), 89)));
         assert_eq!(encode(b"www.example.com"), host);
@@ -96,11 +96,11 @@ mod tests {
     }
 
     #[test]
-    fn a_text_is_overwritten_by_one_of_the_same_size() {
+    fn fill_preserves_character_and_bit_counts() {
         for text in [&b"http://127.0.0.1:2379"[..], b"/", b"ZZZ;;", b"#[a]=1211211"] {
-            let packed = encode(text);
-            let (_, bits) = decode(&packed).unwrap();
-            let mut other = packed.clone();
+            let encoded = encode(text);
+            let (_, bits) = decode(&encoded).unwrap();
+            let mut other = encoded.clone();
             fill(&mut other, text.len(), bits).unwrap();
             let (filled, same) = decode(&other).unwrap();
             assert_eq!((filled.len(), same), (text.len(), bits));

@@ -7,11 +7,11 @@ use std::task::{Context, Poll, ready};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-use super::tolerant::{HEAD, HEADERS, PREFACE};
+use super::authority::{FRAME_HEADER_LEN, HEADERS, PREFACE_LEN};
 
 /// Bytes that are read before the streams get their turn. h2 buffers what it reads outside the budget, until
 /// a stream takes it.
-const TURN_BYTES: usize = 128 << 10;
+const MAX_READ_PER_TURN: usize = 128 << 10;
 
 /// The type of the frames that continue a request head, and the flag of the last one.
 const CONTINUATION: u8 = 9;
@@ -31,7 +31,7 @@ pub(super) struct Traffic {
     pub(super) is_blocked: bool,
 }
 
-/// Reports the traffic of a [`Metered`] connection.
+/// Reports the traffic of a [`MeteredStream`] connection.
 #[derive(Clone, Default)]
 pub(super) struct Meter(Arc<Mutex<Traffic>>);
 
@@ -50,7 +50,7 @@ impl Meter {
 }
 
 /// A connection with a [`Meter`].
-pub(super) struct Metered<S> {
+pub(super) struct MeteredStream<S> {
     stream: S,
     meter: Meter,
     frame: FramePosition,
@@ -61,33 +61,33 @@ pub(super) struct Metered<S> {
 /// The position in the sequence of frames.
 struct FramePosition {
     /// Bytes until the next frame.
-    left: usize,
+    remaining: usize,
     /// The header of the current frame, and how much of the next one has arrived.
-    header: [u8; HEAD],
+    header: [u8; FRAME_HEADER_LEN],
     filled: usize,
 }
 
 impl FramePosition {
     fn advance(&mut self, mut bytes: &[u8], traffic: &mut Traffic) {
         while !bytes.is_empty() {
-            if self.left == 0 {
-                let taken = bytes.len().min(HEAD - self.filled);
-                self.header[self.filled..][..taken].copy_from_slice(&bytes[..taken]);
-                (self.filled, bytes) = ((self.filled + taken) % HEAD, &bytes[taken..]);
+            if self.remaining == 0 {
+                let len = bytes.len().min(FRAME_HEADER_LEN - self.filled);
+                self.header[self.filled..][..len].copy_from_slice(&bytes[..len]);
+                (self.filled, bytes) = ((self.filled + len) % FRAME_HEADER_LEN, &bytes[len..]);
                 if self.filled > 0 {
                     return;
                 }
                 let [a, b, c, kind, ..] = self.header;
-                self.left = usize::from(a) << 16 | usize::from(b) << 8 | usize::from(c);
+                self.remaining = usize::from(a) << 16 | usize::from(b) << 8 | usize::from(c);
                 traffic.is_in_head |= kind == HEADERS;
             }
-            let taken = bytes.len().min(self.left);
-            (self.left, bytes) = (self.left - taken, &bytes[taken..]);
+            let len = bytes.len().min(self.remaining);
+            (self.remaining, bytes) = (self.remaining - len, &bytes[len..]);
             if traffic.is_in_head {
-                traffic.head_bytes += taken;
+                traffic.head_bytes += len;
                 let [_, _, _, kind, flags, ..] = self.header;
                 let is_last = matches!(kind, HEADERS | CONTINUATION) && flags & END_HEADERS != 0;
-                if is_last && self.left == 0 {
+                if is_last && self.remaining == 0 {
                     (traffic.is_in_head, traffic.head_bytes) = (false, 0);
                     traffic.has_completed_head = true;
                 }
@@ -96,12 +96,13 @@ impl FramePosition {
     }
 }
 
-impl<S> Metered<S> {
-    /// `arrived` was read from the connection already.
-    pub(super) fn new(stream: S, arrived: &[u8]) -> (Self, Meter) {
+impl<S> MeteredStream<S> {
+    /// `buffered` was read from the connection already.
+    pub(super) fn new(stream: S, buffered: &[u8]) -> (Self, Meter) {
         let meter = Meter::default();
-        let mut frame = FramePosition { left: PREFACE, header: [0; HEAD], filled: 0 };
-        frame.advance(arrived, &mut meter.lock());
+        let mut frame =
+            FramePosition { remaining: PREFACE_LEN, header: [0; FRAME_HEADER_LEN], filled: 0 };
+        frame.advance(buffered, &mut meter.lock());
         (Self { stream, meter: meter.clone(), frame, is_dirty: false }, meter)
     }
 
@@ -116,7 +117,7 @@ impl<S> Metered<S> {
     }
 }
 
-impl<S: AsyncRead + Unpin> AsyncRead for Metered<S> {
+impl<S: AsyncRead + Unpin> AsyncRead for MeteredStream<S> {
     fn poll_read(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -124,7 +125,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for Metered<S> {
     ) -> Poll<io::Result<()>> {
         let Self { stream, meter, frame, .. } = &mut *self;
         let mut traffic = meter.lock();
-        if traffic.read >= TURN_BYTES {
+        if traffic.read >= MAX_READ_PER_TURN {
             cx.waker().wake_by_ref();
             return Poll::Pending;
         }
@@ -137,7 +138,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for Metered<S> {
     }
 }
 
-impl<S: AsyncWrite + Unpin> AsyncWrite for Metered<S> {
+impl<S: AsyncWrite + Unpin> AsyncWrite for MeteredStream<S> {
     fn poll_write(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -180,20 +181,23 @@ mod tests {
     use super::*;
 
     #[test]
-    fn head_lasts_from_its_first_frame_header_to_its_last_byte() {
+    fn head_lasts_from_first_frame_header_to_last_byte() {
         let settings = b"\0\0\0\x04\0\0\0\0\0";
         let head = b"\0\0\x02\x01\0\0\0\0\x01ab\0\0\x01\x09\x04\0\0\0\x01c";
         let data = b"\0\0\x03\0\x05\0\0\0\x01abc";
-        let bytes = [&[b'x'; PREFACE][..], settings, head, data].concat();
-        let start = PREFACE + settings.len();
+        let bytes = [&[b'x'; PREFACE_LEN][..], settings, head, data].concat();
+        let start = PREFACE_LEN + settings.len();
         for len in 0..=bytes.len() {
             for step in [1, 4, 100] {
-                let (mut metered, meter) = Metered::new((), &[]);
-                for part in bytes[..len].chunks(step) {
-                    metered.frame.advance(part, &mut meter.lock());
+                let (mut metered, meter) = MeteredStream::new((), &[]);
+                for chunk in bytes[..len].chunks(step) {
+                    metered.frame.advance(chunk, &mut meter.lock());
                 }
                 let traffic = meter.take();
-                assert_eq!(traffic.is_in_head, (start + HEAD..start + head.len()).contains(&len));
+                assert_eq!(
+                    traffic.is_in_head,
+                    (start + FRAME_HEADER_LEN..start + head.len()).contains(&len)
+                );
                 assert_eq!(traffic.has_completed_head, len >= start + head.len());
             }
         }

@@ -4,29 +4,29 @@ use bytes::{Buf, Bytes};
 use hyper::HeaderMap;
 use quorate_core::api::budget::Reservation;
 
-use crate::http::Parts;
+use crate::http::BodyStream;
 
 /// The body of a response.
-pub(crate) enum Outgoing {
+pub(crate) enum ResponseBody {
     /// All of it is known, and the headers that follow it, if any.
-    Whole(Bytes, Option<HeaderMap>),
+    Full(Bytes, Option<HeaderMap>),
     /// It becomes known in parts.
-    Parts(Box<dyn Parts>),
+    Stream(Box<dyn BodyStream>),
 }
 
-impl Outgoing {
+impl ResponseBody {
     /// No body.
-    pub(crate) const EMPTY: Self = Self::Whole(Bytes::new(), None);
+    pub(crate) const EMPTY: Self = Self::Full(Bytes::new(), None);
 }
 
 /// Data that h2 has taken. The last chunk of a buffer carries its reservation, which thus lasts until all of
 /// the buffer is written.
-pub(super) struct Chunk {
+pub(super) struct ReservedChunk {
     pub(super) data: Bytes,
     pub(super) _reservation: Option<Reservation>,
 }
 
-impl Buf for Chunk {
+impl Buf for ReservedChunk {
     fn remaining(&self) -> usize {
         self.data.len()
     }

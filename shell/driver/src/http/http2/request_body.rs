@@ -5,16 +5,16 @@ use std::task::{Context, Poll, ready};
 
 use bytes::{Bytes, BytesMut};
 use h2::RecvStream;
-use quorate_core::api::budget::{Account, Exhausted, Reservation};
+use quorate_core::api::budget::{Account, BudgetExhausted, Reservation};
 
-use crate::http::Broken;
+use crate::http::BodyError;
 
 /// The body of a request. The service reads it. Meanwhile, the stream's task moves what the service does not
 /// take out of h2 and into the budget, through a clone.
 #[derive(Clone)]
-pub(crate) struct RequestBody(Arc<Mutex<State>>);
+pub(crate) struct RequestBody(Arc<Mutex<BodyState>>);
 
-struct State {
+struct BodyState {
     stream: RecvStream,
     /// Data that the service has not taken. It still counts towards the stream's flow-control window.
     buffer: BytesMut,
@@ -26,7 +26,7 @@ struct State {
 
 impl RequestBody {
     pub(super) fn new(stream: RecvStream, reservation: Reservation) -> Self {
-        Self(Arc::new(Mutex::new(State {
+        Self(Arc::new(Mutex::new(BodyState {
             stream,
             buffer: BytesMut::new(),
             end: None,
@@ -35,7 +35,7 @@ impl RequestBody {
     }
 
     /// No code panics while it holds the lock, so the data is always valid.
-    fn lock(&self) -> MutexGuard<'_, State> {
+    fn lock(&self) -> MutexGuard<'_, BodyState> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -48,18 +48,18 @@ impl RequestBody {
     ///
     /// # Errors
     /// It does not fit there.
-    pub(crate) fn make_anonymous(&self) -> Result<(), Exhausted> {
+    pub(crate) fn make_anonymous(&self) -> Result<(), BudgetExhausted> {
         self.lock().reservation.make_anonymous()
     }
 
     /// Whether no more data will come.
-    pub(super) fn is_over(&self) -> bool {
+    pub(super) fn is_end_stream(&self) -> bool {
         let state = self.lock();
         state.buffer.is_empty() && state.stream.is_end_stream()
     }
 
     /// Returns the next data, or `None` at the end.
-    pub(crate) fn poll_data(&self, cx: &mut Context<'_>) -> Poll<Option<Result<Bytes, Broken>>> {
+    pub(crate) fn poll_data(&self, cx: &mut Context<'_>) -> Poll<Option<Result<Bytes, BodyError>>> {
         let state = &mut *self.lock();
         let data = if state.buffer.is_empty() {
             ready!(state.poll_stream(cx))
@@ -80,7 +80,7 @@ impl RequestBody {
     ///
     /// # Errors
     /// It does not fit.
-    pub(super) fn buffer(&self, cx: &mut Context<'_>) -> Result<(), Exhausted> {
+    pub(super) fn fill_buffer(&self, cx: &mut Context<'_>) -> Result<(), BudgetExhausted> {
         let state = &mut *self.lock();
         while let Poll::Ready(Some(data)) = state.poll_stream(cx) {
             state.reservation.grow(buffer_cost(data.len()))?;
@@ -90,7 +90,7 @@ impl RequestBody {
     }
 }
 
-impl State {
+impl BodyState {
     /// Returns the next data from h2, which is never empty.
     fn poll_stream(&mut self, cx: &mut Context<'_>) -> Poll<Option<Bytes>> {
         while self.end.is_none() {

@@ -10,17 +10,17 @@ use h2::server::SendResponse;
 use h2::{Reason, RecvStream, SendStream};
 use hyper::header::{CONTENT_TYPE, HeaderName, HeaderValue};
 use hyper::{HeaderMap, Request, Response, StatusCode};
-use quorate_core::api::budget::{Account, Exhausted};
+use quorate_core::api::budget::{Account, BudgetExhausted};
 use quorate_core::api::v3::frame::CONTENT_TYPE as GRPC;
 use quorate_core::api::v3::status::trailers;
 use tracing::debug;
 
-use super::outgoing::Chunk;
-use super::{Call, Outgoing, RequestBody, plain};
-use crate::http::serve::{Place, Service};
-use crate::http::stall::Stall;
-use crate::http::{Broken, Parts};
-use crate::platform::{Caller, Platform};
+use super::outgoing::ReservedChunk;
+use super::{Http2Request, RequestBody, ResponseBody, non_grpc};
+use crate::http::serve::{Server, Service};
+use crate::http::stall::StallTimer;
+use crate::http::{BodyError, BodyStream};
+use crate::platform::{ConnectInfo, Platform};
 
 /// Bytes of a stream with its task, and of the state that a call keeps.
 const STREAM_BYTES: usize = 6 << 10;
@@ -33,11 +33,11 @@ const QUEUED_BYTES: usize = 512;
 
 /// Starts the task of a stream, or refuses it if the client's budget is used up. The task ends soon after the
 /// connection.
-pub(super) fn start<P: Platform, S: Service>(
-    client: &Arc<(Arc<Place<P, S>>, Caller)>,
+pub(super) fn spawn<P: Platform, S: Service>(
+    client: &Arc<(Arc<Server<P, S>>, ConnectInfo)>,
     account: &Account,
     request: Request<RecvStream>,
-    mut respond: SendResponse<Chunk>,
+    mut respond: SendResponse<ReservedChunk>,
 ) {
     let headers = request.headers().iter();
     let headers = headers.map(|(name, value)| HEADER_BYTES + name.as_str().len() + value.len());
@@ -47,15 +47,15 @@ pub(super) fn start<P: Platform, S: Service>(
     match account.reserve(STREAM_BYTES + copies * (target + headers.sum::<usize>())) {
         Ok(reservation) => {
             let call = request.map(|stream| RequestBody::new(stream, reservation));
-            let (place, client) = (&client.0, Arc::clone(client));
+            let (server, client) = (&client.0, Arc::clone(client));
             // The task is moved several times before it begins. In a box, that costs little.
             let task = Box::pin(async move {
-                let (place, caller) = &*client;
-                if let Err(cause) = serve(place, caller, call, respond).await {
-                    debug!(port = place.doors.door.name, %cause, "stream ended");
+                let (server, caller) = &*client;
+                if let Err(cause) = serve(server, caller, call, respond).await {
+                    debug!(port = server.admission.limits.name, %cause, "stream ended");
                 }
             });
-            place.life.attach(&place.platform, task);
+            server.tasks.spawn_tracked(&server.platform, task);
         }
         Err(exhausted) => drop(respond.send_response(refusal(request.headers(), exhausted), true)),
     }
@@ -65,7 +65,7 @@ fn is_grpc(headers: &HeaderMap) -> bool {
     headers.get(CONTENT_TYPE).is_some_and(|kind| kind.as_bytes().starts_with(GRPC.as_bytes()))
 }
 
-fn refusal(request: &HeaderMap, exhausted: Exhausted) -> Response<()> {
+fn refusal(request: &HeaderMap, exhausted: BudgetExhausted) -> Response<()> {
     let mut response = Response::new(());
     if !is_grpc(request) {
         *response.status_mut() = StatusCode::TOO_MANY_REQUESTS;
@@ -80,117 +80,121 @@ fn refusal(request: &HeaderMap, exhausted: Exhausted) -> Response<()> {
 }
 
 async fn serve<P: Platform, S: Service>(
-    place: &Place<P, S>,
-    caller: &Caller,
-    call: Call,
-    mut respond: SendResponse<Chunk>,
-) -> Result<(), Broken> {
+    server: &Server<P, S>,
+    caller: &ConnectInfo,
+    call: Http2Request,
+    mut respond: SendResponse<ReservedChunk>,
+) -> Result<(), BodyError> {
     let request = call.body().clone();
     let response = {
         let mut responding = pin!(async {
             if is_grpc(call.headers()) {
-                place.service.call(call, caller).await
+                server.service.handle_grpc(call, caller).await
             } else {
-                Box::pin(plain::answer(place, call, caller)).await
+                Box::pin(non_grpc::handle(server, call, caller)).await
             }
         });
         poll_fn(|cx| {
             if let Poll::Ready(response) = responding.as_mut().poll(cx) {
-                return Poll::Ready(Ok::<_, Broken>(response));
+                return Poll::Ready(Ok::<_, BodyError>(response));
             }
             // gRPC clients report this reason as `ResourceExhausted`.
-            request.buffer(cx).inspect_err(|_| respond.send_reset(Reason::ENHANCE_YOUR_CALM))?;
-            respond.poll_reset(cx).map(cancelled)
+            request
+                .fill_buffer(cx)
+                .inspect_err(|_| respond.send_reset(Reason::ENHANCE_YOUR_CALM))?;
+            respond.poll_reset(cx).map(reset_error)
         })
         .await?
     };
     let (head, body) = response.into_parts();
-    let is_empty = matches!(&body, Outgoing::Whole(data, None) if data.is_empty());
+    let is_empty = matches!(&body, ResponseBody::Full(data, None) if data.is_empty());
     let stream = respond.send_response(Response::from_parts(head, ()), is_empty)?;
     if is_empty {
         return Ok(());
     }
-    let mut sender = Sender {
-        platform: &place.platform,
+    let mut sender = ResponseSender {
+        platform: &server.platform,
         stream,
         account: request.account().responses(),
         request,
-        stall: Stall::new(place.doors.door.send_timeout()),
+        stall: StallTimer::new(server.admission.limits.send_timeout()),
     };
     // etcd's clients resume a watch after this reason, and give it up after most others.
     sender.send_body(body).await.inspect_err(|_| sender.stream.send_reset(Reason::INTERNAL_ERROR))
 }
 
 /// The error of a stream that the client has reset, or whose connection has ended.
-fn cancelled<T>(reset: Result<Reason, h2::Error>) -> Result<T, Broken> {
-    Err(reset.map_or_else(Broken::from, |reason| h2::Error::from(reason).into()))
+fn reset_error<T>(reset: Result<Reason, h2::Error>) -> Result<T, BodyError> {
+    Err(reset.map_or_else(BodyError::from, |reason| h2::Error::from(reason).into()))
 }
 
 /// Sends the body of a response, no faster than the client takes it.
-struct Sender<'a, P: Platform> {
+struct ResponseSender<'a, P: Platform> {
     platform: &'a P,
-    stream: SendStream<Chunk>,
+    stream: SendStream<ReservedChunk>,
     account: Account,
     request: RequestBody,
-    stall: Stall<P>,
+    stall: StallTimer<P>,
 }
 
-impl<P: Platform> Sender<'_, P> {
-    async fn send_body(&mut self, body: Outgoing) -> Result<(), Broken> {
+impl<P: Platform> ResponseSender<'_, P> {
+    async fn send_body(&mut self, body: ResponseBody) -> Result<(), BodyError> {
         let trailers = match body {
-            Outgoing::Whole(data, trailers) => {
+            ResponseBody::Full(data, trailers) => {
                 self.send(data, None).await?;
                 trailers
             }
-            Outgoing::Parts(mut parts) => {
-                while let Some(data) = poll_fn(|cx| self.poll_part(cx, &mut *parts)).await? {
-                    self.send(data, Some(&mut *parts)).await?;
+            ResponseBody::Stream(mut chunks) => {
+                while let Some(data) = poll_fn(|cx| self.poll_chunk(cx, &mut *chunks)).await? {
+                    self.send(data, Some(&mut *chunks)).await?;
                 }
-                parts.trailers()
+                chunks.trailers()
             }
         };
         match trailers {
             Some(trailers) => self.stream.send_trailers(trailers)?,
             None => {
-                self.stream.send_data(Chunk { data: Bytes::new(), _reservation: None }, true)?;
+                self.stream
+                    .send_data(ReservedChunk { data: Bytes::new(), _reservation: None }, true)?;
             }
         }
         Ok(())
     }
 
-    fn poll_part(
+    fn poll_chunk(
         &mut self,
         cx: &mut Context<'_>,
-        parts: &mut dyn Parts,
-    ) -> Poll<Result<Option<Bytes>, Broken>> {
-        if let Poll::Ready(part) = parts.poll_part(cx) {
-            return Poll::Ready(part.transpose());
+        chunks: &mut dyn BodyStream,
+    ) -> Poll<Result<Option<Bytes>, BodyError>> {
+        if let Poll::Ready(chunk) = chunks.poll_chunk(cx) {
+            return Poll::Ready(chunk.transpose());
         }
         self.poll_client(cx)
     }
 
     /// Buffers what the client sends. Ends only with an error.
-    fn poll_client<T>(&mut self, cx: &mut Context<'_>) -> Poll<Result<T, Broken>> {
-        self.request.buffer(cx)?;
-        self.stream.poll_reset(cx).map(cancelled)
+    fn poll_client<T>(&mut self, cx: &mut Context<'_>) -> Poll<Result<T, BodyError>> {
+        self.request.fill_buffer(cx)?;
+        self.stream.poll_reset(cx).map(reset_error)
     }
 
     /// Hands `data` to h2 as the flow-control windows allow. So h2 holds only what the socket delays.
     async fn send(
         &mut self,
         mut data: Bytes,
-        mut parts: Option<&mut (dyn Parts + 'static)>,
-    ) -> Result<(), Broken> {
-        let is_shared = parts.as_ref().is_some_and(|parts| parts.is_shared());
-        let own_bytes = if is_shared { 0 } else { data.len() };
-        let mut reservation = Some(self.account.charge(QUEUED_BYTES + own_bytes));
+        mut chunks: Option<&mut (dyn BodyStream + 'static)>,
+    ) -> Result<(), BodyError> {
+        let is_shared = chunks.as_ref().is_some_and(|chunks| chunks.is_shared());
+        let unshared_bytes = if is_shared { 0 } else { data.len() };
+        let mut reservation = Some(self.account.charge(QUEUED_BYTES + unshared_bytes));
         while !data.is_empty() {
             self.stream.reserve_capacity(data.len());
-            let capacity = poll_fn(|cx| self.poll_capacity(cx, parts.as_deref_mut())).await?;
-            self.stall.progress();
-            let piece = data.split_to(capacity.min(data.len()));
+            let capacity = poll_fn(|cx| self.poll_capacity(cx, chunks.as_deref_mut())).await?;
+            self.stall.record_progress();
+            let chunk = data.split_to(capacity.min(data.len()));
             let reservation = reservation.take_if(|_| data.is_empty());
-            self.stream.send_data(Chunk { data: piece, _reservation: reservation }, false)?;
+            self.stream
+                .send_data(ReservedChunk { data: chunk, _reservation: reservation }, false)?;
         }
         Ok(())
     }
@@ -198,18 +202,20 @@ impl<P: Platform> Sender<'_, P> {
     fn poll_capacity(
         &mut self,
         cx: &mut Context<'_>,
-        parts: Option<&mut (dyn Parts + 'static)>,
-    ) -> Poll<Result<usize, Broken>> {
+        chunks: Option<&mut (dyn BodyStream + 'static)>,
+    ) -> Poll<Result<usize, BodyError>> {
         let capacity = self.stream.capacity();
         if capacity > 0 {
             return Poll::Ready(Ok(capacity));
         }
         if let Poll::Ready(capacity) = self.stream.poll_capacity(cx) {
-            return Poll::Ready(capacity.ok_or_else(Broken::cut_off)?.map_err(Broken::from));
+            return Poll::Ready(
+                capacity.ok_or_else(BodyError::truncated)?.map_err(BodyError::from),
+            );
         }
         if let Poll::Ready(ended) = self.poll_client(cx) {
             return Poll::Ready(ended);
         }
-        Poll::Ready(Err(ready!(self.stall.poll(self.platform, cx, parts))))
+        Poll::Ready(Err(ready!(self.stall.poll(self.platform, cx, chunks))))
     }
 }

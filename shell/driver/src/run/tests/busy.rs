@@ -5,23 +5,23 @@ use quorate_core::base::time::{Instant, Now};
 use quorate_core::base::timer::Timer;
 use quorate_core::interface::{Exit, Input, Output};
 
-use crate::run::{Driver, Machine, Options};
-use crate::testing::{Memory, Network};
+use crate::run::{Driver, DriverOptions, StateMachine};
+use crate::testing::{MemoryPlatform, Network};
 
 /// How many turns the node can have at most.
-const TURNS: u32 = 10_000;
+const MAX_TURNS: u32 = 10_000;
 
 /// A node that has always more to do.
-struct Busy {
+struct BusyNode {
     turns: u32,
 }
 
-impl Machine for Busy {
+impl StateMachine for BusyNode {
     fn handle(&mut self, _: Now, input: Input, out: &mut Vec<Output>) {
         self.turns += 1;
         if matches!(input, Input::Stop) {
             out.push(Output::Halt(Exit::Stopped { lines: Vec::new() }));
-        } else if self.turns == TURNS {
+        } else if self.turns == MAX_TURNS {
             out.push(Output::Halt(Exit::Fault(Refusal::new("nobody else had a turn"))));
         }
     }
@@ -32,9 +32,9 @@ impl Machine for Busy {
 }
 
 #[tokio::test(start_paused = true)]
-async fn other_tasks_run_between_its_turns() {
-    let platform = Memory::new(Network::default());
-    let driver = Driver::new(platform, Busy { turns: 0 }, Options::default());
+async fn busy_node_lets_other_tasks_run_between_turns() {
+    let platform = MemoryPlatform::new(Network::default());
+    let driver = Driver::new(platform, BusyNode { turns: 0 }, DriverOptions::default());
     let stopper = driver.stopper();
     let running = tokio::spawn(driver.run());
     tokio::spawn(async move { stopper.stop() });

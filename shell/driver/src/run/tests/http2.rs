@@ -3,36 +3,38 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_core::api::v3::{Answer, Method, Request};
-use quorate_core::config::{Limits, Resources};
-use quorate_core::messages::health::{HealthCheckRequest, ServingStatus, WATCH_PATH};
-use quorate_core::messages::lease::LeaseGrantRequest;
-use quorate_core::messages::lock::LockRequest;
+use quorate_core::api::v3::{RpcMethod, RpcRequest, RpcResponse};
+use quorate_core::config::{ClientLimits, Resources};
+use quorate_core::proto::health::{HealthCheckRequest, ServingStatus, WATCH_PATH};
+use quorate_core::proto::lease::LeaseGrantRequest;
+use quorate_core::proto::lock::LockRequest;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::script::{Running, Script, client_port, start};
-use super::v3::{Answers, call, call_with, connect, framed, put, range, ready, send_with, watch};
-use crate::http::Body;
+use super::script::{RunningNode, Script, client_port, start};
+use super::v3::{
+    ResponseReader, call, call_with, connect, framed, put, range, send_with, start_listening, watch,
+};
+use crate::http::ClientBody;
 use crate::testing::Network;
 
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0";
 const DAY: Duration = Duration::from_secs(86_400);
 
-async fn send_raw(running: &Running, bytes: &[u8]) -> DuplexStream {
-    let mut stream = running.memory.dial(client_port(0)).await;
+async fn send_raw(running: &RunningNode, bytes: &[u8]) -> DuplexStream {
+    let mut stream = running.platform.dial(client_port(0)).await;
     stream.write_all(bytes).await.unwrap();
     stream
 }
 
 /// All that the member sends, and the simulated seconds until it closes the connection.
 async fn read_to_end(mut stream: DuplexStream) -> (Vec<u8>, u64) {
-    let (begun, mut bytes) = (Instant::now(), Vec::new());
+    let (started, mut bytes) = (Instant::now(), Vec::new());
     timeout(DAY, stream.read_to_end(&mut bytes)).await.expect("the member closes it").unwrap();
-    (bytes, begun.elapsed().as_secs())
+    (bytes, started.elapsed().as_secs())
 }
 
-async fn reserved_bytes(running: &Running) -> usize {
+async fn reserved_bytes(running: &RunningNode) -> usize {
     let (text, _) = read_to_end(send_raw(running, b"GET /metrics HTTP/1.0\r\n\r\n").await).await;
     let text = String::from_utf8(text).unwrap();
     let line = text.lines().find_map(|line| line.strip_prefix("quorate_client_memory_bytes "));
@@ -40,7 +42,7 @@ async fn reserved_bytes(running: &Running) -> usize {
 }
 
 fn open_watch() -> Vec<u8> {
-    let path = Method::Watch.path().as_bytes();
+    let path = RpcMethod::Watch.path().as_bytes();
     let head =
         [b"\x83\x86\x01\x01a\x04", &[path.len() as u8][..], path, b"\x0f\x10\x10application/grpc"];
     let head = head.concat();
@@ -49,7 +51,7 @@ fn open_watch() -> Vec<u8> {
 
 #[tokio::test(start_paused = true)]
 async fn silent_connections_are_closed_at_their_timeouts() {
-    let (running, limits) = (ready().await, Limits::default());
+    let (running, limits) = (start_listening().await, ClientLimits::default());
     let keepalive = Resources::default().keepalive.unwrap();
     let half_head = [&open_watch()[..], b"\0\0\x20\x01\x04\0\0\0\x03\x83"].concat();
     for (bytes, expected) in [
@@ -66,43 +68,48 @@ async fn silent_connections_are_closed_at_their_timeouts() {
 
 #[tokio::test(start_paused = true)]
 async fn quiet_watch_outlasts_many_pings() {
-    let running = ready().await;
+    let running = start_listening().await;
     let mut client = connect(&running).await;
     let response =
-        send_with(&mut client, Method::Watch.path(), &[], Body::Whole(framed(&watch("a"))));
-    let mut events = Answers::new(Method::Watch, response.await);
+        send_with(&mut client, RpcMethod::Watch.path(), &[], ClientBody::Full(framed(&watch("a"))));
+    let mut events = ResponseReader::new(RpcMethod::Watch, response.await);
     events.next().await.unwrap();
     sleep(DAY).await;
     call(&mut client, put("a", "1")).await.unwrap();
-    assert!(matches!(events.next().await, Some(Answer::Watch(watch)) if watch.events.len() == 1));
+    assert!(
+        matches!(events.next().await, Some(RpcResponse::Watch(watch)) if watch.events.len() == 1)
+    );
 }
 
 #[tokio::test(start_paused = true)]
 async fn stream_without_its_request_times_out() {
-    let running = ready().await;
+    let running = start_listening().await;
     let mut client = connect(&running).await;
-    let (_feed, body) = Body::fed();
+    let (_sender, body) = ClientBody::channel();
     let response =
-        timeout(DAY, send_with(&mut client, Method::RangeStream.path(), &[], body)).await;
-    assert_eq!(Answers::new(Method::RangeStream, response.unwrap()).status().await.0, "4");
+        timeout(DAY, send_with(&mut client, RpcMethod::RangeStream.path(), &[], body)).await;
+    assert_eq!(
+        ResponseReader::new(RpcMethod::RangeStream, response.unwrap()).status().await.0,
+        "4"
+    );
 }
 
 #[tokio::test(start_paused = true)]
-async fn calls_end_at_the_timeout_of_their_client() {
-    let running = ready().await;
+async fn calls_fail_at_the_client_deadline() {
+    let running = start_listening().await;
     let mut client = connect(&running).await;
-    let lock = |lease| Request::Lock(LockRequest { name: "l".into(), lease });
+    let lock = |lease| RpcRequest::Lock(LockRequest { name: "l".into(), lease });
     for id in [1, 2] {
-        call(&mut client, Request::LeaseGrant(LeaseGrantRequest { ttl: 9, id })).await.unwrap();
+        call(&mut client, RpcRequest::LeaseGrant(LeaseGrantRequest { ttl: 9, id })).await.unwrap();
     }
     call(&mut client, lock(1)).await.unwrap();
     let headers = [("grpc-timeout", "1S")];
     let waited = timeout(DAY, call_with(&mut client, &headers, lock(2))).await.unwrap();
     assert_eq!(waited.unwrap_err(), "4 context deadline exceeded");
 
-    let body = Body::Whole(framed(&watch("a")));
-    let response = send_with(&mut client, Method::Watch.path(), &headers, body).await;
-    let mut events = Answers::new(Method::Watch, response);
+    let body = ClientBody::Full(framed(&watch("a")));
+    let response = send_with(&mut client, RpcMethod::Watch.path(), &headers, body).await;
+    let mut events = ResponseReader::new(RpcMethod::Watch, response);
     events.next().await.unwrap();
     assert_eq!(timeout(DAY, events.status()).await.unwrap().0, "4");
 
@@ -113,8 +120,8 @@ async fn calls_end_at_the_timeout_of_their_client() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn streams_that_do_not_read_leave_the_connection_usable() {
-    let running = ready().await;
+async fn stalled_streams_leave_the_connection_usable() {
+    let running = start_listening().await;
     let (mut client, mut writer) = (connect(&running).await, connect(&running).await);
     for key in ["a", "b", "c"] {
         call(&mut writer, put(key, vec![0; 1 << 20])).await.unwrap();
@@ -122,17 +129,17 @@ async fn streams_that_do_not_read_leave_the_connection_usable() {
     // The window of hyper's client has 2 MiB for a stream, and 5 MiB for the connection.
     let mut stalled = Vec::new();
     for _ in 0..2 {
-        let (feed, body) = Body::fed();
-        let response = send_with(&mut client, Method::Watch.path(), &[], body).await;
+        let (sender, body) = ClientBody::channel();
+        let response = send_with(&mut client, RpcMethod::Watch.path(), &[], body).await;
         for _ in 0..3 {
-            feed.data(framed(&watch("a"))).await;
+            sender.send(framed(&watch("a"))).await;
         }
         sleep(Duration::from_millis(1)).await;
         call(&mut writer, put("a", vec![0; 1 << 20])).await.unwrap();
         sleep(Duration::from_millis(1)).await;
         let create = framed(&watch("z"));
-        feed.data(create.repeat((1 << 20) / create.len()).into()).await;
-        stalled.push((feed, response));
+        sender.send(create.repeat((1 << 20) / create.len()).into()).await;
+        stalled.push((sender, response));
     }
     sleep(Duration::from_millis(1)).await;
     let called =
@@ -142,14 +149,14 @@ async fn streams_that_do_not_read_leave_the_connection_usable() {
 
 #[tokio::test(start_paused = true)]
 async fn unread_responses_are_dropped_with_their_memory() {
-    let running = ready().await;
+    let running = start_listening().await;
     let mut client = connect(&running).await;
     for key in ["a", "b", "c", "d", "e", "f", "g", "h"] {
         call(&mut client, put(key, vec![7; 1 << 20])).await.unwrap();
     }
     let idle = reserved_bytes(&running).await;
-    let body = Body::Whole(framed(&range("a", "z")));
-    let _grpc = send_with(&mut client, Method::Range.path(), &[], body).await;
+    let body = ClientBody::Full(framed(&range("a", "z")));
+    let _grpc = send_with(&mut client, RpcMethod::Range.path(), &[], body).await;
     let json = "POST /v3/kv/range HTTP/1.0\r\nContent-Length: 33\r\n\r\n\
                 {\"key\":\"YQ==\",\"range_end\":\"eg==\"}";
     let _json = send_raw(&running, json.as_bytes()).await;
@@ -167,13 +174,13 @@ async fn events_wait_for_memory_and_none_is_lost() {
     let mut resources = Resources::default();
     resources.memory_bytes = 16 << 20;
     let running = start(&Network::default(), Script { resources, ..Script::default() });
-    running.heard.wait("listening Ok", 1).await;
+    running.inputs.wait("listening Ok", 1).await;
     let mut client = connect(&running).await;
     let mut readers = Vec::new();
     for _ in 0..50 {
-        let body = Body::Whole(framed(&watch("a")));
-        let response = send_with(&mut client, Method::Watch.path(), &[], body).await;
-        let mut events = Answers::new(Method::Watch, response);
+        let body = ClientBody::Full(framed(&watch("a")));
+        let response = send_with(&mut client, RpcMethod::Watch.path(), &[], body).await;
+        let mut events = ResponseReader::new(RpcMethod::Watch, response);
         events.next().await.unwrap();
         readers.push(events);
     }
@@ -184,31 +191,32 @@ async fn events_wait_for_memory_and_none_is_lost() {
         readers.into_iter().map(|mut events| tokio::spawn(async move { events.next().await }));
     for reader in readers.collect::<Vec<_>>() {
         assert!(
-            matches!(reader.await.unwrap(), Some(Answer::Watch(watch)) if watch.events.len() == 1)
+            matches!(reader.await.unwrap(), Some(RpcResponse::Watch(watch)) if watch.events.len() == 1)
         );
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn health_can_be_watched() {
-    let running = ready().await;
+    let running = start_listening().await;
     let mut client = connect(&running).await;
     for (service, status) in [("", ServingStatus::Serving), ("x", ServingStatus::ServiceUnknown)] {
-        let request = Request::HealthCheck(HealthCheckRequest { service: service.into() });
-        let response = send_with(&mut client, WATCH_PATH, &[], Body::Whole(framed(&request))).await;
-        let mut answers = Answers::new(Method::HealthCheck, response);
+        let request = RpcRequest::HealthCheck(HealthCheckRequest { service: service.into() });
+        let response =
+            send_with(&mut client, WATCH_PATH, &[], ClientBody::Full(framed(&request))).await;
+        let mut responses = ResponseReader::new(RpcMethod::HealthCheck, response);
         assert!(
-            matches!(answers.next().await, Some(Answer::HealthCheck(health)) if health.status() == status)
+            matches!(responses.next().await, Some(RpcResponse::HealthCheck(health)) if health.status() == status)
         );
-        assert!(timeout(Duration::from_secs(5), answers.next()).await.is_err(), "it stays open");
+        assert!(timeout(Duration::from_secs(5), responses.next()).await.is_err(), "it stays open");
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn refusal_of_compression_names_the_accepted_encoding() {
-    let running = ready().await;
-    let body = Body::Whole(Bytes::from_static(b"\x01\0\0\0\x01x"));
-    let response = send_with(&mut connect(&running).await, Method::Put.path(), &[], body).await;
+    let running = start_listening().await;
+    let body = ClientBody::Full(Bytes::from_static(b"\x01\0\0\0\x01x"));
+    let response = send_with(&mut connect(&running).await, RpcMethod::Put.path(), &[], body).await;
     assert_eq!(response.headers()["grpc-status"], "12");
     assert_eq!(response.headers()["grpc-accept-encoding"], "identity");
 }

@@ -4,56 +4,58 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_core::auth::Auth;
 use quorate_core::base::disk::{Op, Ticket};
 use quorate_core::base::id::{ClientId, ClusterId, LogId, MemberId};
 use quorate_core::base::member::Member;
-use quorate_core::base::time::{Instant, Now, Wall};
+use quorate_core::base::time::{Instant, Now, WallTime};
 use quorate_core::base::timer::Timer;
 use quorate_core::base::url::Url;
-use quorate_core::cluster::Cluster;
-use quorate_core::cluster::identity::{Introduction, Nonce};
 use quorate_core::config::Resources;
-use quorate_core::interface::v3::{Ask, Outcome, Remaining, Told, Write};
-use quorate_core::interface::{Exit, Input, Output, Peer, Request, Response, Stamp, View};
-use quorate_core::keyspace::Keyspace;
-use quorate_core::messages::log::{Proposal, RequestHeader};
+use quorate_core::interface::v3::{
+    LeaseTtl, NodeRequest, NodeResponse, WriteOutcome, WriteRequest,
+};
+use quorate_core::interface::{Exit, IndexStamp, Input, Output, Peer, Request, Response, View};
+use quorate_core::proto::log::{Proposal, RequestHeader};
 use quorate_core::raft::{Body, Message};
-use quorate_core::store::{Action, Event, NodeView, Store};
-use quorate_core::users::Users;
+use quorate_core::state::cluster::Cluster;
+use quorate_core::state::cluster::identity::{Introduction, Nonce};
+use quorate_core::state::v2::auth::Auth;
+use quorate_core::state::v2::store::{Action, NodeView, Store, StoreEvent};
+use quorate_core::state::v3::auth::Users;
+use quorate_core::state::v3::keyspace::Keyspace;
 use tokio::task::JoinHandle;
 
-use crate::run::{Driver, Machine, Options, Stopper};
-use crate::testing::{Memory, Network};
+use crate::run::{Driver, DriverOptions, StateMachine, Stopper};
+use crate::testing::{MemoryPlatform, Network};
 
 pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(7);
 
 /// The recorded inputs of the machine, one line each.
 #[derive(Clone, Default)]
-pub(super) struct Heard(Arc<Mutex<Vec<String>>>);
+pub(super) struct InputLog(Arc<Mutex<Vec<String>>>);
 
-impl Heard {
-    fn note(&self, what: String) {
-        self.0.lock().unwrap().push(what);
+impl InputLog {
+    fn record(&self, line: String) {
+        self.0.lock().unwrap().push(line);
     }
 
     pub(super) fn all(&self) -> Vec<String> {
         self.0.lock().unwrap().clone()
     }
 
-    pub(super) fn count(&self, what: &str) -> usize {
-        self.all().iter().filter(|heard| heard.starts_with(what)).count()
+    pub(super) fn count(&self, prefix: &str) -> usize {
+        self.all().iter().filter(|line| line.starts_with(prefix)).count()
     }
 
     /// Waits until an input was recorded often enough. Paused time moves on meanwhile.
-    pub(super) async fn wait(&self, what: &str, times: usize) {
+    pub(super) async fn wait(&self, prefix: &str, times: usize) {
         for _ in 0..100_000 {
-            if self.count(what) >= times {
+            if self.count(prefix) >= times {
                 return;
             }
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
-        panic!("never heard {what} {times} times: {:?}", self.all());
+        panic!("never heard {prefix} {times} times: {:?}", self.all());
     }
 }
 
@@ -69,7 +71,7 @@ pub(super) struct Script {
     /// Whether it sends every message back.
     pub(super) echo: bool,
     /// How many messages it sends to each peer at its start.
-    pub(super) early: u64,
+    pub(super) initial_messages: u64,
     /// How many events follow the beginning of a watch, at once.
     pub(super) events: usize,
     /// The users of the v2 API.
@@ -78,43 +80,43 @@ pub(super) struct Script {
     pub(super) resources: Resources,
 }
 
-pub(super) struct Scripted {
+pub(super) struct ScriptedNode {
     script: Script,
-    heard: Heard,
+    inputs: InputLog,
     tickets: u64,
-    waiting: Vec<(Ticket, ClientId, Request)>,
+    pending: Vec<(Ticket, ClientId, Request)>,
     watches: Vec<ClientId>,
     keys: Keyspace,
     users: Users,
-    begun: bool,
+    started: bool,
 }
 
 /// A machine that runs.
-pub(super) struct Running {
-    pub(super) heard: Heard,
-    pub(super) memory: Memory,
+pub(super) struct RunningNode {
+    pub(super) inputs: InputLog,
+    pub(super) platform: MemoryPlatform,
     pub(super) stopper: Stopper,
     pub(super) task: JoinHandle<Exit>,
 }
 
 /// Starts a machine.
-pub(super) fn start(network: &Network, script: Script) -> Running {
-    let (heard, resources) = (Heard::default(), script.resources);
-    let memory = Memory::new(network.clone());
-    let machine = Scripted {
+pub(super) fn start(network: &Network, script: Script) -> RunningNode {
+    let (inputs, resources) = (InputLog::default(), script.resources);
+    let platform = MemoryPlatform::new(network.clone());
+    let machine = ScriptedNode {
         script,
-        heard: heard.clone(),
+        inputs: inputs.clone(),
         tickets: 0,
-        waiting: Vec::new(),
+        pending: Vec::new(),
         watches: Vec::new(),
         keys: Keyspace::new(),
         users: Users::new(),
-        begun: false,
+        started: false,
     };
-    let options = Options { request_timeout: REQUEST_TIMEOUT, ..Options::default() };
-    let driver = Driver::new(memory.clone(), machine, options).with_resources(resources);
+    let options = DriverOptions { request_timeout: REQUEST_TIMEOUT, ..DriverOptions::default() };
+    let driver = Driver::new(platform.clone(), machine, options).with_resources(resources);
     let stopper = driver.stopper();
-    Running { heard, memory, stopper, task: tokio::spawn(driver.run()) }
+    RunningNode { inputs, platform, stopper, task: tokio::spawn(driver.run()) }
 }
 
 fn url(port: u16) -> Url {
@@ -129,7 +131,7 @@ pub(super) fn client_port(number: u16) -> u16 {
     2000 + number
 }
 
-impl Scripted {
+impl ScriptedNode {
     fn view(&self) -> View {
         let numbers = self.script.peers.iter().chain([&self.script.number]);
         let members = numbers.map(|number| {
@@ -139,7 +141,7 @@ impl Scripted {
             (id, Member { id, name, peer_urls, client_urls: Vec::new(), learner: false })
         });
         View {
-            personality: quorate_core::cluster::version::Personality::V3_4,
+            personality: quorate_core::state::cluster::version::VersionProfile::V3_4,
             member: Some(MemberId(u64::from(self.script.number))),
             cluster_id: Some(ClusterId(0xabc)),
             said: Introduction::default(),
@@ -157,17 +159,17 @@ impl Scripted {
             keys: self.keys.image(),
             users: self.users.image(),
             alarms: Arc::default(),
-            tally: quorate_core::interface::v3::Tally::default(),
+            tally: quorate_core::interface::v3::ApplyCounters::default(),
             has_v3: false,
             clock: quorate_core::base::time::ExpiryClock::default(),
-            stamp: Stamp { store_index: 3, raft_index: 4, raft_term: 2 },
+            stamp: IndexStamp { store_index: 3, raft_index: 4, raft_term: 2 },
             applied: 4,
             term: 2,
             leader: None,
         }
     }
 
-    fn begin(&mut self, out: &mut Vec<Output>) {
+    fn start(&mut self, out: &mut Vec<Output>) {
         out.push(Output::Publish(Arc::new(self.view())));
         out.push(Output::Listen {
             peer: vec![url(peer_port(self.script.number))],
@@ -179,38 +181,38 @@ impl Scripted {
         });
         out.push(Output::Peers(peers.collect()));
         for number in &self.script.peers {
-            self.greet(*number, self.script.early, out);
+            self.send_messages(*number, self.script.initial_messages, out);
         }
     }
 
     /// A write is answered when it is on disk, a watch begins at once, and `/1/never` waits. A
     /// write to `/1/greet` also sends messages to the peers, as many as its value says.
-    fn client(&mut self, id: ClientId, request: Request, out: &mut Vec<Output>) {
+    fn handle_client(&mut self, id: ClientId, request: Request, out: &mut Vec<Output>) {
         match &request {
             Request::Keys(keys) if keys.path == "/1/never" => {}
             Request::Keys(keys) => {
                 if keys.path == "/1/greet" {
                     let count = str::from_utf8(&keys.value).unwrap().parse().unwrap();
-                    self.script.peers.iter().for_each(|peer| self.greet(*peer, count, out));
+                    self.script.peers.iter().for_each(|peer| self.send_messages(*peer, count, out));
                 }
                 self.tickets += 1;
                 let ticket = Ticket(self.tickets);
                 out.push(Output::Disk(Op::SyncDir { path: "".into(), ticket }));
-                self.waiting.push((ticket, id, request));
+                self.pending.push((ticket, id, request));
             }
             Request::Members(_) | Request::Progress | Request::Confirm => {
                 unreachable!("no test asks for this")
             }
-            Request::V3(ask) => {
-                let response = Box::new(Response::V3(self.v3(ask)));
+            Request::V3(request) => {
+                let response = Box::new(Response::V3(self.handle_v3(request)));
                 out.push(Output::Publish(Arc::new(self.view())));
                 out.push(Output::Reply { id, response, last: true });
             }
             Request::Watch(_) => {
                 self.watches.push(id);
                 let stamp = self.view().stamp;
-                let begun = Box::new(Response::Watching { stamp });
-                out.push(Output::Reply { id, response: begun, last: false });
+                let watching = Box::new(Response::Watching { stamp });
+                out.push(Output::Reply { id, response: watching, last: false });
                 for index in 0..self.script.events {
                     let response = Box::new(Response::Event(event("/1/w", &format!("{index}"))));
                     out.push(Output::Reply { id, response, last: false });
@@ -220,40 +222,47 @@ impl Scripted {
     }
 
     /// Writes keys, changes users and grants leases at once. No lease ever ends.
-    fn v3(&mut self, ask: &Ask) -> Told {
+    fn handle_v3(&mut self, request: &NodeRequest) -> NodeResponse {
         let keys = &mut self.keys;
-        let (proposal, auth_revision) = match ask {
-            Ask::Write(Write { proposal, auth_revision, .. }) => (proposal, *auth_revision),
-            Ask::Latest => return Told::Latest,
-            Ask::KeepAlive(_) => return Told::Lease(Some(Remaining { granted: 9, left: 9 })),
+        let (proposal, auth_revision) = match request {
+            NodeRequest::Write(WriteRequest { proposal, auth_revision, .. }) => {
+                (proposal, *auth_revision)
+            }
+            NodeRequest::Latest => return NodeResponse::Latest,
+            NodeRequest::KeepAlive(_) => {
+                return NodeResponse::Lease(Some(LeaseTtl { granted: 9, left: 9 }));
+            }
             other => unreachable!("no test asks for {other:?}"),
         };
         let outcome = match proposal {
-            Proposal::Put(request) => Outcome::Put(keys.put(request).unwrap().response),
+            Proposal::Put(request) => WriteOutcome::Put(keys.put(request).unwrap().response),
             Proposal::DeleteRange(request) => {
-                Outcome::DeleteRange(keys.delete_range(request).response)
+                WriteOutcome::DeleteRange(keys.delete_range(request).response)
             }
-            Proposal::Txn(request) => Outcome::Txn(keys.txn(request).unwrap().response),
-            Proposal::LeaseGrant(request) => Outcome::LeaseGrant(keys.grant(request).unwrap()),
+            Proposal::Txn(request) => WriteOutcome::Txn(keys.txn(request).unwrap().response),
+            Proposal::LeaseGrant(request) => WriteOutcome::LeaseGrant(keys.grant(request).unwrap()),
             Proposal::Authenticate(request) => {
-                let header = RequestHeader { auth_revision, ..RequestHeader::NOBODY };
-                let (index, now) = (self.view().applied, Wall::from_unix_nanos(request.time));
+                let header = RequestHeader { auth_revision, ..RequestHeader::ANONYMOUS };
+                let (index, now) = (self.view().applied, WallTime::from_unix_nanos(request.time));
                 let token = self.users.log_in(request, &header, index, now).unwrap();
-                return Told::Written { outcome: Outcome::Authenticate(token), revision: 1 };
+                return NodeResponse::Written {
+                    outcome: WriteOutcome::Authenticate(token),
+                    revision: 1,
+                };
             }
             other => {
                 self.users.change(other).expect("a change of users").unwrap();
-                Outcome::Done
+                WriteOutcome::Done
             }
         };
-        Told::Written { outcome, revision: keys.as_image().revision() }
+        NodeResponse::Written { outcome, revision: keys.as_image().revision() }
     }
 
-    fn written(&mut self, ticket: Ticket, out: &mut Vec<Output>) {
-        let Some(at) = self.waiting.iter().position(|(waiting, ..)| *waiting == ticket) else {
+    fn handle_disk_done(&mut self, ticket: Ticket, out: &mut Vec<Output>) {
+        let Some(at) = self.pending.iter().position(|(waiting, ..)| *waiting == ticket) else {
             return;
         };
-        let (_, id, request) = self.waiting.remove(at);
+        let (_, id, request) = self.pending.remove(at);
         let Request::Keys(keys) = request else { return };
         let event = event(&keys.path, &String::from_utf8_lossy(&keys.value));
         for watch in &self.watches {
@@ -266,7 +275,7 @@ impl Scripted {
     }
 
     /// Sends `count` appends and `count` other messages, which differ in their terms.
-    fn greet(&self, peer: u16, count: u64, out: &mut Vec<Output>) {
+    fn send_messages(&self, peer: u16, count: u64, out: &mut Vec<Output>) {
         let (from, to) = (MemberId(u64::from(self.script.number)), MemberId(u64::from(peer)));
         for term in 1..=count {
             let other = Body::HeartbeatResponse { context: Bytes::new() };
@@ -278,45 +287,45 @@ impl Scripted {
     }
 }
 
-impl Machine for Scripted {
+impl StateMachine for ScriptedNode {
     fn handle(&mut self, _: Now, input: Input, out: &mut Vec<Output>) {
         match input {
-            Input::Wake if !self.begun => {
-                self.begun = true;
-                self.begin(out);
+            Input::Wake if !self.started => {
+                self.started = true;
+                self.start(out);
             }
             Input::Wake => {}
             Input::Client { id, request } => {
-                self.heard.note(format!("client {}", id.0));
-                self.client(id, request, out);
+                self.inputs.record(format!("client {}", id.0));
+                self.handle_client(id, request, out);
             }
-            Input::Disk(done) => self.written(done.ticket, out),
+            Input::Disk(done) => self.handle_disk_done(done.ticket, out),
             Input::Gone { id } => {
                 self.watches.retain(|watch| *watch != id);
-                self.heard.note(format!("gone {}", id.0));
+                self.inputs.record(format!("gone {}", id.0));
             }
             Input::Peer { message, .. } => {
                 let kind = match message.body {
                     Body::Append { .. } => "append",
                     _ => "message",
                 };
-                self.heard.note(format!("{kind} {} from {}", message.term, message.from));
+                self.inputs.record(format!("{kind} {} from {}", message.term, message.from));
                 if self.script.echo {
                     let (from, to) = (message.to, message.from);
                     out.push(Output::Send(Message { from, to, ..message }));
                 }
             }
             Input::Link { peer, event } => {
-                self.heard.note(format!("link {peer} {event:?}"));
+                self.inputs.record(format!("link {peer} {event:?}"));
             }
-            Input::Listening { result } => self.heard.note(format!("listening {result:?}")),
+            Input::Listening { result } => self.inputs.record(format!("listening {result:?}")),
             Input::Stop => {
                 let response = Box::new(Response::WatchEnded);
                 let ended = |id| Output::Reply { id, response: response.clone(), last: true };
                 out.extend(self.watches.drain(..).map(ended));
                 out.push(Output::Halt(Exit::Stopped { lines: Vec::new() }));
             }
-            other => self.heard.note(format!("{other:?}")),
+            other => self.inputs.record(format!("{other:?}")),
         }
     }
 
@@ -325,7 +334,7 @@ impl Machine for Scripted {
     }
 }
 
-fn event(path: &str, value: &str) -> Event {
+fn event(path: &str, value: &str) -> StoreEvent {
     let node = NodeView {
         path: path.to_owned(),
         value: Some(Bytes::copy_from_slice(value.as_bytes())),
@@ -335,5 +344,5 @@ fn event(path: &str, value: &str) -> Event {
         modified_index: 4,
         created_index: 4,
     };
-    Event { action: Action::Set, node, prev: None, index: 4, refresh: false }
+    StoreEvent { action: Action::Set, node, prev: None, index: 4, refresh: false }
 }

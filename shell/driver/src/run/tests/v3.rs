@@ -7,56 +7,60 @@ use hyper::client::conn::http2::{SendRequest, handshake};
 use hyper::header::CONTENT_TYPE;
 use hyper::rt::Executor;
 use hyper::{HeaderMap, Response};
-use quorate_core::api::v3::frame::Reader;
-use quorate_core::api::v3::{Answer, Method, Request};
-use quorate_core::messages::kv::{PutRequest, RangeRequest};
-use quorate_core::messages::lease::{LeaseGrantRequest, LeaseKeepAliveRequest};
-use quorate_core::messages::lock::{LockRequest, UnlockRequest};
-use quorate_core::messages::watch::{WatchAsked, WatchCreateRequest, WatchRequest};
+use quorate_core::api::v3::frame::FrameReader;
+use quorate_core::api::v3::{RpcMethod, RpcRequest, RpcResponse};
+use quorate_core::proto::kv::{PutRequest, RangeRequest};
+use quorate_core::proto::lease::{LeaseGrantRequest, LeaseKeepAliveRequest};
+use quorate_core::proto::lock::{LockRequest, UnlockRequest};
+use quorate_core::proto::watch::{WatchCreateRequest, WatchRequest, WatchRequestUnion};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
-use super::script::{Running, Script, client_port, start};
-use crate::http::{Body, Io};
+use super::script::{RunningNode, Script, client_port, start};
+use crate::http::{ClientBody, Io};
 use crate::testing::Network;
 
 #[derive(Clone)]
-struct Tasks;
+struct TokioExecutor;
 
-impl<F: Future<Output: Send> + Send + 'static> Executor<F> for Tasks {
+impl<F: Future<Output: Send> + Send + 'static> Executor<F> for TokioExecutor {
     fn execute(&self, task: F) {
         tokio::spawn(task);
     }
 }
 
-pub(super) async fn ready() -> Running {
+pub(super) async fn start_listening() -> RunningNode {
     let running = start(&Network::default(), Script::default());
-    running.heard.wait("listening Ok", 1).await;
+    running.inputs.wait("listening Ok", 1).await;
     running
 }
 
-pub(super) async fn connect(running: &Running) -> SendRequest<Body> {
-    let stream = running.memory.dial(client_port(0)).await;
-    let (sender, connection) = handshake(Tasks, Io::new(stream)).await.unwrap();
+pub(super) async fn connect(running: &RunningNode) -> SendRequest<ClientBody> {
+    let stream = running.platform.dial(client_port(0)).await;
+    let (sender, connection) = handshake(TokioExecutor, Io::new(stream)).await.unwrap();
     tokio::spawn(connection);
     sender
 }
 
-pub(super) fn framed(request: &Request) -> Bytes {
+pub(super) fn framed(request: &RpcRequest) -> Bytes {
     let message = request.encode();
     let length = u32::try_from(message.len()).unwrap().to_be_bytes();
     [&[0], &length[..], &message].concat().into()
 }
 
-async fn send(sender: &mut SendRequest<Body>, path: &str, body: Body) -> Response<Incoming> {
+async fn send(
+    sender: &mut SendRequest<ClientBody>,
+    path: &str,
+    body: ClientBody,
+) -> Response<Incoming> {
     send_with(sender, path, &[], body).await
 }
 
 /// Sends a call with more headers than it needs.
 pub(super) async fn send_with(
-    sender: &mut SendRequest<Body>,
+    sender: &mut SendRequest<ClientBody>,
     path: &str,
     headers: &[(&str, &str)],
-    body: Body,
+    body: ClientBody,
 ) -> Response<Incoming> {
     let request = hyper::Request::post(format!("http://node{path}"));
     let request = request.header(CONTENT_TYPE, "application/grpc");
@@ -66,26 +70,26 @@ pub(super) async fn send_with(
 }
 
 /// The answers that a body brings.
-pub(super) struct Answers {
-    method: Method,
+pub(super) struct ResponseReader {
+    method: RpcMethod,
     body: Incoming,
-    reader: Reader,
+    reader: FrameReader,
     data: Bytes,
     trailers: HeaderMap,
 }
 
-impl Answers {
-    pub(super) fn new(method: Method, response: Response<Incoming>) -> Self {
+impl ResponseReader {
+    pub(super) fn new(method: RpcMethod, response: Response<Incoming>) -> Self {
         let (head, body) = response.into_parts();
         assert_eq!(head.headers[CONTENT_TYPE], "application/grpc");
-        let (reader, data) = (Reader::new(usize::MAX), Bytes::new());
+        let (reader, data) = (FrameReader::new(usize::MAX), Bytes::new());
         Self { method, body, reader, data, trailers: head.headers }
     }
 
-    pub(super) async fn next(&mut self) -> Option<Answer> {
+    pub(super) async fn next(&mut self) -> Option<RpcResponse> {
         loop {
             if let Some(message) = self.reader.read(&mut self.data).unwrap() {
-                return Some(Answer::decode(self.method, message).unwrap());
+                return Some(RpcResponse::decode(self.method, message).unwrap());
             }
             match self.body.frame().await?.unwrap().into_data() {
                 Ok(data) => self.data = data,
@@ -103,59 +107,65 @@ impl Answers {
 }
 
 pub(super) async fn call(
-    sender: &mut SendRequest<Body>,
-    request: Request,
-) -> Result<Answer, String> {
+    sender: &mut SendRequest<ClientBody>,
+    request: RpcRequest,
+) -> Result<RpcResponse, String> {
     call_with(sender, &[], request).await
 }
 
 pub(super) async fn call_with(
-    sender: &mut SendRequest<Body>,
+    sender: &mut SendRequest<ClientBody>,
     headers: &[(&str, &str)],
-    request: Request,
-) -> Result<Answer, String> {
+    request: RpcRequest,
+) -> Result<RpcResponse, String> {
     let path = request.method().path();
-    let response = send_with(sender, path, headers, Body::Whole(framed(&request))).await;
-    let mut answers = Answers::new(request.method(), response);
-    let answer = answers.next().await;
-    let (status, message) = answers.status().await;
-    match answer {
-        Some(answer) => {
+    let response = send_with(sender, path, headers, ClientBody::Full(framed(&request))).await;
+    let mut responses = ResponseReader::new(request.method(), response);
+    let first = responses.next().await;
+    let (status, message) = responses.status().await;
+    match first {
+        Some(first) => {
             assert_eq!((&*status, &*message), ("0", ""));
-            Ok(answer)
+            Ok(first)
         }
         None => Err(format!("{status} {message}")),
     }
 }
 
-pub(super) fn put(key: &'static str, value: impl Into<Bytes>) -> Request {
-    Request::Put(PutRequest { key: key.into(), value: value.into(), ..PutRequest::default() })
+pub(super) fn put(key: &'static str, value: impl Into<Bytes>) -> RpcRequest {
+    RpcRequest::Put(PutRequest { key: key.into(), value: value.into(), ..PutRequest::default() })
 }
 
-pub(super) fn range(key: &'static str, range_end: &'static str) -> Request {
+pub(super) fn range(key: &'static str, range_end: &'static str) -> RpcRequest {
     let (key, range_end) = (key.into(), range_end.into());
-    Request::Range(RangeRequest { key, range_end, ..RangeRequest::default() })
+    RpcRequest::Range(RangeRequest { key, range_end, ..RangeRequest::default() })
 }
 
-pub(super) fn watch(key: &'static str) -> Request {
+pub(super) fn watch(key: &'static str) -> RpcRequest {
     let create = WatchCreateRequest { key: key.into(), ..WatchCreateRequest::default() };
-    Request::Watch(WatchRequest { request_union: Some(WatchAsked::CreateRequest(create)) })
+    RpcRequest::Watch(WatchRequest {
+        request_union: Some(WatchRequestUnion::CreateRequest(create)),
+    })
 }
 
 #[tokio::test(start_paused = true)]
-async fn calls_of_grpc_are_answered() {
-    let running = ready().await;
+async fn unary_grpc_calls_return_responses_and_errors() {
+    let running = start_listening().await;
     let mut client = connect(&running).await;
-    let Ok(Answer::Put(written)) = call(&mut client, put("a", "1")).await else { panic!("no") };
+    let Ok(RpcResponse::Put(written)) = call(&mut client, put("a", "1")).await else {
+        panic!("no")
+    };
     assert_eq!(written.header.unwrap().revision, 2);
     assert_eq!(written.header.unwrap().cluster_id, 0xabc);
-    let Ok(Answer::Range(read)) = call(&mut client, range("a", "")).await else { panic!("no") };
+    let Ok(RpcResponse::Range(read)) = call(&mut client, range("a", "")).await else {
+        panic!("no")
+    };
     assert_eq!(read.kvs[0].value, "1");
     let refused = call(&mut client, range("", "")).await;
     assert_eq!(refused.unwrap_err(), "3 etcdserver: key is not provided");
     let merge = "/etcdserverpb.KV/Merge";
-    let answered = send(&mut client, merge, Body::Whole(framed(&range("a", "")))).await;
-    let status = Answers::new(Method::Range, answered).status().await;
+    let response = send(&mut client, merge, ClientBody::Full(framed(&range("a", "")))).await;
+    let status = ResponseReader::new(RpcMethod::Range, response).status().await;
     let expected = "unknown method Merge for service etcdserverpb.KV";
     assert_eq!(status, ("12".to_owned(), expected.to_owned()));
     let long = Bytes::from(vec![0; (2 << 20) + 1]);
@@ -165,71 +175,75 @@ async fn calls_of_grpc_are_answered() {
 
 /// The windows of the client let only a part pass at a time.
 #[tokio::test(start_paused = true)]
-async fn long_answers_come_whole() {
-    let running = ready().await;
+async fn large_response_arrives_complete() {
+    let running = start_listening().await;
     let mut client = connect(&running).await;
     for key in ["a", "b", "c", "d", "e", "f", "g", "h"] {
         call(&mut client, put(key, vec![7; 1 << 20])).await.unwrap();
     }
-    let Ok(Answer::Range(read)) = call(&mut client, range("a", "z")).await else { panic!("no") };
+    let Ok(RpcResponse::Range(read)) = call(&mut client, range("a", "z")).await else {
+        panic!("no")
+    };
     assert_eq!((read.count, read.kvs.len()), (8, 8));
     assert!(read.kvs.iter().all(|kv| kv.value.len() == 1 << 20));
 }
 
 /// The keys are those of the beginning, although others are written meanwhile.
 #[tokio::test(start_paused = true)]
-async fn a_range_comes_in_parts_of_one_moment() {
-    let running = ready().await;
+async fn range_stream_reads_one_revision_despite_writes() {
+    let running = start_listening().await;
     let mut client = connect(&running).await;
     for key in ["a", "b", "c", "d"] {
         call(&mut client, put(key, vec![7; 1 << 20])).await.unwrap();
     }
-    let path = Method::RangeStream.path();
-    let response = send(&mut client, path, Body::Whole(framed(&range("a", "z")))).await;
-    let mut answers = Answers::new(Method::RangeStream, response);
-    let mut parts = Vec::new();
-    while let Some(Answer::RangeStream(part)) = answers.next().await {
+    let path = RpcMethod::RangeStream.path();
+    let response = send(&mut client, path, ClientBody::Full(framed(&range("a", "z")))).await;
+    let mut responses = ResponseReader::new(RpcMethod::RangeStream, response);
+    let mut batches = Vec::new();
+    while let Some(RpcResponse::RangeStream(batch)) = responses.next().await {
         call(&mut client, put("c", "new")).await.unwrap();
-        parts.push(part.range_response.unwrap());
+        batches.push(batch.range_response.unwrap());
     }
-    assert_eq!(answers.status().await.0, "0");
-    let kvs: Vec<_> = parts.iter().flat_map(|part| &part.kvs).collect();
+    assert_eq!(responses.status().await.0, "0");
+    let kvs: Vec<_> = batches.iter().flat_map(|batch| &batch.kvs).collect();
     assert!(kvs.len() == 4 && kvs.iter().all(|kv| kv.value.len() == 1 << 20));
-    assert!(parts.len() == 4 && parts[..3].iter().all(|part| part.header.is_none()));
-    let last = parts.last().unwrap();
+    assert!(batches.len() == 4 && batches[..3].iter().all(|batch| batch.header.is_none()));
+    let last = batches.last().unwrap();
     assert_eq!((last.count, last.header.unwrap().revision), (4, 5));
-    let refused = send(&mut client, path, Body::Whole(framed(&range("", "")))).await;
-    let status = Answers::new(Method::RangeStream, refused).status().await;
+    let refused = send(&mut client, path, ClientBody::Full(framed(&range("", "")))).await;
+    let status = ResponseReader::new(RpcMethod::RangeStream, refused).status().await;
     assert_eq!(status.1, "etcdserver: key is not provided");
 }
 
 /// Their keys are read as the client takes them.
 #[tokio::test(start_paused = true)]
-async fn answers_with_very_many_keys_come_whole() {
+async fn range_with_many_keys_arrives_complete() {
     const KEYS: usize = 2500;
-    let running = ready().await;
+    let running = start_listening().await;
     let mut client = connect(&running).await;
     for number in 0..KEYS {
         let (key, value) = (format!("k{number:04}").into(), vec![7; 500].into());
-        let put = Request::Put(PutRequest { key, value, ..PutRequest::default() });
+        let put = RpcRequest::Put(PutRequest { key, value, ..PutRequest::default() });
         call(&mut client, put).await.unwrap();
     }
-    let Ok(Answer::Range(read)) = call(&mut client, range("k", "l")).await else { panic!("no") };
+    let Ok(RpcResponse::Range(read)) = call(&mut client, range("k", "l")).await else {
+        panic!("no")
+    };
     assert_eq!((read.count, read.kvs.len(), read.more), (KEYS as i64, KEYS, false));
     assert!(read.kvs.is_sorted_by(|a, b| a.key < b.key));
     assert_eq!(read.header.unwrap().revision, KEYS as i64 + 1);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_watch_gets_its_events_until_the_server_stops() {
-    let running = ready().await;
+async fn watch_receives_events_until_the_server_stops() {
+    let running = start_listening().await;
     let mut client = connect(&running).await;
-    let (requests, body) = Body::fed();
-    assert!(requests.data(framed(&watch("a"))).await);
-    let response = send(&mut client, Method::Watch.path(), body).await;
-    let mut answers = Answers::new(Method::Watch, response);
-    let mut next = async || match answers.next().await {
-        Some(Answer::Watch(message)) => message,
+    let (requests, body) = ClientBody::channel();
+    assert!(requests.send(framed(&watch("a"))).await);
+    let response = send(&mut client, RpcMethod::Watch.path(), body).await;
+    let mut responses = ResponseReader::new(RpcMethod::Watch, response);
+    let mut next = async || match responses.next().await {
+        Some(RpcResponse::Watch(message)) => message,
         other => panic!("{other:?}"),
     };
     assert!(next().await.created);
@@ -238,101 +252,103 @@ async fn a_watch_gets_its_events_until_the_server_stops() {
     }
     assert_eq!(next().await.events[0].kv.as_ref().unwrap().mod_revision, 3);
     assert_eq!(next().await.events[0].kv.as_ref().unwrap().mod_revision, 5);
-    assert!(requests.data(framed(&watch("b"))).await);
+    assert!(requests.send(framed(&watch("b"))).await);
     assert_eq!(next().await.watch_id, 1);
     running.stopper.stop();
-    let status = answers.status().await;
+    let status = responses.status().await;
     assert_eq!(status, ("14".to_owned(), "etcdserver: server stopped".to_owned()));
     assert_eq!(running.task.await.unwrap().code(), 0);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_lock_passes_to_the_next_client() {
-    let running = ready().await;
+async fn lock_passes_to_the_next_waiter_after_unlock() {
+    let running = start_listening().await;
     let mut client = connect(&running).await;
     for id in [1, 2, 3] {
-        let grant = Request::LeaseGrant(LeaseGrantRequest { ttl: 9, id });
+        let grant = RpcRequest::LeaseGrant(LeaseGrantRequest { ttl: 9, id });
         call(&mut client, grant).await.unwrap();
     }
-    let lock = |lease| Request::Lock(LockRequest { name: "l".into(), lease });
-    let unlock = |key: &'static str| Request::Unlock(UnlockRequest { key: key.into() });
+    let lock = |lease| RpcRequest::Lock(LockRequest { name: "l".into(), lease });
+    let unlock = |key: &'static str| RpcRequest::Unlock(UnlockRequest { key: key.into() });
     call(&mut client, lock(1)).await.unwrap();
     let mut waiting = client.clone();
-    let gives_up = tokio::spawn(async move { call(&mut waiting, lock(2)).await });
-    running.heard.wait("client", 5).await;
+    let cancelled = tokio::spawn(async move { call(&mut waiting, lock(2)).await });
+    running.inputs.wait("client", 5).await;
     let mut waiting = client.clone();
     let next = tokio::spawn(async move { call(&mut waiting, lock(3)).await });
-    running.heard.wait("client", 6).await;
+    running.inputs.wait("client", 6).await;
     // Its key is deleted, so it holds up nobody.
-    gives_up.abort();
-    running.heard.wait("client", 7).await;
+    cancelled.abort();
+    running.inputs.wait("client", 7).await;
     assert!(!next.is_finished());
     call(&mut client, unlock("l/1")).await.unwrap();
-    let Ok(Answer::Lock(taken)) = next.await.unwrap() else { panic!("it has no lock") };
+    let Ok(RpcResponse::Lock(taken)) = next.await.unwrap() else { panic!("it has no lock") };
     assert_eq!(taken.key, "l/3");
 }
 
 #[tokio::test(start_paused = true)]
-async fn leases_are_kept_alive_as_long_as_the_client_asks() {
-    let running = ready().await;
+async fn keep_alive_stream_responds_to_each_request() {
+    let running = start_listening().await;
     let mut client = connect(&running).await;
-    let keep = |id| framed(&Request::LeaseKeepAlive(LeaseKeepAliveRequest { id }));
-    let body = Body::Whole([keep(1), keep(2)].concat().into());
-    let response = send(&mut client, Method::LeaseKeepAlive.path(), body).await;
-    let mut answers = Answers::new(Method::LeaseKeepAlive, response);
+    let keep = |id| framed(&RpcRequest::LeaseKeepAlive(LeaseKeepAliveRequest { id }));
+    let body = ClientBody::Full([keep(1), keep(2)].concat().into());
+    let response = send(&mut client, RpcMethod::LeaseKeepAlive.path(), body).await;
+    let mut responses = ResponseReader::new(RpcMethod::LeaseKeepAlive, response);
     for id in [1, 2] {
-        match answers.next().await {
-            Some(Answer::LeaseKeepAlive(kept)) => assert_eq!((kept.id, kept.ttl), (id, 9)),
+        match responses.next().await {
+            Some(RpcResponse::LeaseKeepAlive(renewed)) => {
+                assert_eq!((renewed.id, renewed.ttl), (id, 9))
+            }
             other => panic!("{other:?}"),
         }
     }
-    assert_eq!(answers.status().await.0, "0");
+    assert_eq!(responses.status().await.0, "0");
 }
 
 #[tokio::test(start_paused = true)]
-async fn other_requests_are_answered_over_http2_as_over_http1() {
-    let running = ready().await;
+async fn non_grpc_requests_are_served_over_http2() {
+    let running = start_listening().await;
     let mut client = connect(&running).await;
-    let mut answer = async |request: hyper::http::request::Builder, body: &'static str| {
-        let request = request.body(Body::Whole(body.into())).unwrap();
+    let mut fetch = async |request: hyper::http::request::Builder, body: &'static str| {
+        let request = request.body(ClientBody::Full(body.into())).unwrap();
         let response = client.send_request(request).await.unwrap();
         let (head, body) = response.into_parts();
         assert!(head.headers.contains_key("date") && !head.headers.contains_key("connection"));
         let text = body.collect().await.unwrap().to_bytes();
         (head.status.as_u16(), String::from_utf8(text.to_vec()).unwrap())
     };
-    let (status, text) = answer(hyper::Request::get("http://node/v2/members"), "").await;
+    let (status, text) = fetch(hyper::Request::get("http://node/v2/members"), "").await;
     assert!(status == 200 && text.contains("http://node:1000"), "{text}");
     let form = hyper::Request::put("http://node/v2/keys/a")
         .header(CONTENT_TYPE, "application/x-www-form-urlencoded");
-    let (status, text) = answer(form, "value=x").await;
+    let (status, text) = fetch(form, "value=x").await;
     assert!(status == 201 && text.contains(r#""value":"x""#), "{status} {text}");
     let head = hyper::Request::head("http://node/v2/keys/a");
-    assert_eq!(answer(head, "").await.1, "");
+    assert_eq!(fetch(head, "").await.1, "");
     let json = hyper::Request::post("http://node/v3/kv/put");
-    let (status, text) = answer(json, r#"{"key":"YQ=="}"#).await;
+    let (status, text) = fetch(json, r#"{"key":"YQ=="}"#).await;
     assert!(status == 200 && text.contains(r#""revision":"2""#), "{status} {text}");
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_gateway_sends_each_message_in_a_chunk() {
-    let running = ready().await;
+async fn gateway_sends_each_message_in_its_own_chunk() {
+    let running = start_listening().await;
     let mut client = connect(&running).await;
-    let mut watcher = running.memory.dial(client_port(0)).await;
+    let mut watcher = running.platform.dial(client_port(0)).await;
     let body = r#"{"create_request":{"key":"YQ=="}} {"create_request":{"key":"Yg=="}}"#;
     let length = body.len();
     let request =
         format!("POST /v3/watch HTTP/1.1\r\nHost: x\r\nContent-Length: {length}\r\n\r\n{body}");
     watcher.write_all(request.as_bytes()).await.unwrap();
-    let mut seen = String::new();
+    let mut received = String::new();
     let mut read_until = async |lines: usize| {
-        while seen.matches("}\n\r\n").count() < lines {
+        while received.matches("}\n\r\n").count() < lines {
             let mut bytes = [0; 4096];
             let length = watcher.read(&mut bytes).await.unwrap();
-            assert_ne!(length, 0, "{seen}");
-            seen += str::from_utf8(&bytes[..length]).unwrap();
+            assert_ne!(length, 0, "{received}");
+            received += str::from_utf8(&bytes[..length]).unwrap();
         }
-        seen.clone()
+        received.clone()
     };
     assert_eq!(read_until(2).await.matches(r#""created":true"#).count(), 2);
     call(&mut client, put("b", "1")).await.unwrap();

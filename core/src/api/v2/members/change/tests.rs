@@ -9,11 +9,11 @@ use crate::base::http::{Method, Reply};
 use crate::base::id::MemberId;
 use crate::base::member::Member;
 use crate::base::url::Url;
-use crate::interface::{Failure, MembersFailure, MembersRequest, Response};
+use crate::interface::{MembersFailure, MembersRequest, RequestFailure, Response};
 
 const JSON: &str = "application/json";
 
-fn ask(method: Method, path: &str, kind: &str, body: &str) -> Result<MembersRequest, Reply> {
+fn send(method: Method, path: &str, kind: &str, body: &str) -> Result<MembersRequest, Reply> {
     let mut head = fixture::head(method, path);
     head.headers = vec![("content-type".to_string(), kind.to_string())];
     match route(&head) {
@@ -31,28 +31,29 @@ fn urls(texts: &[&str]) -> Vec<Url> {
 }
 
 #[test]
-fn changes_are_read() {
-    let add = ask(Method::Post, "/v2/members", JSON, r#"{"peerURLs":["http://b:1","http://a:1"]}"#);
+fn member_changes_are_parsed() {
+    let add =
+        send(Method::Post, "/v2/members", JSON, r#"{"peerURLs":["http://b:1","http://a:1"]}"#);
     let peer_urls = urls(&["http://a:1", "http://b:1"]);
     assert_eq!(add, Ok(MembersRequest::Add { peer_urls: peer_urls.clone() }));
     let with_charset = "application/json; charset=utf-8";
     let body = r#"{"peerURLs":["http://a:1","http://b:1"],"more":1}"#;
-    let update = ask(Method::Put, "/v2/members/0a", with_charset, body);
+    let update = send(Method::Put, "/v2/members/0a", with_charset, body);
     assert_eq!(update, Ok(MembersRequest::Update { id: MemberId(10), peer_urls }));
     for body in [
         r#"{"PeerURLs":["http://a:1"]}"#,
         r#"{"peerURLs":["http://b:1"],"PEERURLS":["http://a:1"]}"#,
     ] {
-        let add = ask(Method::Post, "/v2/members", JSON, body);
+        let add = send(Method::Post, "/v2/members", JSON, body);
         assert_eq!(add, Ok(MembersRequest::Add { peer_urls: urls(&["http://a:1"]) }), "{body}");
     }
-    let remove = ask(Method::Delete, "/v2/members/A", "", "not read");
+    let remove = send(Method::Delete, "/v2/members/A", "", "not read");
     assert_eq!(remove, Ok(MembersRequest::Remove { id: MemberId(10) }));
 }
 
 /// Replies that were observed from etcd 3.4.23.
 #[test]
-fn faults_are_told_in_the_words_of_etcd() {
+fn invalid_changes_are_refused_with_etcd_messages() {
     let table = [
         (
             Method::Post,
@@ -110,7 +111,7 @@ fn faults_are_told_in_the_words_of_etcd() {
         (Method::Delete, "/v2/members/1/2", "", "", 404, "No such member: 1/2"),
     ];
     for (method, path, kind, body, status, message) in table {
-        let reply = ask(method, path, kind, body).unwrap_err();
+        let reply = send(method, path, kind, body).unwrap_err();
         let expected = alloc::format!("{{\"message\":\"{message}\"}}");
         assert_eq!((reply.status, text(&reply)), (status, expected.as_str()), "{path} {body}");
         assert!(header(&reply, "X-Etcd-Cluster-ID").is_some());
@@ -118,9 +119,9 @@ fn faults_are_told_in_the_words_of_etcd() {
 }
 
 #[test]
-fn a_body_is_bounded() {
+fn oversized_body_is_refused() {
     let long = "x".repeat(BODY_LIMIT + 1);
-    let reply = ask(Method::Post, "/v2/members", JSON, &long).unwrap_err();
+    let reply = send(Method::Post, "/v2/members", JSON, &long).unwrap_err();
     assert_eq!(reply.status, 400);
 }
 
@@ -160,7 +161,7 @@ fn outcomes_are_rendered() {
             "{\"message\":\"Member permanently removed: ab\"}",
         ),
         (&remove, failed(MembersFailure::NotEnoughStarted), 500, internal),
-        (&remove, Response::Failed(Failure::TimedOut), 500, internal),
+        (&remove, Response::Failed(RequestFailure::TimedOut), 500, internal),
     ];
     for (request, response, status, body) in table {
         let reply = render(request, &response, Some(CLUSTER));

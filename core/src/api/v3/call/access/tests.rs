@@ -10,56 +10,56 @@ use bytes::Bytes;
 
 use super::*;
 use crate::api::v2::fixture::{self, with_cluster};
-use crate::api::v3::call::{Settings, Step, begin};
-use crate::api::v3::caller::{Credentials, Guard};
-use crate::api::v3::{Caller, Code, Error, Method, Status};
-use crate::auth::{Auth, Shown};
-use crate::base::time::{Duration, Instant, Now, Wall};
-use crate::cluster::identity::Nonce;
-use crate::interface::v3::{Ask, Told};
+use crate::api::v3::call::{CallStep, V3Settings, begin};
+use crate::api::v3::caller::{Credentials, StreamGuard};
+use crate::api::v3::{Caller, GrpcCode, RpcError, RpcMethod, Status};
+use crate::base::time::{Duration, Instant, Now, WallTime};
+use crate::interface::v3::{NodeRequest, NodeResponse};
 use crate::interface::{Response, View};
-use crate::keyspace::Keyspace;
-use crate::keyspace::watch::Stream;
-use crate::messages::ResponseHeader;
-use crate::messages::auth::{
+use crate::proto::ResponseHeader;
+use crate::proto::auth::{
     AuthenticateRequest, EmptyRequest, RoleAddRequest, UserAddRequest, UserGrantRoleRequest,
     UserRequest,
 };
-use crate::messages::cluster::{
+use crate::proto::cluster::{
     MemberAddRequest, MemberPromoteRequest, MemberRemoveRequest, MemberUpdateRequest,
 };
-use crate::messages::kv::{
+use crate::proto::kv::{
     CompactionRequest, DeleteRangeRequest, Operation, PutRequest, RangeRequest, RequestOp,
     TxnRequest,
 };
-use crate::messages::lease::{
+use crate::proto::lease::{
     LeaseGrantRequest, LeaseKeepAliveRequest, LeaseRevokeRequest, LeaseTimeToLiveRequest,
 };
-use crate::messages::lock::{
+use crate::proto::lock::{
     CampaignRequest, LeaderKey, LeaderRequest, LockRequest, ProclaimRequest, ResignRequest,
     UnlockRequest,
 };
-use crate::messages::maintenance::{AlarmAction, AlarmRequest};
-use crate::messages::watch::WatchCreateRequest;
-use crate::store::{Command, Store, Verb};
-use crate::users::{Users, password};
+use crate::proto::maintenance::{AlarmAction, AlarmRequest};
+use crate::proto::watch::WatchCreateRequest;
+use crate::state::cluster::identity::Nonce;
+use crate::state::v2::auth::{Auth, V2Credentials};
+use crate::state::v2::store::{Command, Store, Verb};
+use crate::state::v3::auth::{Users, password};
+use crate::state::v3::keyspace::Keyspace;
+use crate::state::v3::keyspace::watch::WatchStream;
 
 /// What `guest` may do by default, in part, and not at all.
-const ALL: &str = r#""read":["/*"],"write":["/*"]"#;
-const READ: &str = r#""read":["*"],"write":["/a*","/one"]"#;
-const WRITE: &str = r#""read":null,"write":["/*"]"#;
-const PART: &str = r#""read":["/","/a*"],"write":["/"]"#;
-const NONE: &str = "";
+const ALLOW_ALL: &str = r#""read":["/*"],"write":["/*"]"#;
+const ALLOW_READ: &str = r#""read":["*"],"write":["/a*","/one"]"#;
+const ALLOW_WRITE: &str = r#""read":null,"write":["/*"]"#;
+const ALLOW_SOME: &str = r#""read":["/","/a*"],"write":["/"]"#;
+const ALLOW_NONE: &str = "";
 
 /// The users and roles of the v2 API. Each password is `pw`.
-fn v2(enabled: bool, guest: &str) -> Auth {
+fn v2_auth(enabled: bool, guest: &str) -> Auth {
     let mut store = Store::new();
     let mut write = |path: String, value: String| {
         let command = Command { value: value.into(), ..Command::new(Verb::Put, path) };
         store.apply(&command).result.unwrap().unwrap();
     };
     write("/2/enabled".to_string(), enabled.to_string());
-    for (name, kv) in [("guest", guest), ("all", ALL), ("part", PART)] {
+    for (name, kv) in [("guest", guest), ("all", ALLOW_ALL), ("part", ALLOW_SOME)] {
         if !kv.is_empty() {
             let role = format!(r#"{{"role":"{name}","permissions":{{"kv":{{{kv}}}}}}}"#);
             write(format!("/2/roles/{name}"), role);
@@ -73,7 +73,7 @@ fn v2(enabled: bool, guest: &str) -> Auth {
 }
 
 /// The v3 API has the user `root`.
-fn v3(enabled: bool) -> Users {
+fn v3_users(enabled: bool) -> Users {
     let mut users = Users::new();
     let name = "root".to_string();
     let mut root = Proposal::UserAdd(UserAddRequest { name, ..UserAddRequest::default() });
@@ -98,20 +98,20 @@ fn view(v2: Auth, v3: &Users) -> View {
 /// - `user NAME`: a user of the v3 API,
 /// - `token TOKEN`: a token of the v3 API, where a password may stand too.
 fn client(credentials: &str, view: &View) -> Caller {
-    let shown = |kind: &str| {
+    let presented = |kind: &str| {
         let mut parts = credentials.split(", ");
         parts.find_map(|part| part.strip_prefix(kind)?.strip_prefix(' '))
     };
-    let basic = shown("basic").map(|pair| format!("Basic {}", STANDARD.encode(pair)));
-    let authorization = basic.as_deref().or_else(|| shown("token"));
-    let common_name = shown("user");
+    let basic = presented("basic").map(|pair| format!("Basic {}", STANDARD.encode(pair)));
+    let authorization = basic.as_deref().or_else(|| presented("token"));
+    let common_name = presented("user");
     let credentials = Credentials {
         token: authorization.filter(|_| common_name.is_none()),
         signed: None,
         common_name,
-        v2: Shown { authorization, common_name: shown("certificate") },
+        v2: V2Credentials { authorization, common_name: presented("certificate") },
     };
-    let now = Now { mono: Instant::default(), wall: Wall::from_unix_nanos(0) };
+    let now = Now { mono: Instant::default(), wall: WallTime::from_unix_nanos(0) };
     let caller = credentials.identify(view, now, Duration::from_secs(300)).caller;
     match credentials.claim(view) {
         Some(claim) if claim.hash == format!("hash of {}", claim.password) => {
@@ -122,25 +122,27 @@ fn client(credentials: &str, view: &View) -> Caller {
 }
 
 /// Returns why a request is refused for lack of rights, if it is.
-fn denied(request: &Request, caller: &Caller, view: &View) -> Option<Error> {
-    let settings = Settings::default();
-    let scene = Scene { view, settings: &settings, needs_leader: false, chance: 7, caller };
-    let mut step = begin(request.clone(), scene);
+fn denial(request: &RpcRequest, caller: &Caller, view: &View) -> Option<RpcError> {
+    let settings = V3Settings::default();
+    let context = CallContext { view, settings: &settings, needs_leader: false, chance: 7, caller };
+    let mut step = begin(request.clone(), context);
     loop {
         step = match step {
-            Step::Ask(ask, next) => match *ask {
-                Ask::Latest => next.answered(Response::V3(Told::Latest), scene),
-                Ask::TimeToLive(_) => next.answered(Response::V3(Told::Lease(None)), scene),
+            CallStep::Ask(ask, next) => match *ask {
+                NodeRequest::Latest => next.answered(Response::V3(NodeResponse::Latest), context),
+                NodeRequest::TimeToLive(_) => {
+                    next.answered(Response::V3(NodeResponse::Lease(None)), context)
+                }
                 _ => return None,
             },
-            Step::Done(Err(status)) => {
+            CallStep::Done(Err(status)) => {
                 let errors = [
-                    Error::DeniedByV2,
-                    Error::NeedsV2Root,
-                    Error::PermissionDenied,
-                    Error::AuthenticationFailed,
-                    Error::EmptyUserName,
-                    Error::InvalidAuthToken,
+                    RpcError::DeniedByV2,
+                    RpcError::NeedsV2Root,
+                    RpcError::PermissionDenied,
+                    RpcError::AuthenticationFailed,
+                    RpcError::EmptyUserName,
+                    RpcError::InvalidAuthToken,
                 ];
                 return errors.into_iter().find(|error| Status::from(*error) == status);
             }
@@ -150,124 +152,136 @@ fn denied(request: &Request, caller: &Caller, view: &View) -> Option<Error> {
 }
 
 /// Requests of each kind.
-fn requests() -> Vec<(&'static str, Request)> {
+fn requests() -> Vec<(&'static str, RpcRequest)> {
     let key = || Bytes::from_static(b"k");
     let range = |serializable| RangeRequest { key: key(), serializable, ..Default::default() };
     let txn = |operation| {
         let success = [RequestOp { request: Some(operation) }].into();
-        Request::Txn(TxnRequest { success, ..TxnRequest::default() })
+        RpcRequest::Txn(TxnRequest { success, ..TxnRequest::default() })
     };
     let put = || PutRequest { key: key(), ..PutRequest::default() };
     let leader = || Some(LeaderKey { key: key(), ..LeaderKey::default() });
     let alarm = |action: AlarmAction| {
-        Request::Alarm(AlarmRequest { action: action.into(), ..AlarmRequest::default() })
+        RpcRequest::Alarm(AlarmRequest { action: action.into(), ..AlarmRequest::default() })
     };
     let name = || "root".to_string();
     let peer_ur_ls = || [String::from("http://10.0.0.9:2380")].into();
     let empty = TxnRequest::default();
     [
-        ("open", Request::MemberList(Default::default())),
-        ("open", Request::AuthStatus(EmptyRequest {})),
-        ("open", Request::HealthCheck(Default::default())),
-        ("open", Request::Authenticate(AuthenticateRequest { name: name(), ..Default::default() })),
-        ("status", Request::Status(Default::default())),
-        ("read", Request::Range(range(true))),
-        ("read", Request::Range(range(false))),
-        ("read", Request::RangeStream(range(true))),
-        ("read", Request::RangeStream(range(false))),
+        ("open", RpcRequest::MemberList(Default::default())),
+        ("open", RpcRequest::AuthStatus(EmptyRequest {})),
+        ("open", RpcRequest::HealthCheck(Default::default())),
+        (
+            "open",
+            RpcRequest::Authenticate(AuthenticateRequest { name: name(), ..Default::default() }),
+        ),
+        ("status", RpcRequest::Status(Default::default())),
+        ("read", RpcRequest::Range(range(true))),
+        ("read", RpcRequest::Range(range(false))),
+        ("read", RpcRequest::RangeStream(range(true))),
+        ("read", RpcRequest::RangeStream(range(false))),
         ("read", txn(Operation::Range(range(false)))),
-        ("read", Request::LeaseLeases(Default::default())),
-        ("read", Request::LeaseTimeToLive(LeaseTimeToLiveRequest { id: 5, keys: true })),
-        ("read", Request::Leader(LeaderRequest { name: key() })),
+        ("read", RpcRequest::LeaseLeases(Default::default())),
+        ("read", RpcRequest::LeaseTimeToLive(LeaseTimeToLiveRequest { id: 5, keys: true })),
+        ("read", RpcRequest::Leader(LeaderRequest { name: key() })),
         ("read", alarm(AlarmAction::Get)),
-        ("write", Request::Put(put())),
-        ("write", Request::DeleteRange(DeleteRangeRequest { key: key(), ..Default::default() })),
+        ("write", RpcRequest::Put(put())),
+        ("write", RpcRequest::DeleteRange(DeleteRangeRequest { key: key(), ..Default::default() })),
         ("write", txn(Operation::Put(put()))),
         ("write", txn(Operation::Txn(empty))),
-        ("write", Request::LeaseGrant(LeaseGrantRequest { ttl: 60, id: 5 })),
-        ("write", Request::LeaseRevoke(LeaseRevokeRequest { id: 0 })),
-        ("write", Request::LeaseRevoke(LeaseRevokeRequest { id: 5 })),
-        ("write", Request::LeaseKeepAlive(LeaseKeepAliveRequest { id: 5 })),
-        ("write", Request::Unlock(UnlockRequest { key: key() })),
-        ("both", Request::Proclaim(ProclaimRequest { leader: leader(), value: key() })),
-        ("both", Request::Resign(ResignRequest { leader: leader() })),
-        ("both", Request::Lock(LockRequest { name: key(), lease: 0 })),
-        ("both", Request::Lock(LockRequest { name: key(), lease: 5 })),
-        ("both", Request::Campaign(CampaignRequest { name: key(), lease: 5, value: key() })),
-        ("compact", Request::Compact(CompactionRequest { revision: 1, physical: false })),
-        ("administer", Request::AuthEnable(EmptyRequest {})),
-        ("administer", Request::AuthDisable(EmptyRequest {})),
-        ("administer", Request::UserAdd(UserAddRequest { name: name(), ..Default::default() })),
-        ("administer", Request::UserGet(UserRequest { name: name() })),
-        ("administer", Request::UserList(EmptyRequest {})),
-        ("administer", Request::UserDelete(UserRequest { name: name() })),
-        ("administer", Request::RoleAdd(RoleAddRequest { name: name() })),
-        ("administer", Request::RoleList(EmptyRequest {})),
+        ("write", RpcRequest::LeaseGrant(LeaseGrantRequest { ttl: 60, id: 5 })),
+        ("write", RpcRequest::LeaseRevoke(LeaseRevokeRequest { id: 0 })),
+        ("write", RpcRequest::LeaseRevoke(LeaseRevokeRequest { id: 5 })),
+        ("write", RpcRequest::LeaseKeepAlive(LeaseKeepAliveRequest { id: 5 })),
+        ("write", RpcRequest::Unlock(UnlockRequest { key: key() })),
+        ("both", RpcRequest::Proclaim(ProclaimRequest { leader: leader(), value: key() })),
+        ("both", RpcRequest::Resign(ResignRequest { leader: leader() })),
+        ("both", RpcRequest::Lock(LockRequest { name: key(), lease: 0 })),
+        ("both", RpcRequest::Lock(LockRequest { name: key(), lease: 5 })),
+        ("both", RpcRequest::Campaign(CampaignRequest { name: key(), lease: 5, value: key() })),
+        ("compact", RpcRequest::Compact(CompactionRequest { revision: 1, physical: false })),
+        ("administer", RpcRequest::AuthEnable(EmptyRequest {})),
+        ("administer", RpcRequest::AuthDisable(EmptyRequest {})),
+        ("administer", RpcRequest::UserAdd(UserAddRequest { name: name(), ..Default::default() })),
+        ("administer", RpcRequest::UserGet(UserRequest { name: name() })),
+        ("administer", RpcRequest::UserList(EmptyRequest {})),
+        ("administer", RpcRequest::UserDelete(UserRequest { name: name() })),
+        ("administer", RpcRequest::RoleAdd(RoleAddRequest { name: name() })),
+        ("administer", RpcRequest::RoleList(EmptyRequest {})),
         ("administer", alarm(AlarmAction::Activate)),
         ("administer", alarm(AlarmAction::Deactivate)),
-        ("administer", Request::Defragment(Default::default())),
-        ("administer", Request::Hash(Default::default())),
-        ("administer", Request::HashKv(Default::default())),
-        ("administer", Request::Snapshot(Default::default())),
-        ("administer", Request::Downgrade(Default::default())),
+        ("administer", RpcRequest::Defragment(Default::default())),
+        ("administer", RpcRequest::Hash(Default::default())),
+        ("administer", RpcRequest::HashKv(Default::default())),
+        ("administer", RpcRequest::Snapshot(Default::default())),
+        ("administer", RpcRequest::Downgrade(Default::default())),
         (
             "cluster",
-            Request::MemberAdd(MemberAddRequest { peer_ur_ls: peer_ur_ls(), is_learner: false }),
+            RpcRequest::MemberAdd(MemberAddRequest { peer_ur_ls: peer_ur_ls(), is_learner: false }),
         ),
-        ("cluster", Request::MemberUpdate(MemberUpdateRequest { id: 7, peer_ur_ls: peer_ur_ls() })),
-        ("cluster", Request::MemberRemove(MemberRemoveRequest { id: 7 })),
-        ("cluster", Request::MemberPromote(MemberPromoteRequest { id: 7 })),
-        ("cluster", Request::MoveLeader(Default::default())),
+        (
+            "cluster",
+            RpcRequest::MemberUpdate(MemberUpdateRequest { id: 7, peer_ur_ls: peer_ur_ls() }),
+        ),
+        ("cluster", RpcRequest::MemberRemove(MemberRemoveRequest { id: 7 })),
+        ("cluster", RpcRequest::MemberPromote(MemberPromoteRequest { id: 7 })),
+        ("cluster", RpcRequest::MoveLeader(Default::default())),
     ]
     .into()
 }
 
 /// For each state and client, the kinds of requests that are allowed.
 #[test]
-fn the_users_of_both_apis_decide_who_may_do_what() {
+fn permissions_follow_the_auth_state_of_both_apis() {
     const EVERYTHING: &str = "status read write compact administer cluster";
     const KEYS: &str = "status read write compact";
     let requests = requests();
     for (v2_is_on, guest, v3_is_on, credentials, allowed) in [
         // Without authentication, credentials make no difference.
-        (false, ALL, false, "", EVERYTHING),
-        (false, NONE, false, "basic root:bad", EVERYTHING),
-        (false, NONE, false, "token abc.5", EVERYTHING),
+        (false, ALLOW_ALL, false, "", EVERYTHING),
+        (false, ALLOW_NONE, false, "basic root:bad", EVERYTHING),
+        (false, ALLOW_NONE, false, "token abc.5", EVERYTHING),
         // Only the v2 API has it on: `guest` decides about clients without credentials.
-        (true, ALL, false, "", KEYS),
-        (true, READ, false, "", "status read"),
-        (true, WRITE, false, "", "status write compact"),
-        (true, PART, false, "", "status"),
-        (true, NONE, false, "", "status"),
-        (true, ALL, false, "token abc.5", KEYS),
-        (true, NONE, false, "token abc.5", "status"),
-        (true, NONE, false, "user root", "status"),
+        (true, ALLOW_ALL, false, "", KEYS),
+        (true, ALLOW_READ, false, "", "status read"),
+        (true, ALLOW_WRITE, false, "", "status write compact"),
+        (true, ALLOW_SOME, false, "", "status"),
+        (true, ALLOW_NONE, false, "", "status"),
+        (true, ALLOW_ALL, false, "token abc.5", KEYS),
+        (true, ALLOW_NONE, false, "token abc.5", "status"),
+        (true, ALLOW_NONE, false, "user root", "status"),
         // Others have their own roles, as in the v2 API.
-        (true, ALL, false, "basic root:pw", EVERYTHING),
-        (true, NONE, false, "basic root:pw", EVERYTHING),
-        (true, NONE, false, "basic ops:pw", KEYS),
-        (true, ALL, false, "basic app:pw", "status"),
-        (true, ALL, false, "basic root:bad", ""),
-        (true, ALL, false, "basic nobody:pw", ""),
-        (true, ALL, false, "basic :", ""),
-        (true, NONE, false, "certificate root", EVERYTHING),
-        (true, ALL, false, "certificate app", "status"),
-        (true, ALL, false, "certificate nobody", KEYS),
-        (true, ALL, false, "certificate root, basic root:bad", ""),
+        (true, ALLOW_ALL, false, "basic root:pw", EVERYTHING),
+        (true, ALLOW_NONE, false, "basic root:pw", EVERYTHING),
+        (true, ALLOW_NONE, false, "basic ops:pw", KEYS),
+        (true, ALLOW_ALL, false, "basic app:pw", "status"),
+        (true, ALLOW_ALL, false, "basic root:bad", ""),
+        (true, ALLOW_ALL, false, "basic nobody:pw", ""),
+        (true, ALLOW_ALL, false, "basic :", ""),
+        (true, ALLOW_NONE, false, "certificate root", EVERYTHING),
+        (true, ALLOW_ALL, false, "certificate app", "status"),
+        (true, ALLOW_ALL, false, "certificate nobody", KEYS),
+        (true, ALLOW_ALL, false, "certificate root, basic root:bad", ""),
         // Only the v3 API has it on.
-        (false, ALL, true, "", ""),
-        (false, ALL, true, "user root", EVERYTHING),
-        (false, ALL, true, "basic root:pw", ""),
+        (false, ALLOW_ALL, true, "", ""),
+        (false, ALLOW_ALL, true, "user root", EVERYTHING),
+        (false, ALLOW_ALL, true, "basic root:pw", ""),
         // Both have it on: each protects its own, and the v2 API what both share.
-        (true, ALL, true, "", ""),
-        (true, ALL, true, "user root", "status read write compact administer"),
-        (true, ALL, true, "basic root:pw", "cluster"),
-        (true, ALL, true, "certificate root", "cluster"),
-        (true, ALL, true, "basic ops:pw", ""),
-        (true, ALL, true, "user root, basic root:pw", EVERYTHING),
-        (true, ALL, true, "user root, basic root:bad", "status read write compact administer"),
+        (true, ALLOW_ALL, true, "", ""),
+        (true, ALLOW_ALL, true, "user root", "status read write compact administer"),
+        (true, ALLOW_ALL, true, "basic root:pw", "cluster"),
+        (true, ALLOW_ALL, true, "certificate root", "cluster"),
+        (true, ALLOW_ALL, true, "basic ops:pw", ""),
+        (true, ALLOW_ALL, true, "user root, basic root:pw", EVERYTHING),
+        (
+            true,
+            ALLOW_ALL,
+            true,
+            "user root, basic root:bad",
+            "status read write compact administer",
+        ),
     ] {
-        let view = view(v2(v2_is_on, guest), &v3(v3_is_on));
+        let view = view(v2_auth(v2_is_on, guest), &v3_users(v3_is_on));
         let caller = client(credentials, &view);
         let allows = |kind| allowed.split(' ').any(|allowed| allowed == kind);
         for (kind, request) in &requests {
@@ -276,70 +290,71 @@ fn the_users_of_both_apis_decide_who_may_do_what() {
                 "both" => allows("read") && allows("write"),
                 kind => allows(kind),
             };
-            let denied = denied(request, &caller, &view);
+            let denial = denial(request, &caller, &view);
             let case = format!("{v2_is_on} {guest} {v3_is_on} {credentials}: {request:?}");
-            assert_eq!(denied.is_none(), expected, "{case}: {denied:?}");
+            assert_eq!(denial.is_none(), expected, "{case}: {denial:?}");
         }
-        let (guard, watch) = (Guard::new(caller), WatchCreateRequest::default());
+        let (guard, watch) = (StreamGuard::new(caller), WatchCreateRequest::default());
         assert_eq!(guard.admit(&watch, &view).is_ok(), allows("read"), "{credentials}");
     }
 }
 
 #[test]
-fn a_refusal_by_the_v2_api_names_cause_and_remedy() {
-    let put = Request::Put(PutRequest { key: "k".into(), ..PutRequest::default() });
-    let lock = Request::Lock(LockRequest { name: "k".into(), lease: 0 });
-    let users = Request::UserList(EmptyRequest {});
-    let remove = Request::MemberRemove(MemberRemoveRequest { id: 7 });
+fn v2_denial_names_cause_and_remedy() {
+    let put = RpcRequest::Put(PutRequest { key: "k".into(), ..PutRequest::default() });
+    let lock = RpcRequest::Lock(LockRequest { name: "k".into(), lease: 0 });
+    let users = RpcRequest::UserList(EmptyRequest {});
+    let remove = RpcRequest::MemberRemove(MemberRemoveRequest { id: 7 });
     for (v3_is_on, credentials, request, error) in [
-        (false, "", &put, Error::DeniedByV2),
-        (false, "", &lock, Error::DeniedByV2),
-        (false, "", &users, Error::NeedsV2Root),
-        (false, "basic ops:pw", &remove, Error::NeedsV2Root),
-        (true, "user root", &remove, Error::NeedsV2Root),
-        (false, "basic root:bad", &put, Error::AuthenticationFailed),
+        (false, "", &put, RpcError::DeniedByV2),
+        (false, "", &lock, RpcError::DeniedByV2),
+        (false, "", &users, RpcError::NeedsV2Root),
+        (false, "basic ops:pw", &remove, RpcError::NeedsV2Root),
+        (true, "user root", &remove, RpcError::NeedsV2Root),
+        (false, "basic root:bad", &put, RpcError::AuthenticationFailed),
     ] {
-        let view = view(v2(true, NONE), &v3(v3_is_on));
+        let view = view(v2_auth(true, ALLOW_NONE), &v3_users(v3_is_on));
         let caller = client(credentials, &view);
-        assert_eq!(denied(request, &caller, &view), Some(error), "{credentials} {request:?}");
+        assert_eq!(denial(request, &caller, &view), Some(error), "{credentials} {request:?}");
     }
-    for error in [Error::DeniedByV2, Error::NeedsV2Root] {
-        let status = Status::from(error).sent_by(Method::Lock);
-        assert_eq!(status.code, Code::PermissionDenied);
+    for error in [RpcError::DeniedByV2, RpcError::NeedsV2Root] {
+        let status = Status::from(error).sent_by(RpcMethod::Lock);
+        assert_eq!(status.code, GrpcCode::PermissionDenied);
         assert!(status.message.starts_with("etcdserver: permission denied: auth is on for the v2"));
     }
 }
 
 /// A stream lives longer than the check at its beginning.
 #[test]
-fn a_stream_ends_when_the_v2_api_stops_permitting_it() {
-    let open = view(v2(false, NONE), &v3(false));
-    let guarded = view(v2(true, NONE), &v3(false));
+fn stream_is_canceled_when_v2_permission_is_lost() {
+    let open = view(v2_auth(false, ALLOW_NONE), &v3_users(false));
+    let guarded = view(v2_auth(true, ALLOW_NONE), &v3_users(false));
     let keys = Keyspace::new().image();
-    for (begun_in, credentials, goes_on) in [
+    for (initial, credentials, survives) in [
         (&open, "", false),
         (&open, "basic root:pw", false),
         (&guarded, "basic root:pw", true),
         (&guarded, "basic ops:pw", true),
     ] {
-        let (mut guard, mut stream) = (Guard::new(client(credentials, begun_in)), Stream::new());
+        let (mut guard, mut stream) =
+            (StreamGuard::new(client(credentials, initial)), WatchStream::new());
         let request = WatchCreateRequest { key: "k".into(), ..WatchCreateRequest::default() };
-        guard.admit(&request, begun_in).unwrap();
+        guard.admit(&request, initial).unwrap();
         stream.create(&keys, &request);
-        guard.review(&mut stream, begun_in);
+        guard.review(&mut stream, initial);
         assert!(stream.next(&keys, ResponseHeader::default()).unwrap().created);
         guard.review(&mut stream, &guarded);
         let ended = stream.next(&keys, ResponseHeader::default());
-        assert_eq!(ended.is_none(), goes_on, "{credentials}: {ended:?}");
+        assert_eq!(ended.is_none(), survives, "{credentials}: {ended:?}");
     }
     // The password counts only until the user gets another one.
     let root = client("basic root:pw", &guarded);
-    let mut changed = v2(true, NONE);
+    let mut changed = v2_auth(true, ALLOW_NONE);
     for user in changed.users.values_mut() {
         user.value.password = "hash of new".to_string();
     }
-    let changed = view(changed, &v3(false));
-    let users = Request::UserList(EmptyRequest {});
-    assert_eq!(denied(&users, &root, &guarded), None);
-    assert_eq!(denied(&users, &root, &changed), Some(Error::AuthenticationFailed));
+    let changed = view(changed, &v3_users(false));
+    let users = RpcRequest::UserList(EmptyRequest {});
+    assert_eq!(denial(&users, &root, &guarded), None);
+    assert_eq!(denial(&users, &root, &changed), Some(RpcError::AuthenticationFailed));
 }

@@ -1,0 +1,170 @@
+//! What is wrong with one member.
+
+use alloc::format;
+use alloc::string::ToString as _;
+
+use super::{FindingList, Severity};
+use crate::api::diagnosis::report::{MemberReport, MemberRole};
+use crate::base::time::rfc3339;
+use crate::base::transfer::TransferStatus;
+use crate::interface::condition::MemberCondition;
+
+const DAY_S: i64 = 86_400;
+/// Days before the end of a certificate from which on it is a warning.
+const EXPIRY_WARNING_DAYS: i64 = 7;
+/// Days before the end of a certificate from which on it is mentioned.
+const EXPIRY_ADVICE_DAYS: i64 = 30;
+/// Free space below which a member may soon refuse writes: a few segments of the log.
+const LOW_SPACE_BYTES: u64 = 512 << 20;
+/// Time of a sync from which on the disk holds up the cluster, in milliseconds.
+const SLOW_DISK_MS: f64 = 10.0;
+/// Round-trip time from which on the default heartbeat interval is too short, in milliseconds.
+const SLOW_NETWORK_MS: f64 = 50.0;
+/// Entries that a member may lack without being mentioned.
+const MAX_NORMAL_LAG: u64 = 5_000;
+/// How long a refused peer is mentioned, in seconds.
+const RECENT_REFUSAL_S: i64 = 300;
+
+pub(super) fn check(member: &MemberReport, found: &mut FindingList) {
+    let name = member.label();
+    if member.role == MemberRole::Unstarted {
+        let urls = member.peer_urls.join(",");
+        found.add(
+            Severity::Warning,
+            format!("the member with the peer URLs {urls} was added, but has never run"),
+            format!("start it, or remove it: quorate ctl member remove {}", member.id),
+        );
+    }
+    if let Some(alarm) = member.illness.strip_prefix("ALARM ") {
+        let remedy = match alarm {
+            "NOSPACE" => {
+                "compact and delete keys, or raise -quota-backend-bytes or the memory, as its log \
+                 says; then run etcdctl alarm disarm"
+            }
+            _ => "replace the members with damaged data; then run etcdctl alarm disarm",
+        };
+        found.add(Severity::Warning, format!("{name} has raised the alarm {alarm}"), remedy);
+    }
+    if let Some(mean) = member.disk_ms.filter(|mean| *mean >= SLOW_DISK_MS) {
+        found.add(
+            Severity::Advice,
+            format!("{name} needs {mean:.0} ms to make a write durable"),
+            "give its log a faster disk (-wal-dir), or one that other programs do not use",
+        );
+    }
+    if let Some(mean) = member.network_ms.filter(|mean| *mean >= SLOW_NETWORK_MS) {
+        found.add(
+            Severity::Advice,
+            format!("{name} is {mean:.0} ms away from the leader"),
+            "set -heartbeat-interval above that, and -election-timeout to ten times as much, on \
+             all members",
+        );
+    }
+    if let Some(lag) = member.behind.filter(|lag| *lag > MAX_NORMAL_LAG) {
+        found.add(
+            Severity::Advice,
+            format!("{name} lacks the last {lag} entries of the log"),
+            "it is catching up. If the number grows, its disk or network is too slow",
+        );
+    }
+    if !member.hurdle.is_empty() {
+        found.add(
+            Severity::Advice,
+            format!("{name} has no vote yet"),
+            format!("before it gets one, {}", member.hurdle),
+        );
+    }
+    if let (Some(open), Some(limit)) = (member.open_files, member.open_files_limit)
+        && open > limit / 10 * 8
+    {
+        found.add(
+            Severity::Warning,
+            format!("{name} has {open} of {limit} possible files open"),
+            "raise LimitNOFILE= or ulimit -n before it refuses clients",
+        );
+    }
+}
+
+pub(super) fn check_transfer(
+    member: &MemberReport,
+    transfer: &TransferStatus,
+    found: &mut FindingList,
+) {
+    let (severity, verb, remedy) = if transfer.failure.is_some() {
+        (Severity::Warning, "cannot fetch", "fix the cause; the transfer is retried by itself")
+    } else if member.is_there() {
+        (Severity::Advice, "is fetching", "wait: it catches up once the transfer is complete")
+    } else {
+        (Severity::Warning, "has stopped fetching", "start it, or check its network and its log")
+    };
+    found.add(
+        severity,
+        format!("{} {verb} the leader's snapshot: {transfer}", member.label()),
+        remedy,
+    );
+}
+
+pub(super) fn check_condition(
+    name: &str,
+    condition: &MemberCondition,
+    now_s: i64,
+    found: &mut FindingList,
+) {
+    if !condition.disk_full.is_empty() {
+        found.add(
+            Severity::Warning,
+            format!("{name} refuses writes: {}", condition.disk_full),
+            "free space on its disk; it then goes on by itself",
+        );
+    }
+    for disk in &condition.disks {
+        if disk.free < LOW_SPACE_BYTES.min(disk.size / 20) {
+            let free = disk.free >> 20;
+            found.add(
+                Severity::Warning,
+                format!("{name} has only {free} MiB left in {}", disk.path),
+                "free space before it refuses writes",
+            );
+        }
+    }
+    if !condition.lost_data.is_empty() {
+        found.add(
+            Severity::Warning,
+            format!(
+                "{name} has lost acknowledged data, and does not vote: {}",
+                condition.lost_data
+            ),
+            "the leader brings it back by itself. Find out who has changed its data directory",
+        );
+    }
+    for certificate in &condition.certificates {
+        let Some(expiry) = rfc3339::parse(&certificate.ends) else { continue };
+        let days = (expiry / 1_000_000_000 - now_s).div_euclid(DAY_S);
+        if days > EXPIRY_ADVICE_DAYS {
+            continue;
+        }
+        let severity =
+            if days > EXPIRY_WARNING_DAYS { Severity::Advice } else { Severity::Warning };
+        let when = match days {
+            ..0 => "has expired".to_string(),
+            0 => "expires today".to_string(),
+            1 => "expires tomorrow".to_string(),
+            days => format!("expires in {days} days"),
+        };
+        found.add(
+            severity,
+            format!("the -{} of {name} ({}) {when}", certificate.flag, certificate.subject),
+            "replace the file; the member reads it by itself",
+        );
+    }
+    for refused in &condition.refused_peers {
+        let at = rfc3339::parse(&refused.at).unwrap_or_default() / 1_000_000_000;
+        if now_s - at < RECENT_REFUSAL_S {
+            found.add(
+                Severity::Warning,
+                format!("{name} refuses a peer: {}", refused.cause),
+                "compare the flags and the data directory of that peer with docs/troubleshooting.md",
+            );
+        }
+    }
+}

@@ -1,0 +1,276 @@
+use alloc::string::{String, ToString as _};
+use alloc::vec::Vec;
+use alloc::{format, vec};
+
+use serde_json::{Value, json};
+
+use super::*;
+use crate::base::http::CallResponse;
+use crate::base::time::WallTime;
+use crate::base::time::rfc3339;
+
+const NOW: &str = "2026-01-31T12:00:00Z";
+
+fn url(member: usize) -> String {
+    format!("http://10.0.0.{member}:2379")
+}
+
+fn response(status: u16, body: &str) -> CallResponse {
+    let headers = vec![("x-etcd-cluster-id".to_string(), "c1".to_string())];
+    CallResponse { status, headers, body: body.to_string().into() }
+}
+
+/// The answers of a member of three, whose IDs are their numbers. `leader` is 0 if there is none.
+fn responses(member: usize, leader: usize, condition: &Value) -> Vec<CallResponse> {
+    let listed = |id: usize| {
+        json!({"id": id.to_string(), "name": format!("infra{id}"), "clientURLs": [url(id)],
+            "peerURLs": [format!("http://10.0.0.{id}:2380")]})
+    };
+    let members = json!({"members": [listed(1), listed(2), listed(3)]});
+    let raft = json!({"id": member.to_string(), "lead": leader.to_string(), "term": 7,
+        "commit": 100, "applied": 99});
+    let vars = json!({"raft.status": raft, "quorate": condition});
+    let metrics = format!(
+        "etcd_disk_wal_fsync_duration_seconds_sum 0.{member}\n\
+         etcd_disk_wal_fsync_duration_seconds_count 100\n\
+         etcd_network_peer_round_trip_time_seconds_sum{{To=\"2\"}} 0.3\n\
+         etcd_network_peer_round_trip_time_seconds_count{{To=\"2\"}} 100\n"
+    );
+    let progress = json!({"members": [{"id": "2", "role": "voter", "behind": 4, "healthy": true}]});
+    let health = if leader == 0 { r#"{"health":"false","reason":"RAFT NO LEADER"}"# } else { "{}" };
+    vec![
+        response(200, &members.to_string()),
+        response(200, &vars.to_string()),
+        response(200, &metrics),
+        response(if leader == 0 { 503 } else { 200 }, health),
+        response(200, r#"{"etcdserver":"3.4.45","etcdcluster":"3.4.0"}"#),
+        response(if leader == member { 200 } else { 403 }, &progress.to_string()),
+    ]
+}
+
+/// Asks member 1 first. `up` says what becomes of each member.
+fn survey(up: impl Fn(usize) -> Result<Vec<CallResponse>, String>) -> ClusterReport {
+    let mut survey = Survey::new(&[url(1) + "/"]);
+    let mut queried = Vec::new();
+    loop {
+        let next = survey.next_urls();
+        if next.is_empty() {
+            break;
+        }
+        for url in next {
+            let member = url.as_bytes()["http://10.0.0.".len()] - b'0';
+            let responses = match up(member.into()) {
+                Ok(responses) => responses.into_iter().map(Ok).collect(),
+                Err(cause) => vec![Err(cause); SURVEY_PATHS.len()],
+            };
+            survey.answered(&url, responses);
+            queried.push(url);
+        }
+    }
+    assert!(queried.len() <= 3, "{queried:?}");
+    survey.report(WallTime::from_unix_nanos(rfc3339::parse(NOW).unwrap()))
+}
+
+fn healthy_condition() -> Value {
+    json!({"version": "0.1.0"})
+}
+
+fn severities(report: &ClusterReport) -> Vec<Severity> {
+    report.findings.iter().map(|finding| finding.severity).collect()
+}
+
+#[test]
+fn healthy_cluster_has_no_findings() {
+    let report = survey(|member| Ok(responses(member, 1, &healthy_condition())));
+    assert!(report.well && report.findings.is_empty(), "{:?}", report.findings);
+    assert_eq!((report.leader.as_str(), report.cluster_id.as_str()), ("1", "c1"));
+    let roles: Vec<MemberRole> = report.members.iter().map(|member| member.role).collect();
+    assert_eq!(roles, [MemberRole::Leader, MemberRole::Follower, MemberRole::Follower]);
+    let second = &report.members[1];
+    assert_eq!((second.behind, second.disk_ms, second.network_ms), (Some(4), Some(2.0), Some(3.0)));
+    assert_eq!(report.members[2].behind, Some(1), "by its own word");
+    assert_eq!(second.release, "0.1.0");
+}
+
+#[test]
+fn unreachable_member_is_a_warning_with_remaining_tolerance() {
+    let report = survey(|member| match member {
+        3 => Err("connection refused".to_string()),
+        member => Ok(responses(member, 1, &healthy_condition())),
+    });
+    assert_eq!(severities(&report), [Severity::Warning]);
+    assert!(!report.well);
+    assert_eq!(
+        report.findings[0].what,
+        "infra3 does not answer at http://10.0.0.3:2379: connection refused. If one more voter \
+         fails, writes stop"
+    );
+}
+
+#[test]
+fn quorum_loss_is_reported_first_with_missing_members() {
+    let waits = json!({"version": "0.1.0", "waitsFor": ["infra2 (2): no answer at its peer URLs"]});
+    let report = survey(|member| match member {
+        1 => Ok(responses(member, 0, &waits)),
+        _ => Err("connection refused".to_string()),
+    });
+    assert_eq!(severities(&report), [Severity::Error, Severity::Warning, Severity::Warning]);
+    let first = &report.findings[0];
+    assert!(
+        first.what.contains("1 of 3 voters are there. infra1 waits for infra2 (2)"),
+        "{first:?}"
+    );
+    assert!(first.remedy.starts_with("start infra2 and infra3. "), "{first:?}");
+    let report = survey(|member| Ok(responses(member, 0, &healthy_condition())));
+    assert!(report.findings[0].remedy.contains("cannot reach each other"), "{report:?}");
+}
+
+#[test]
+fn process_without_a_cluster_reports_what_it_waits_for() {
+    let waits = json!({"waitsFor": ["infra2: connection refused"]});
+    let report = survey(|_| {
+        let mut replies = responses(1, 0, &waits);
+        replies[0] = response(200, r#"{"members":[]}"#);
+        Ok(replies)
+    });
+    let expected = "http://10.0.0.1:2379 waits for infra2: connection refused";
+    assert_eq!((report.findings.len(), report.findings[0].what.as_str()), (1, expected));
+}
+
+#[test]
+fn endpoints_are_named_if_no_member_responds() {
+    let report = survey(|_| Err("connection refused".to_string()));
+    assert_eq!(severities(&report), [Severity::Error]);
+    assert!(report.findings[0].what.contains("http://10.0.0.1:2379: connection refused"));
+    let other = survey(|_| Ok(vec![response(404, "<html>")]));
+    assert_eq!(severities(&other), [Severity::Error]);
+}
+
+#[test]
+fn each_condition_gets_its_severity() {
+    let certificate = |expiry| json!({"certificates": [{"flag": "cert-file", "subject": "CN=a", "ends": expiry}]});
+    let refused = |at| json!({"refusedPeers": [{"at": at, "cause": "another cluster"}]});
+    let disk = |free: u64| json!({"disks": [{"path": "/d", "free": free, "size": 100_u64 << 30}]});
+    let elections = json!({"elections": vec![json!({"at": NOW, "term": 1, "leader": "1"}); 4]});
+    for (condition, expected) in [
+        (certificate("2026-01-30T00:00:00Z"), Some((Severity::Warning, "(CN=a) has expired"))),
+        (certificate("2026-02-03T13:00:00Z"), Some((Severity::Warning, "expires in 3 days"))),
+        (certificate("2026-02-20T13:00:00Z"), Some((Severity::Advice, "expires in 20 days"))),
+        (certificate("2026-05-20T13:00:00Z"), None),
+        (refused("2026-01-31T11:59:00Z"), Some((Severity::Warning, "another cluster"))),
+        (refused("2026-01-31T10:59:00Z"), None),
+        (disk(100 << 20), Some((Severity::Warning, "100 MiB left in /d"))),
+        (disk(5 << 30), None),
+        (json!({"diskFull": "no space"}), Some((Severity::Warning, "refuses writes: no space"))),
+        (json!({"lostData": "a copy"}), Some((Severity::Warning, "does not vote: a copy"))),
+        (elections, Some((Severity::Advice, "4 elections within an hour"))),
+    ] {
+        let healthy = json!({});
+        let report = survey(|member| {
+            Ok(responses(member, 1, if member == 2 { &condition } else { &healthy }))
+        });
+        let found: Vec<_> =
+            report.findings.iter().map(|it| (it.severity, it.what.as_str())).collect();
+        match expected {
+            None => assert!(found.is_empty(), "{condition}: {found:?}"),
+            Some((severity, text)) => assert!(
+                matches!(found.as_slice(), [(actual, what)] if *actual == severity && what.contains(text)),
+                "{condition}: {found:?}"
+            ),
+        }
+    }
+}
+
+#[test]
+fn election_reason_comes_from_the_winner() {
+    let election = |reason: &str| {
+        json!({"elections": [
+        {"at": "2026-01-01T00:00:00Z", "term": 3, "leader": "3", "reason": "old"},
+        {"at": NOW, "term": 7, "leader": "1", "reason": reason}]})
+    };
+    let report = survey(|member| {
+        let reason = ["", "the leader did not answer", "", "another reason"][member];
+        Ok(responses(member, 1, &election(reason)))
+    });
+    assert_eq!(report.election.unwrap().reason, "the leader did not answer");
+}
+
+#[test]
+fn member_reachable_only_by_the_leader_is_advice() {
+    let report = survey(|member| match member {
+        2 => Err("timeout".to_string()),
+        member => Ok(responses(member, 1, &healthy_condition())),
+    });
+    assert_eq!(severities(&report), [Severity::Advice]);
+    assert!(report.findings[0].what.ends_with("The leader hears from it"), "{report:?}");
+}
+
+#[test]
+fn quorum_loss_is_reported_despite_a_stale_leader() {
+    let report = survey(|member| match member {
+        1 => {
+            let mut responses = responses(1, 1, &healthy_condition());
+            responses[5] = response(200, r#"{"members":[]}"#);
+            Ok(responses)
+        }
+        _ => Err("connection refused".to_string()),
+    });
+    assert!(report.findings[0].what.starts_with("there is no quorum"), "{report:?}");
+}
+
+#[test]
+fn forming_cluster_is_not_advised_to_force_a_new_one() {
+    let waits = json!({"waitsFor": ["infra2: connection refused"]});
+    let report = survey(|member| match member {
+        1 => {
+            let mut responses = responses(1, 0, &waits);
+            let vars = json!({"raft.status": {"id": "1", "lead": "0"}, "quorate": waits});
+            responses[1] = response(200, &vars.to_string());
+            Ok(responses)
+        }
+        _ => Err("connection refused".to_string()),
+    });
+    let first = &report.findings[0];
+    assert!(first.what.starts_with("the cluster has not formed yet: 1 of 3"), "{first:?}");
+    assert_eq!(first.remedy, "start infra2 and infra3. All members need the same -initial-cluster");
+}
+
+/// A cluster with a fourth member, a learner that has not published its name yet.
+fn with_new_learner(healthy: bool, transfer: &Value) -> ClusterReport {
+    survey(|member| {
+        let mut responses = responses(member, 1, &healthy_condition());
+        let followed =
+            json!({"id": "4", "role": "learner", "healthy": healthy, "transfer": transfer});
+        let listed = json!({"id": "4", "peerURLs": ["http://10.0.0.4:2380"]});
+        for (index, added) in [(0, listed), (5, followed)] {
+            let mut body: Value = serde_json::from_slice(&responses[index].body).unwrap();
+            body["members"].as_array_mut().unwrap().push(added);
+            responses[index].body = body.to_string().into();
+        }
+        Ok(responses)
+    })
+}
+
+#[test]
+fn new_learner_shows_its_transfer_and_is_not_called_unstarted() {
+    let running = json!({"index": 9, "received": 120_000_000, "total": 2_000_000_000});
+    let mut failing = running.clone();
+    failing["failure"] = "its disk is full".into();
+    let progress = "the leader's snapshot: 120 of 2000 MB (6 %)";
+    for (healthy, transfer, role, is_healthy, what) in [
+        (true, &running, MemberRole::Learner, true, format!("4 is fetching {progress}")),
+        (
+            true,
+            &failing,
+            MemberRole::Learner,
+            false,
+            format!("4 cannot fetch {progress}: its disk is full"),
+        ),
+        (false, &running, MemberRole::Silent, false, format!("4 has stopped fetching {progress}")),
+    ] {
+        let report = with_new_learner(healthy, transfer);
+        let found: Vec<&String> = report.findings.iter().map(|finding| &finding.what).collect();
+        assert_eq!((report.members[0].role, report.well, found), (role, is_healthy, vec![&what]));
+    }
+    assert_eq!(with_new_learner(false, &Value::Null).members[0].role, MemberRole::Unstarted);
+}

@@ -1,0 +1,120 @@
+//! Limits on what one address may request.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use core::net::IpAddr;
+
+use crate::base::time::{Duration, Instant};
+
+/// New tokens that one address may request within [`WINDOW`].
+const MAX_TOKENS: u32 = 100;
+/// Polls that one address may have open.
+const MAX_POLLS: u32 = 200;
+const WINDOW: Duration = Duration::from_secs(3600);
+/// Addresses whose tokens are counted.
+const MAX_ADDRESSES: usize = 100_000;
+
+/// What each address has requested.
+#[derive(Debug, Default)]
+pub struct RateLimiter {
+    tokens: TokenCounts,
+    polls: BTreeMap<IpAddr, u32>,
+}
+
+/// The new tokens of each address in the present window. All windows begin together, so they are
+/// forgotten together.
+#[derive(Debug, Default)]
+struct TokenCounts {
+    since: Instant,
+    counts: BTreeMap<IpAddr, u32>,
+    /// The same counts in their order.
+    by_count: BTreeSet<(u32, IpAddr)>,
+}
+
+impl RateLimiter {
+    /// Counts a new token. Returns false if the address has reached its limit.
+    pub fn token(&mut self, address: Option<IpAddr>, now: Instant) -> bool {
+        address.is_none_or(|address| self.tokens.count(address, now))
+    }
+
+    /// Counts a poll that begins. Returns false, and does not count it, if the address has too
+    /// many.
+    pub fn poll(&mut self, address: Option<IpAddr>) -> bool {
+        let Some(address) = address else { return true };
+        let open = self.polls.entry(address).or_default();
+        let is_allowed = *open < MAX_POLLS;
+        *open += u32::from(is_allowed);
+        is_allowed
+    }
+
+    /// A poll has ended.
+    pub fn polled(&mut self, address: Option<IpAddr>) {
+        let Some(address) = address else { return };
+        if let Some(open) = self.polls.get_mut(&address) {
+            *open = open.saturating_sub(1);
+            if *open == 0 {
+                self.polls.remove(&address);
+            }
+        }
+    }
+}
+
+impl TokenCounts {
+    fn count(&mut self, address: IpAddr, now: Instant) -> bool {
+        if now.since(self.since) >= WINDOW {
+            *self = Self { since: now, ..Self::default() };
+        }
+        let before = self.counts.get(&address).copied().unwrap_or_default();
+        if before >= MAX_TOKENS {
+            return false;
+        }
+        if before == 0 && self.counts.len() >= MAX_ADDRESSES {
+            self.evict_lowest();
+        }
+        self.by_count.remove(&(before, address));
+        self.by_count.insert((before + 1, address));
+        self.counts.insert(address, before + 1);
+        true
+    }
+
+    /// Makes room for another address. An address that has reached its limit stays refused, however
+    /// many others come.
+    fn evict_lowest(&mut self) {
+        if let Some((_, lowest)) = self.by_count.pop_first() {
+            self.counts.remove(&lowest);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn limit_of_one_address_does_not_affect_others() {
+        let mut limiter = RateLimiter::default();
+        let (one, other) = (Some(IpAddr::from([10, 0, 0, 1])), Some(IpAddr::from([10, 0, 0, 2])));
+        let now = Instant::default();
+        assert!((0..MAX_TOKENS).all(|_| limiter.token(one, now)));
+        assert!(!limiter.token(one, now));
+        assert!(limiter.token(other, now));
+        assert!(limiter.token(one, now + WINDOW), "an hour later");
+        assert!((0..MAX_POLLS).all(|_| limiter.poll(one)));
+        assert!(!limiter.poll(one) && limiter.poll(other));
+        limiter.polled(one);
+        assert!(limiter.poll(one) && !limiter.poll(one));
+    }
+
+    #[test]
+    fn new_address_is_served_when_the_table_is_full() {
+        let mut limiter = RateLimiter::default();
+        let now = Instant::default();
+        let busy = Some(IpAddr::from([10, 0, 0, 1]));
+        assert!((0..MAX_TOKENS).all(|_| limiter.token(busy, now)));
+        let many = u32::try_from(MAX_ADDRESSES).unwrap() + 1000;
+        let mut others = (0..many).map(|number| IpAddr::from((0x0b00_0000 + number).to_be_bytes()));
+        assert!(others.all(|other| limiter.token(Some(other), now)));
+        assert!(!limiter.token(busy, now), "it cannot make the service forget it");
+        let TokenCounts { counts, by_count, .. } = &limiter.tokens;
+        assert_eq!((counts.len(), by_count.len()), (MAX_ADDRESSES, MAX_ADDRESSES));
+    }
+}

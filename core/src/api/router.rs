@@ -1,0 +1,227 @@
+//! The router of the client port.
+
+use alloc::format;
+use alloc::string::String;
+
+use super::health::{HealthQuery, Probe};
+use super::path::{self, BadEscape};
+use super::v2::members::{self, change};
+use super::v2::{auth, form, stats};
+use super::v3::{self, gateway};
+use super::{KeyTarget, page, progress, status};
+use crate::base::http::reply;
+use crate::base::http::{Method, Reply, RequestHead};
+use crate::interface::View;
+
+/// The path of a member's backup.
+pub const BACKUP_PATH: &str = "/quorate/backup";
+
+/// What to do with a request.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Route {
+    /// Send this reply.
+    Reply(Reply),
+    /// Read the body if the target says so, then [`route_keys::parse`](super::v2::route_keys::parse).
+    Keys(KeyTarget),
+    /// Read the body if the target says so, then [`change::parse`].
+    Members(change::MemberTarget),
+    /// Send [`Resource::reply`]; the body does not matter.
+    Resource(ViewResource),
+    /// Read the body if the target says so, then [`auth::parse`].
+    Auth(auth::AuthTarget),
+    /// Send [`stats::Resource::reply`].
+    Stats(stats::StatsResource),
+    /// Read the body, then [`log_level::parse`](super::log_level::parse).
+    LogLevel,
+    /// Send [`status::variables`].
+    Variables,
+    /// Send the metrics, as text for Prometheus.
+    Metrics,
+    /// Send [`progress::reply`].
+    Progress,
+    /// Send a [backup](crate::tools::backup), to root only.
+    Backup,
+    /// Send this part of the [status page](page), if there is one.
+    Page(page::PageResource),
+    /// Call this method of the v3 API, as the [gateway] describes.
+    V3(v3::RpcMethod),
+}
+
+/// A resource that is answered from the view alone.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ViewResource {
+    /// `GET /v2/members`
+    Members,
+    /// `GET /v2/members/leader`
+    Leader,
+    /// `GET /v2/members/` and anything else
+    UnknownMember,
+    /// `PUT` and `DELETE /v2/members`, which lack an ID
+    NoMember,
+    /// `/v2/machines`
+    Machines,
+    /// `/version`
+    Version,
+    /// `/health`
+    Health(HealthQuery),
+    /// `/livez` and `/readyz`, and what is below
+    Probe(Probe),
+}
+
+impl ViewResource {
+    /// The answer.
+    pub fn reply(self, view: &View) -> Reply {
+        match self {
+            Self::Members => members::list(view),
+            Self::Leader => members::leader(view),
+            Self::UnknownMember => members::unknown(view),
+            Self::NoMember => members::without_id(view),
+            Self::Machines => members::machines(view),
+            Self::Version => status::version(view),
+            Self::Health(health) => health.reply(view),
+            Self::Probe(probe) => probe.reply(view),
+        }
+    }
+}
+
+/// Finds the resource of a request to the client port by its method and path.
+///
+/// Paths are decoded first. A path that is not clean is redirected to the clean one.
+pub fn route(head: &RequestHead) -> Route {
+    let path = match path::decode(head.path.as_bytes()) {
+        Ok(path) => path,
+        Err(bad) => return Route::Reply(bad_escape(&head.path, bad)),
+    };
+    if head.method == Method::Options {
+        return Route::Reply(Reply { status: 200, headers: [].into(), body: [].as_slice().into() });
+    }
+    if *path == *b"*" {
+        let cause = "400 Bad Request: the URL \"*\" is valid only for OPTIONS\n";
+        return Route::Reply(reply::text(400, cause));
+    }
+    if let Some(clean) = path::clean(&path) {
+        return Route::Reply(redirect(head, &clean));
+    }
+    if let Some(key) = subpath(&path, b"/v2/keys") {
+        return route_keys(head, key);
+    }
+    if let Some(id) = subpath(&path, b"/v2/members") {
+        return route_members(head.method, id);
+    }
+    if let Some(found) =
+        gateway::route_websocket(head, &path).map(Ok).or_else(|| gateway::route(head.method, &path))
+    {
+        return found.map_or_else(Route::Reply, Route::V3);
+    }
+    if let Some(rest) = subpath(&path, b"/v2/auth") {
+        return match auth::AuthTarget::find(rest) {
+            Ok((target, allowed)) => allow(head.method, allowed, Route::Auth(target)),
+            Err(refused) => Route::Reply(refused),
+        };
+    }
+    match &*path {
+        b"/v2/machines" => allow(
+            head.method,
+            &[Method::Get, Method::Head],
+            Route::Resource(ViewResource::Machines),
+        ),
+        b"/version" => allow(head.method, &[Method::Get], Route::Resource(ViewResource::Version)),
+        b"/v2/stats/self" => {
+            allow(head.method, &[Method::Get], Route::Stats(stats::StatsResource::Own))
+        }
+        b"/v2/stats/leader" => {
+            allow(head.method, &[Method::Get], Route::Stats(stats::StatsResource::Leader))
+        }
+        b"/v2/stats/store" => {
+            allow(head.method, &[Method::Get], Route::Stats(stats::StatsResource::Store))
+        }
+        b"/config/local/log" => allow(head.method, &[Method::Put], Route::LogLevel),
+        b"/debug/vars" => allow(head.method, &[Method::Get], Route::Variables),
+        b"/metrics" => allow(head.method, &[Method::Get, Method::Head], Route::Metrics),
+        b"/health" => {
+            let health = ViewResource::Health(HealthQuery::new(&head.query));
+            allow(head.method, &[Method::Get], Route::Resource(health))
+        }
+        path if path == progress::PATH.as_bytes() => {
+            allow(head.method, &[Method::Get], Route::Progress)
+        }
+        path if path == BACKUP_PATH.as_bytes() => allow(head.method, &[Method::Get], Route::Backup),
+        path if path == page::REPORT_PATH.as_bytes() => allow(
+            head.method,
+            &[Method::Get, Method::Head],
+            Route::Page(page::PageResource::Report),
+        ),
+        b"/" if page::is_for_browser(head) => Route::Page(page::PageResource::Page),
+        path => Probe::find(path, &head.query).map_or_else(
+            || Route::Reply(reply::not_found()),
+            |probe| allow(head.method, &[Method::Get], Route::Resource(ViewResource::Probe(probe))),
+        ),
+    }
+}
+
+fn bad_escape(path: &str, bad: BadEscape) -> Reply {
+    let escape = form::quote(bad.text_in(path.as_bytes()));
+    let hint = "hint: write a percent sign as %25";
+    reply::text(400, format!("400 Bad Request: invalid URL escape {escape}\n{hint}\n"))
+}
+
+/// Admits a request on a port that serves only metrics and health.
+///
+/// # Errors
+/// The reply to any other request.
+pub fn admit_on_metrics_port(head: &RequestHead) -> Result<(), Reply> {
+    match route(head) {
+        Route::Metrics | Route::Resource(ViewResource::Health(_) | ViewResource::Probe(_)) => {
+            Ok(())
+        }
+        _ => Err(reply::not_found()),
+    }
+}
+
+fn redirect(head: &RequestHead, clean: &[u8]) -> Reply {
+    let mut location: String = path::encode(clean);
+    if !head.query.is_empty() {
+        location.push('?');
+        location.push_str(&head.query);
+    }
+    reply::redirect(head.method, &location)
+}
+
+fn route_keys(head: &RequestHead, key: &[u8]) -> Route {
+    const ALLOWED: [Method; 5] =
+        [Method::Head, Method::Get, Method::Put, Method::Post, Method::Delete];
+    if !ALLOWED.contains(&head.method) {
+        return Route::Reply(reply::method_not_allowed(&ALLOWED));
+    }
+    Route::Keys(KeyTarget::new(key, form::has_body(head)))
+}
+
+fn route_members(method: Method, id: &[u8]) -> Route {
+    const ALLOWED: [Method; 4] = [Method::Get, Method::Post, Method::Delete, Method::Put];
+    if !ALLOWED.contains(&method) {
+        return Route::Reply(reply::method_not_allowed(&ALLOWED));
+    }
+    match (method, id) {
+        (Method::Get, b"" | b"/") => Route::Resource(ViewResource::Members),
+        (Method::Get, b"/leader") => Route::Resource(ViewResource::Leader),
+        (Method::Get, _) => Route::Resource(ViewResource::UnknownMember),
+        (Method::Put | Method::Delete, b"" | b"/") => Route::Resource(ViewResource::NoMember),
+        _ => {
+            let id = id.strip_prefix(b"/").unwrap_or(id);
+            change::MemberTarget::new(method, id)
+                .map_or_else(|| Route::Reply(reply::not_found()), Route::Members)
+        }
+    }
+}
+
+fn allow(method: Method, allowed: &[Method], route: Route) -> Route {
+    if allowed.contains(&method) { route } else { Route::Reply(reply::method_not_allowed(allowed)) }
+}
+
+/// The part of a path below `root`: empty, or beginning with a slash.
+fn subpath<'a>(path: &'a [u8], root: &[u8]) -> Option<&'a [u8]> {
+    path.strip_prefix(root).filter(|rest| rest.is_empty() || rest.starts_with(b"/"))
+}
+
+#[cfg(test)]
+mod tests;

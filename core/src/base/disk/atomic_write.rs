@@ -1,0 +1,121 @@
+//! Replaces a small file as a whole.
+//!
+//! The new content goes to a temporary file, which is renamed only once the content is durable. It
+//! would not be enough to issue the rename together with the sync: if the sync failed, the new name
+//! could survive without the content.
+
+use alloc::collections::BTreeSet;
+use alloc::format;
+use alloc::sync::Arc;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use super::{DiskOps, Op, Ticket};
+
+/// A replacement under way. [`AtomicWrite::begin`] starts it, and the caller reports each operation
+/// that succeeds to [`AtomicWrite::done`]. A failed operation ends it, and leaves the old content or
+/// the new.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct AtomicWrite {
+    path: Arc<str>,
+    temporary: Arc<str>,
+    phase: SyncPhase,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+enum SyncPhase {
+    /// The content is being synced under the temporary name.
+    Content(Ticket),
+    /// The rename is being synced.
+    Rename(BTreeSet<Ticket>),
+}
+
+impl AtomicWrite {
+    /// Writes `content` to a temporary file beside `path`, and creates missing directories.
+    pub fn begin(path: &str, content: Bytes, ops: &mut DiskOps) -> Self {
+        let temporary: Arc<str> = Arc::from(format!("{path}.tmp"));
+        let (file, ticket) = (ops.file(), ops.ticket());
+        if let Some((dir, _)) = path.rsplit_once('/') {
+            ops.push(Op::MakeDir { path: dir.into() });
+        }
+        ops.push(Op::Remove { path: temporary.clone() });
+        ops.push(Op::Create { file, path: temporary.clone() });
+        ops.push(Op::Write { file, at: 0, bytes: content });
+        ops.push(Op::Sync { file, ticket });
+        ops.push(Op::Close { file });
+        Self { path: path.into(), temporary, phase: SyncPhase::Content(ticket) }
+    }
+
+    /// Handles an operation that has succeeded. Returns true once the new content is durable under
+    /// its name.
+    pub fn done(&mut self, ticket: Ticket, ops: &mut DiskOps) -> bool {
+        match &mut self.phase {
+            SyncPhase::Content(synced) if *synced == ticket => {
+                self.phase = SyncPhase::Rename(self.rename(ops));
+                false
+            }
+            SyncPhase::Rename(pending) => pending.remove(&ticket) && pending.is_empty(),
+            SyncPhase::Content(_) => false,
+        }
+    }
+
+    /// Whether the operation belongs to this replacement.
+    pub fn owns(&self, ticket: Ticket) -> bool {
+        match &self.phase {
+            SyncPhase::Content(synced) => *synced == ticket,
+            SyncPhase::Rename(pending) => pending.contains(&ticket),
+        }
+    }
+
+    fn rename(&self, ops: &mut DiskOps) -> BTreeSet<Ticket> {
+        ops.push(Op::Rename { from: self.temporary.clone(), to: self.path.clone() });
+        let mut path = &*self.path;
+        let mut pending = BTreeSet::new();
+        while !path.is_empty() {
+            path = path.rsplit_once('/').map_or("", |(dir, _)| dir);
+            let ticket = ops.ticket();
+            ops.push(Op::SyncDir { path: path.into(), ticket });
+            pending.insert(ticket);
+        }
+        pending
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use alloc::vec::Vec;
+
+    use super::*;
+
+    fn ticket(op: &Op) -> Option<Ticket> {
+        match op {
+            Op::Sync { ticket, .. } | Op::SyncDir { ticket, .. } => Some(*ticket),
+            _ => None,
+        }
+    }
+
+    #[test]
+    fn rename_follows_file_sync_and_completes_after_all_dir_syncs() {
+        let mut ops = DiskOps::default();
+        let mut replace = AtomicWrite::begin("a/b/c", Bytes::from_static(b"new"), &mut ops);
+        let content: Vec<Op> = ops.drain().collect();
+        assert!(!content.iter().any(|op| matches!(op, Op::Rename { .. })), "{content:?}");
+        let synced = content.iter().find_map(ticket).unwrap();
+        assert!(!replace.done(Ticket(99), &mut ops));
+        assert_eq!(ops.drain().count(), 0, "nothing follows from the end of something else");
+
+        assert!(!replace.done(synced, &mut ops));
+        let name: Vec<Op> = ops.drain().collect();
+        assert!(matches!(&name[0], Op::Rename { to, .. } if &**to == "a/b/c"), "{name:?}");
+        let dirs: Vec<&str> = name
+            .iter()
+            .filter_map(|op| if let Op::SyncDir { path, .. } = op { Some(&**path) } else { None })
+            .collect();
+        assert_eq!(dirs, ["a/b", "a", ""]);
+        let finished: Vec<bool> =
+            name.iter().filter_map(ticket).map(|ticket| replace.done(ticket, &mut ops)).collect();
+        assert_eq!(finished, [false, false, true]);
+        assert!(!replace.done(synced, &mut ops), "an answer that comes twice ends nothing");
+    }
+}

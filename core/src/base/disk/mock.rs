@@ -1,0 +1,330 @@
+//! An in-memory disk for tests. It separates durable data from data that a crash can lose.
+
+use alloc::collections::{BTreeMap, VecDeque};
+use alloc::format;
+use alloc::string::{String, ToString as _};
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+
+use super::{DirEntry, DiskError, DiskErrorKind, DiskOps, FileId, Op, OpOutput, OpResult, Ticket};
+
+/// Random numbers for a test, the same for the same seed.
+#[derive(Clone, Debug)]
+pub(crate) struct TestRng(pub(crate) u64);
+
+impl TestRng {
+    /// A number in `0..bound`.
+    pub(crate) fn below(&mut self, bound: usize) -> usize {
+        self.0 ^= self.0 << 13;
+        self.0 ^= self.0 >> 7;
+        self.0 ^= self.0 << 17;
+        (self.0.wrapping_mul(0x2545_f491_4f6c_dd1d) >> 33) as usize % bound
+    }
+}
+
+#[derive(Clone, Debug, Default)]
+struct Inode {
+    visible: Vec<u8>,
+    durable: Vec<u8>,
+    pending: Vec<FileChange>,
+}
+
+#[derive(Clone, Debug)]
+enum FileChange {
+    Write(usize, Bytes),
+    Length(usize),
+}
+
+impl FileChange {
+    fn apply(&self, content: &mut Vec<u8>) {
+        match self {
+            Self::Write(at, bytes) => {
+                content.resize(content.len().max(at + bytes.len()), 0);
+                content[*at..at + bytes.len()].copy_from_slice(bytes);
+            }
+            Self::Length(len) => content.resize(*len, 0),
+        }
+    }
+}
+
+#[derive(Clone, Debug)]
+enum DirChange {
+    Link(Arc<str>, usize),
+    Rename(Arc<str>, Arc<str>, usize),
+    Unlink(Arc<str>),
+}
+
+impl DirChange {
+    fn apply(&self, names: &mut BTreeMap<Arc<str>, usize>) {
+        match self {
+            Self::Link(path, file) => {
+                names.insert(path.clone(), *file);
+            }
+            Self::Rename(from, to, file) => {
+                names.retain(|path, named| path != from || named != file);
+                names.insert(to.clone(), *file);
+            }
+            Self::Unlink(path) => {
+                names.remove(path);
+            }
+        }
+    }
+
+    fn is_in(&self, dir: &str) -> bool {
+        let (Self::Link(path, _) | Self::Rename(_, path, _) | Self::Unlink(path)) = self;
+        parent(path) == dir
+    }
+}
+
+fn parent(path: &str) -> &str {
+    path.rsplit_once('/').map_or("", |(dir, _)| dir)
+}
+
+/// The disk. Operations wait in the order given until [`step`](Self::step).
+#[derive(Clone, Debug, Default)]
+pub(crate) struct MockDisk {
+    files: Vec<Inode>,
+    names: BTreeMap<Arc<str>, usize>,
+    durable_names: BTreeMap<Arc<str>, usize>,
+    dir_changes: Vec<DirChange>,
+    /// The directories, and whether each is durable.
+    dirs: BTreeMap<String, bool>,
+    open: BTreeMap<FileId, usize>,
+    poisoned: BTreeMap<FileId, DiskError>,
+    queue: VecDeque<Op>,
+    /// Whether the disk is full, so that no space can be reserved.
+    pub(crate) full: bool,
+    /// Whether each write takes new space, as on a copy-on-write file system.
+    pub(crate) copy_on_write: bool,
+    /// Whether the next sync fails.
+    pub(crate) fail_next_sync: bool,
+}
+
+impl MockDisk {
+    /// Takes the operations of a script.
+    pub(crate) fn submit(&mut self, ops: &mut DiskOps) {
+        self.queue.extend(ops.drain());
+    }
+
+    /// Whether operations wait.
+    pub(crate) fn is_busy(&self) -> bool {
+        !self.queue.is_empty()
+    }
+
+    /// Carries out the next operation. With `merge`, it puts off a sync until the next sync of the
+    /// same file, if only writes to that file come in between.
+    pub(crate) fn step(&mut self, merge: bool) -> Vec<OpResult> {
+        let mut merged = Vec::new();
+        while merge && let Some(Op::Sync { file, ticket }) = self.queue.front() {
+            let (file, ticket) = (*file, *ticket);
+            let writes = |op: &&Op| matches!(op, Op::Write { file: other, .. } if *other == file);
+            let count = self.queue.iter().skip(1).take_while(writes).count();
+            let next = self.queue.get(count + 1);
+            if !matches!(next, Some(Op::Sync { file: other, .. }) if *other == file) {
+                break;
+            }
+            merged.push(ticket);
+            self.queue.pop_front();
+            for _ in 0..count {
+                let op = self.queue.pop_front().unwrap();
+                assert!(self.execute(op).is_none(), "writes have no tickets");
+            }
+        }
+        let done = self.queue.pop_front().and_then(|op| self.execute(op));
+        let completions = merged.into_iter().map(|ticket| {
+            let result = done.clone().unwrap().result;
+            OpResult { ticket, result }
+        });
+        let mut completions: Vec<OpResult> = completions.collect();
+        completions.extend(done);
+        completions
+    }
+
+    /// Carries out everything that waits.
+    pub(crate) fn run_all(&mut self) -> Vec<OpResult> {
+        let mut completions = Vec::new();
+        while self.is_busy() {
+            completions.extend(self.step(false));
+        }
+        completions
+    }
+
+    fn execute(&mut self, op: Op) -> Option<OpResult> {
+        match op {
+            Op::MakeDir { path } => {
+                for (at, _) in path.match_indices('/').chain([(path.len(), "")]) {
+                    self.dirs.entry(path[..at].into()).or_insert(false);
+                }
+                None
+            }
+            Op::Create { file, path } => {
+                if self.names.contains_key(&path) {
+                    let message = format!("{path} exists");
+                    let kind = DiskErrorKind::Other;
+                    self.poisoned.insert(file, DiskError { kind, message });
+                    return None;
+                }
+                self.files.push(Inode::default());
+                let inode = self.files.len() - 1;
+                self.open.insert(file, inode);
+                self.names.insert(path.clone(), inode);
+                self.dir_changes.push(DirChange::Link(path, inode));
+                None
+            }
+            Op::Open { file, path } => {
+                self.open.insert(file, self.names[&path]);
+                None
+            }
+            Op::Write { file, at, bytes } => {
+                self.change(file, FileChange::Write(at as usize, bytes))
+            }
+            Op::Truncate { file, len } => self.change(file, FileChange::Length(len as usize)),
+            Op::Preallocate { file, len, ticket } => {
+                let kind = DiskErrorKind::NoSpace;
+                let full = self.full.then(|| DiskError { kind, message: "full".into() });
+                if full.is_none() {
+                    self.change(file, FileChange::Length(len as usize));
+                }
+                let result = full.map_or(Ok(OpOutput::Nothing), Err);
+                Some(self.check_poisoned(file, OpResult { ticket, result }))
+            }
+            Op::Sync { file, ticket } => Some(self.sync(file, ticket)),
+            Op::Close { file } => {
+                self.open.remove(&file);
+                None
+            }
+            Op::Rename { from, to } => {
+                let inode = self.names.remove(&from).expect("the renamed file exists");
+                self.names.insert(to.clone(), inode);
+                self.dir_changes.push(DirChange::Rename(from, to, inode));
+                None
+            }
+            Op::Remove { path } => {
+                if self.names.remove(&path).is_some() {
+                    self.dir_changes.push(DirChange::Unlink(path));
+                }
+                None
+            }
+            Op::SyncDir { path, ticket } => {
+                let (done, left) = self.dir_changes.drain(..).partition(|n| n.is_in(&path));
+                self.dir_changes = left;
+                let done: Vec<DirChange> = done;
+                for (dir, durable) in &mut self.dirs {
+                    *durable |= parent(dir) == &*path;
+                }
+                done.iter().for_each(|change| change.apply(&mut self.durable_names));
+                Some(OpResult { ticket, result: Ok(OpOutput::Nothing) })
+            }
+            Op::Lock { ticket } => Some(OpResult { ticket, result: Ok(OpOutput::Nothing) }),
+            Op::List { .. } | Op::Read { .. } => {
+                panic!("this disk does not support {op:?}: tests read its content directly")
+            }
+        }
+    }
+
+    fn change(&mut self, file: FileId, change: FileChange) -> Option<OpResult> {
+        if self.full && self.copy_on_write && !self.poisoned.contains_key(&file) {
+            let kind = DiskErrorKind::NoSpace;
+            self.poisoned.insert(file, DiskError { kind, message: "full".into() });
+        }
+        if !self.poisoned.contains_key(&file) {
+            let inode = &mut self.files[self.open[&file]];
+            change.apply(&mut inode.visible);
+            inode.pending.push(change);
+        }
+        None
+    }
+
+    fn sync(&mut self, file: FileId, ticket: Ticket) -> OpResult {
+        if self.fail_next_sync {
+            // As on Linux: the system does not retry the failed writes, but reads still see them.
+            self.fail_next_sync = false;
+            if let Some(inode) = self.open.get(&file) {
+                self.files[*inode].pending.clear();
+            }
+            let kind = DiskErrorKind::Other;
+            self.poisoned.insert(file, DiskError { kind, message: "broken".into() });
+        } else if !self.poisoned.contains_key(&file) {
+            let inode = &mut self.files[self.open[&file]];
+            for change in inode.pending.drain(..) {
+                change.apply(&mut inode.durable);
+            }
+        }
+        self.check_poisoned(file, OpResult { ticket, result: Ok(OpOutput::Nothing) })
+    }
+
+    fn check_poisoned(&self, file: FileId, done: OpResult) -> OpResult {
+        match self.poisoned.get(&file) {
+            Some(error) => OpResult { ticket: done.ticket, result: Err(error.clone()) },
+            None => done,
+        }
+    }
+
+    /// Simulates a power loss: any part of the unsynced data may survive.
+    pub(crate) fn crash(&mut self, rng: &mut TestRng) {
+        self.drop_process_state();
+        let keep_all = rng.below(4);
+        for file in &mut self.files {
+            for change in core::mem::take(&mut file.pending) {
+                let FileChange::Write(at, bytes) = &change else {
+                    if rng.below(2) == 0 {
+                        change.apply(&mut file.durable);
+                    }
+                    continue;
+                };
+                let chunk_len = [1, 8, 100, 512, 4096, usize::MAX][rng.below(6)];
+                for (n, chunk) in bytes.chunks(chunk_len).enumerate() {
+                    if keep_all == 0 || rng.below(3) > 0 {
+                        let chunk = FileChange::Write(at + n * chunk_len, bytes.slice_ref(chunk));
+                        chunk.apply(&mut file.durable);
+                    }
+                }
+            }
+            file.visible = file.durable.clone();
+        }
+        for change in core::mem::take(&mut self.dir_changes) {
+            if rng.below(2) == 0 {
+                change.apply(&mut self.durable_names);
+            }
+        }
+        let has_dirs = !self.dirs.is_empty();
+        self.dirs.retain(|_, durable| {
+            *durable |= rng.below(2) == 0;
+            *durable
+        });
+        let dirs = &self.dirs;
+        self.durable_names.retain(|path, _| {
+            let ancestors = path.match_indices('/').map(|(at, _)| &path[..at]);
+            !has_dirs || ancestors.into_iter().all(|dir| dirs.contains_key(dir))
+        });
+        self.names = self.durable_names.clone();
+    }
+
+    /// Simulates the death of the process. The system lives on, and keeps unsynced data in memory.
+    pub(crate) fn kill(&mut self) {
+        self.drop_process_state();
+    }
+
+    fn drop_process_state(&mut self) {
+        self.queue.clear();
+        self.open.clear();
+        self.poisoned.clear();
+    }
+
+    /// The entries of a directory.
+    pub(crate) fn list(&self, dir: &str) -> Vec<DirEntry> {
+        let child_name = |path: &str| Some(path.strip_prefix(dir)?.strip_prefix('/')?.to_string());
+        let entry = |(path, inode): (&Arc<str>, &usize)| {
+            let len = self.files[*inode].visible.len() as u64;
+            Some(DirEntry { name: child_name(path)?, is_dir: false, len })
+        };
+        self.names.iter().filter_map(entry).collect()
+    }
+
+    /// The content of a file.
+    pub(crate) fn read(&self, path: &str) -> Bytes {
+        Bytes::copy_from_slice(&self.files[self.names[path]].visible)
+    }
+}

@@ -1,0 +1,109 @@
+//! Small files that are written whole and replaced atomically.
+//!
+//! A data directory holds a few facts about itself outside the log, each a few bytes long. Their
+//! files all have one format: a magic number, a format version, the content, a checksum.
+
+use alloc::format;
+
+use bytes::{BufMut as _, Bytes, BytesMut};
+
+use super::{AtomicWrite, DiskOps};
+use crate::base::error::Refusal;
+
+/// One kind of small file.
+#[derive(Clone, Copy, Debug)]
+pub struct SmallFile {
+    /// Its path.
+    pub path: &'static str,
+    /// The magic number at its start.
+    pub magic: &'static [u8; 8],
+    /// The format that is written; older ones are read, newer ones refused.
+    pub version: u32,
+}
+
+impl SmallFile {
+    /// The bytes of the file with this content.
+    pub fn encode(&self, content: &[u8]) -> Bytes {
+        let mut file = BytesMut::with_capacity(8 + 4 + content.len() + 4);
+        file.put_slice(self.magic);
+        file.put_u32_le(self.version);
+        file.put_slice(content);
+        file.put_u32_le(crc32fast::hash(&file));
+        file.freeze()
+    }
+
+    /// The content of a file.
+    ///
+    /// # Errors
+    /// The file has a newer format, or is damaged.
+    pub fn decode<'a>(&self, file: &'a [u8]) -> Result<&'a [u8], Refusal> {
+        let damaged = || self.damaged();
+        // Check the checksum first. It is at the end of every format, and a damaged version number
+        // must not pass for that of a later release.
+        let (checked, checksum) = file.split_last_chunk::<4>().ok_or_else(damaged)?;
+        if u32::from_le_bytes(*checksum) != crc32fast::hash(checked) {
+            return Err(damaged());
+        }
+        let body = checked.strip_prefix(self.magic).ok_or_else(damaged)?;
+        let (version, content) = body.split_first_chunk::<4>().ok_or_else(damaged)?;
+        let version = u32::from_le_bytes(*version);
+        if version > self.version {
+            return Err(Refusal::new(format!(
+                "the data directory has format {version}, but this version of quorate supports \
+                 only formats up to {}",
+                self.version
+            ))
+            .hint("start the newer version of quorate that wrote it"));
+        }
+        Ok(content)
+    }
+
+    /// Whether a file, which [`SmallFile::decode`] has read, has this format version.
+    pub fn is_of(&self, file: &[u8], version: u32) -> bool {
+        let version = version.to_le_bytes();
+        file.get(self.magic.len()..).is_some_and(|rest| rest.starts_with(&version))
+    }
+
+    /// The refusal for a file whose content makes no sense.
+    pub fn damaged(&self) -> Refusal {
+        Refusal::new(format!("the file {} in the data directory is damaged", self.path)).of_data()
+    }
+
+    /// Writes the file.
+    pub fn write(&self, content: &[u8], ops: &mut DiskOps) -> AtomicWrite {
+        AtomicWrite::begin(self.path, self.encode(content), ops)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use alloc::vec::Vec;
+
+    use super::*;
+
+    const FILE: SmallFile = SmallFile { path: "quorate/x", magic: b"QUORTEST", version: 2 };
+
+    #[test]
+    fn small_file_round_trips() {
+        for content in [&b""[..], b"a", b"some more"] {
+            assert_eq!(FILE.decode(&FILE.encode(content)).unwrap(), content);
+        }
+        let older = SmallFile { version: 1, ..FILE };
+        assert_eq!(FILE.decode(&older.encode(b"a")).unwrap(), b"a");
+    }
+
+    #[test]
+    fn decode_distinguishes_newer_format_from_corruption() {
+        let newer = SmallFile { version: 3, ..FILE }.encode(b"a");
+        assert!(FILE.decode(&newer).unwrap_err().message.contains("has format 3"));
+        let file = FILE.encode(b"ab");
+        for len in 0..file.len() {
+            assert_eq!(FILE.decode(&file[..len]).unwrap_err(), FILE.damaged(), "{len}");
+        }
+        for at in 0..file.len() {
+            let mut corrupt: Vec<u8> = file.to_vec();
+            corrupt[at] ^= 1;
+            assert_eq!(FILE.decode(&corrupt).unwrap_err(), FILE.damaged(), "{at}");
+        }
+    }
+}

@@ -1,0 +1,219 @@
+//! Decides whether a request is admitted, before anything else looks at it.
+//!
+//! A browser sends requests for any page that is open in it. Three rules protect a server that
+//! trusts its network:
+//!
+//! 1. Only pages of the origins in `-cors` may read answers.
+//! 2. Other pages may not write, except those of the server itself.
+//! 3. If `-host-whitelist` names hosts, a request for another host name is refused, as after DNS
+//!    rebinding.
+
+use alloc::borrow::ToOwned as _;
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use super::reply;
+use super::{Method, Reply, RequestHead};
+
+/// As an element of a list: all origins, or all hosts.
+const WILDCARD: &str = "*";
+
+/// The origins and host names that are admitted.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct OriginPolicy {
+    /// `-cors`: the origins whose pages are admitted, in the form that browsers send.
+    pub origins: Vec<String>,
+    /// `-host-whitelist`: the host names under which this member answers without TLS; all if the
+    /// list is empty.
+    pub hosts: Vec<String>,
+}
+
+/// Which page may read an answer.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CorsGrant {
+    allow_origin: Option<String>,
+}
+
+impl CorsGrant {
+    /// The CORS headers, if a page may read the answer.
+    pub fn headers(self) -> Vec<(&'static str, String)> {
+        let Some(origin) = self.allow_origin else { return Vec::new() };
+        Vec::from([
+            ("Access-Control-Allow-Methods", "POST, GET, OPTIONS, PUT, DELETE".to_owned()),
+            ("Access-Control-Allow-Origin", origin),
+            ("Access-Control-Allow-Headers", "accept, content-type, authorization".to_owned()),
+        ])
+    }
+}
+
+impl OriginPolicy {
+    /// Admits a request. `secure` says whether it came over TLS. There, the certificate has already
+    /// shown that the client means this host.
+    ///
+    /// # Errors
+    /// The reply to a request that is not admitted: 421 for a host name that is not in the list,
+    /// 403 for a write from a foreign page.
+    pub fn admit(&self, head: &RequestHead, secure: bool) -> Result<CorsGrant, Reply> {
+        let host = head.header("host").unwrap_or_default();
+        if !secure && !self.allows_host(host_name(host)) {
+            return Err(reply::text(
+                421,
+                format!(
+                    "this member does not accept requests for the host name {:?}\n\
+                 hint: add the name to -host-whitelist, or use TLS\n",
+                    host_name(host)
+                ),
+            ));
+        }
+        let Some(origin) = head.header("origin") else {
+            return Ok(CorsGrant {
+                allow_origin: self.allows_origin(WILDCARD).then(|| WILDCARD.to_owned()),
+            });
+        };
+        let allow_origin = match origin {
+            _ if self.allows_origin(WILDCARD) => Some(WILDCARD.to_owned()),
+            origin if self.allows_origin(origin) => Some(origin.to_owned()),
+            _ => None,
+        };
+        // Browsers let any page read and write a WebSocket.
+        let is_read = matches!(head.method, Method::Get | Method::Head | Method::Options)
+            && !super::websocket::is_upgrade(head);
+        if allow_origin.is_none() && !is_read && !is_same_origin(origin, host) {
+            return Err(reply::message(
+                403,
+                &format!(
+                    "pages of {origin} may not write here: add the origin to -cors to allow them"
+                ),
+            ));
+        }
+        Ok(CorsGrant { allow_origin })
+    }
+
+    fn allows_origin(&self, origin: &str) -> bool {
+        self.origins.iter().any(|known| known.eq_ignore_ascii_case(origin))
+    }
+
+    fn allows_host(&self, name: &str) -> bool {
+        let named = |known: &String| known == WILDCARD || known.eq_ignore_ascii_case(name);
+        self.hosts.is_empty() || self.hosts.iter().any(named)
+    }
+}
+
+/// The name in a `Host` header, without the port and the brackets around an IPv6 address.
+fn host_name(host: &str) -> &str {
+    if let Some(address) = host.strip_prefix('[') {
+        return address.split(']').next().unwrap_or(address);
+    }
+    match host.rsplit_once(':') {
+        Some((name, _)) if !name.contains(':') => name,
+        _ => host,
+    }
+}
+
+/// Whether the origin is this server itself, with any scheme.
+fn is_same_origin(origin: &str, host: &str) -> bool {
+    origin.split_once("://").is_some_and(|(_, authority)| authority.eq_ignore_ascii_case(host))
+}
+
+#[cfg(test)]
+mod tests {
+    use alloc::string::ToString;
+
+    use super::*;
+    use crate::api::v2::fixture;
+
+    fn policy(origins: &[&str], hosts: &[&str]) -> OriginPolicy {
+        let owned = |texts: &[&str]| texts.iter().map(ToString::to_string).collect();
+        OriginPolicy { origins: owned(origins), hosts: owned(hosts) }
+    }
+
+    fn head(method: Method, host: &str, origin: Option<&str>) -> RequestHead {
+        let mut head = fixture::head(method, "/v2/keys/a");
+        head.headers.push(("host".into(), host.into()));
+        head.headers.extend(origin.map(|origin| ("origin".into(), origin.into())));
+        head
+    }
+
+    fn allowed_origin(policy: &OriginPolicy, origin: Option<&str>) -> Option<String> {
+        policy.admit(&head(Method::Get, "h:1", origin), false).unwrap().allow_origin
+    }
+
+    #[test]
+    fn cors_allows_only_listed_origins() {
+        let (none, all) = (policy(&[], &[]), policy(&["*"], &[]));
+        let some = policy(&["http://a.test", "http://b.test:81"], &[]);
+        for (policy, origin, allow_origin) in [
+            (&none, None, None),
+            (&none, Some("http://a.test"), None),
+            (&all, None, Some("*")),
+            (&all, Some("http://a.test"), Some("*")),
+            (&some, None, None),
+            (&some, Some("http://a.test"), Some("http://a.test")),
+            (&some, Some("HTTP://B.test:81"), Some("HTTP://B.test:81")),
+            (&some, Some("http://a.test:81"), None),
+            (&some, Some("null"), None),
+        ] {
+            assert_eq!(
+                allowed_origin(policy, origin).as_deref(),
+                allow_origin,
+                "{origin:?} of {:?}",
+                policy.origins
+            );
+        }
+        let names: Vec<_> = CorsGrant { allow_origin: Some("*".into()) }.headers();
+        assert_eq!(names.len(), 3);
+        assert!(CorsGrant { allow_origin: None }.headers().is_empty());
+    }
+
+    #[test]
+    fn cross_origin_writes_are_rejected() {
+        let none = policy(&[], &[]);
+        let some = policy(&["http://a.test"], &[]);
+        for (policy, origin, may_write) in [
+            (&none, None, true),
+            (&none, Some("http://h:1"), true),
+            (&none, Some("https://H:1"), true),
+            (&none, Some("http://h"), false),
+            (&none, Some("http://a.test"), false),
+            (&none, Some("null"), false),
+            (&some, Some("http://a.test"), true),
+            (&some, Some("http://b.test"), false),
+        ] {
+            for method in [Method::Put, Method::Post, Method::Delete, Method::Other] {
+                let admitted = policy.admit(&head(method, "h:1", origin), false);
+                assert_eq!(admitted.is_ok(), may_write, "{method:?} from {origin:?}");
+                if let Err(reply) = admitted {
+                    assert_eq!(reply.status, 403);
+                    assert!(fixture::text(&reply).contains("-cors"), "{reply:?}");
+                }
+            }
+            assert!(policy.admit(&head(Method::Get, "h:1", origin), false).is_ok());
+        }
+    }
+
+    #[test]
+    fn unlisted_hosts_are_rejected_without_tls() {
+        let some = policy(&[], &["localhost", "::1", "node.test"]);
+        for (host, served) in [
+            ("localhost", true),
+            ("localhost:2379", true),
+            ("LOCALHOST:1", true),
+            ("[::1]:2379", true),
+            ("[::1]", true),
+            ("::1", true),
+            ("node.test:2379", true),
+            ("evil.test:2379", false),
+            ("localhost.evil.test", false),
+            ("", false),
+        ] {
+            let admitted = some.admit(&head(Method::Get, host, None), false);
+            assert_eq!(admitted.is_ok(), served, "{host}");
+            assert_eq!(admitted.err().map_or(421, |reply| reply.status), 421);
+            assert!(some.admit(&head(Method::Get, host, None), true).is_ok());
+            for all in [policy(&[], &[]), policy(&[], &["x", "*"])] {
+                assert!(all.admit(&head(Method::Get, host, None), false).is_ok());
+            }
+        }
+    }
+}

@@ -1,0 +1,380 @@
+//! Parses the head of a request as it comes from the connection.
+//!
+//! etcd's clients are used to Go's server, which accepts what a strict parser refuses: quotes,
+//! braces and bytes beyond ASCII in URLs, hundreds of headers, values that continue on the next
+//! line. This parser accepts what Go accepts. It refuses what Go refuses, and names the cause.
+
+use alloc::borrow::{Cow, ToOwned as _};
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use super::framing::{BodyFraming, ChunkedState};
+use super::malformed::HeadError;
+use super::{Method, RequestHead};
+use crate::base::scan;
+
+/// The most headers that a request may have. etcd limits only their bytes. Here their number is
+/// limited too, because each header costs more memory than its bytes.
+const MAX_HEADERS: usize = 10_000;
+/// How much of a malformed text is shown, in bytes.
+const MAX_EXCERPT_LEN: usize = 80;
+
+/// Headers that only concern the connection. The other fields of [`RawHead`] say what they mean.
+const CONNECTION_HEADERS: [&str; 4] =
+    ["connection", "content-length", "expect", "transfer-encoding"];
+
+/// A head, as parts of the received text.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RawHead<'a> {
+    /// The method, supported or not.
+    pub method: &'a str,
+    /// The path and the query, as sent.
+    pub target: &'a [u8],
+    /// The host in an absolute URL, which replaces the `Host` header.
+    pub host: Option<&'a [u8]>,
+    /// Whether the request is HTTP/1.0.
+    pub early: bool,
+    /// Header names and values, in order.
+    pub fields: Vec<(&'a str, &'a [u8])>,
+    /// The body.
+    pub body: BodyFraming,
+    /// Whether the connection is kept for another request.
+    pub persistent: bool,
+    /// Whether the client waits for `100 Continue` before it sends the body.
+    pub waits_to_send: bool,
+}
+
+/// The end of a head.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct HeadEnd {
+    /// The length of the head.
+    pub length: usize,
+    /// Whether the head may have values that continue on the next line. Then [`unfold`] must join
+    /// them.
+    pub folds: bool,
+}
+
+/// The end of the head at the beginning of `text`, if it is complete. The first `searched` bytes were
+/// searched before.
+pub fn find_end(text: &[u8], searched: usize) -> Option<HeadEnd> {
+    let mut at = searched.saturating_sub(2);
+    // Nothing is known of the lines that were searched before.
+    let mut folds = searched > 0;
+    while let Some(newline) = scan::find(&text[at..], b'\n') {
+        at += newline + 1;
+        match &text[at..] {
+            [b'\n', ..] => return Some(HeadEnd { length: at + 1, folds }),
+            [b'\r', b'\n', ..] => return Some(HeadEnd { length: at + 2, folds }),
+            [b' ' | b'\t', ..] => folds = true,
+            _ => {}
+        }
+    }
+    None
+}
+
+/// The length of the head at the beginning of `text`, as [`find_end`] finds it.
+pub fn head_len(text: &[u8], searched: usize) -> Option<usize> {
+    find_end(text, searched).map(|end| end.length)
+}
+
+/// Joins values that continue on the next line, in place: blanks replace the line break.
+pub fn unfold(text: &mut [u8]) {
+    // The line after the request line cannot continue a value.
+    let Some(first) = scan::find(text, b'\n') else { return };
+    let mut at = first + 1;
+    while let Some(newline) = scan::find(&text[at..], b'\n') {
+        at += newline;
+        if matches!(text.get(at + 1), Some(b' ' | b'\t')) {
+            text[at] = b' ';
+            if text[at - 1] == b'\r' {
+                text[at - 1] = b' ';
+            }
+        }
+        at += 1;
+    }
+}
+
+impl<'a> RawHead<'a> {
+    /// Parses a head that is [complete](end) and [unfolded](unfold).
+    ///
+    /// # Errors
+    /// The first fault in the head.
+    pub fn parse(text: &'a [u8]) -> Result<Self, HeadError> {
+        // Nearly every head is text. Then its parts need not be checked once more.
+        let utf8 = str::from_utf8(text).ok();
+        let (first, mut rest) = line(text);
+        let (method, url, version) = request_line(first)?;
+        let early = is_http_10(version)?;
+        let (host, target) = target(method, url)?;
+        let mut known_headers = KnownHeaders::default();
+        let mut fields = Vec::with_capacity(16);
+        loop {
+            let begin = text.len() - rest.len();
+            let (field, after) = line(rest);
+            if field.is_empty() {
+                break;
+            }
+            rest = after;
+            let colon = scan::find(field, b':').ok_or_else(|| HeadError::Field(excerpt(field)))?;
+            let (name, value) = (&field[..colon], field[colon + 1..].trim_ascii());
+            if name.is_empty() {
+                continue;
+            }
+            if !is_token(name) {
+                return Err(HeadError::Name(excerpt(name)));
+            }
+            let name = utf8.and_then(|utf8| utf8.get(begin..begin + colon));
+            let name = name.or_else(|| str::from_utf8(&field[..colon]).ok()).unwrap_or_default();
+            if has_control(value) {
+                return Err(HeadError::Value(name.to_owned()));
+            }
+            if fields.len() == MAX_HEADERS {
+                return Err(HeadError::Fields(MAX_HEADERS));
+            }
+            known_headers.observe(name, value)?;
+            fields.push((name, value));
+        }
+        if known_headers.hosts == 0 && !early && method != "CONNECT" {
+            return Err(HeadError::NoHost);
+        }
+        let body = match (known_headers.chunked, known_headers.length) {
+            (true, _) if early => return Err(HeadError::EarlyEncoding),
+            (true, _) => BodyFraming::Chunked(ChunkedState::Start),
+            (false, length) => BodyFraming::Length(length.unwrap_or(0)),
+        };
+        // A proxy before this server may have gone by the length (RFC 9112, 6.1).
+        let is_ambiguous = known_headers.chunked && known_headers.length.is_some();
+        Ok(Self {
+            method,
+            target,
+            host,
+            early,
+            fields,
+            body,
+            persistent: !known_headers.close
+                && !is_ambiguous
+                && (!early || known_headers.keep_alive),
+            waits_to_send: known_headers.expects_100 && !early,
+        })
+    }
+
+    /// The head as the API reads it, without the headers that only concern the connection. Bytes that
+    /// are not UTF-8 are escaped in the path and the query, which means the same, and replaced in
+    /// headers.
+    pub fn head(&self) -> RequestHead {
+        let target = match str::from_utf8(self.target) {
+            Ok(target) => Cow::Borrowed(target),
+            Err(_) => Cow::Owned(escape(self.target, u8::is_ascii)),
+        };
+        let (path, query) = target.split_once('?').unwrap_or((&target, ""));
+        let text = |value: &[u8]| match str::from_utf8(value) {
+            Ok(text) => text.to_owned(),
+            Err(_) => String::from_utf8_lossy(value).into_owned(),
+        };
+        let mut headers = Vec::with_capacity(self.fields.len() + 1);
+        headers.extend(self.host.map(|host| ("host".to_owned(), text(host))));
+        for (name, value) in &self.fields {
+            let is = |other: &&str| name.eq_ignore_ascii_case(other);
+            if !CONNECTION_HEADERS.iter().any(is) && (self.host.is_none() || !is(&"host")) {
+                headers.push((name.to_ascii_lowercase(), text(value)));
+            }
+        }
+        RequestHead {
+            method: Method::named(self.method),
+            path: path.to_owned(),
+            query: query.to_owned(),
+            headers,
+        }
+    }
+}
+
+/// Percent-encodes all bytes except those for which `is_safe` holds.
+pub fn escape(text: &[u8], is_safe: fn(&u8) -> bool) -> String {
+    let mut escaped = String::with_capacity(text.len() + 16);
+    for byte in text {
+        if is_safe(byte) {
+            escaped.push(char::from(*byte));
+        } else {
+            escaped.push_str(&format!("%{byte:02X}"));
+        }
+    }
+    escaped
+}
+
+/// What the headers say about the request itself.
+#[derive(Default)]
+struct KnownHeaders {
+    hosts: usize,
+    length: Option<u64>,
+    chunked: bool,
+    close: bool,
+    keep_alive: bool,
+    expects_100: bool,
+}
+
+impl KnownHeaders {
+    fn observe(&mut self, name: &str, value: &[u8]) -> Result<(), HeadError> {
+        let is = |known: &str| name.eq_ignore_ascii_case(known);
+        match name.len() {
+            4 if is("host") => {
+                self.hosts += 1;
+                if self.hosts > 1 {
+                    return Err(HeadError::Hosts);
+                }
+                check_host(value)?;
+            }
+            6 if is("expect") => {
+                if !value.eq_ignore_ascii_case(b"100-continue") {
+                    return Err(HeadError::Expectation(excerpt(value)));
+                }
+                self.expects_100 = true;
+            }
+            10 if is("connection") => {
+                for option in value.split(|byte| *byte == b',').map(<[u8]>::trim_ascii) {
+                    self.close |= option.eq_ignore_ascii_case(b"close");
+                    self.keep_alive |= option.eq_ignore_ascii_case(b"keep-alive");
+                }
+            }
+            14 if is("content-length") => {
+                let length = number(value).filter(|it| self.length.is_none_or(|one| one == *it));
+                self.length = Some(length.ok_or_else(|| HeadError::Length(excerpt(value)))?);
+            }
+            17 if is("transfer-encoding") => {
+                if self.chunked || !value.eq_ignore_ascii_case(b"chunked") {
+                    return Err(HeadError::Encoding(excerpt(value)));
+                }
+                self.chunked = true;
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+}
+
+/// The first line without its line break, and what follows it.
+fn line(text: &[u8]) -> (&[u8], &[u8]) {
+    let Some(newline) = scan::find(text, b'\n') else { return (text, &[]) };
+    let line = &text[..newline];
+    (line.strip_suffix(b"\r").unwrap_or(line), &text[newline + 1..])
+}
+
+/// Method, URL and version.
+fn request_line(line: &[u8]) -> Result<(&str, &[u8], &[u8]), HeadError> {
+    let malformed = || HeadError::Line(excerpt(line));
+    let first = scan::find(line, b' ').ok_or_else(malformed)?;
+    let last = line.iter().rposition(|byte| *byte == b' ').ok_or_else(malformed)?;
+    let (method, version) = (&line[..first], &line[last + 1..]);
+    if first == last || method.is_empty() || !version.starts_with(b"HTTP/") {
+        return Err(malformed());
+    }
+    let url = &line[first + 1..last];
+    if url.is_empty() || url.contains(&b' ') {
+        return Err(HeadError::Blank(excerpt(url)));
+    }
+    let method = token(method).ok_or_else(|| HeadError::Method(excerpt(method)))?;
+    Ok((method, url, version))
+}
+
+/// Whether the version is HTTP/1.0. Versions 1.2 to 1.9 are compatible with HTTP/1.1.
+fn is_http_10(version: &[u8]) -> Result<bool, HeadError> {
+    match version {
+        b"HTTP/1.0" => Ok(true),
+        [b'H', b'T', b'T', b'P', b'/', b'1', b'.', b'1'..=b'9'] => Ok(false),
+        _ => Err(HeadError::Version(excerpt(version))),
+    }
+}
+
+/// The host of an absolute URL, and path and query.
+fn target<'a>(method: &str, url: &'a [u8]) -> Result<(Option<&'a [u8]>, &'a [u8]), HeadError> {
+    if let Some(control) = url.get(control_offset(url)) {
+        return Err(HeadError::Control(*control));
+    }
+    if url.starts_with(b"/") || url == b"*" {
+        return Ok((None, url));
+    }
+    if method == "CONNECT" {
+        check_host(url)?;
+        return Ok((Some(url), b"/"));
+    }
+    let relative = || HeadError::Relative(excerpt(url));
+    let colon = url.iter().position(|byte| *byte == b':').ok_or_else(relative)?;
+    let is_scheme = |byte: &u8| byte.is_ascii_alphanumeric() || b"+-.".contains(byte);
+    if !url[0].is_ascii_alphabetic() || !url[..colon].iter().all(is_scheme) {
+        return Err(relative());
+    }
+    let rest = &url[colon + 1..];
+    let begin = |text: &[u8], stop: &[u8]| text.iter().position(|byte| stop.contains(byte));
+    let Some(rest) = rest.strip_prefix(b"//") else {
+        // Go calls such a URL opaque: it has a query, but no path.
+        return Ok((None, &rest[begin(rest, b"?").unwrap_or(rest.len())..]));
+    };
+    let (authority, target) = rest.split_at(begin(rest, b"/?").unwrap_or(rest.len()));
+    let user = authority.iter().rposition(|byte| *byte == b'@').map_or(0, |at| at + 1);
+    let host = &authority[user..];
+    check_host(host)?;
+    Ok((Some(host).filter(|host| !host.is_empty()), target))
+}
+
+/// Checks that every character may occur in a host, an address or a port.
+fn check_host(host: &[u8]) -> Result<(), HeadError> {
+    const VALID: [bool; 256] = alphanumeric_and(b"!$%&()*+,-.:;=[]'_~");
+    let is_valid = host.iter().all(|byte| VALID[usize::from(*byte)]);
+    if is_valid { Ok(()) } else { Err(HeadError::Host(excerpt(host))) }
+}
+
+/// The text, if it is a token of HTTP.
+fn token(text: &[u8]) -> Option<&str> {
+    if is_token(text) { str::from_utf8(text).ok() } else { None }
+}
+
+/// Whether a text is a token of HTTP.
+fn is_token(text: &[u8]) -> bool {
+    const VALID: [bool; 256] = alphanumeric_and(b"!#$%&'*+-.^_`|~");
+    text.iter().all(|byte| VALID[usize::from(*byte)])
+}
+
+/// Which bytes are letters or digits of ASCII, or one of `others`.
+const fn alphanumeric_and(others: &[u8]) -> [bool; 256] {
+    let (mut valid, mut at) = ([false; 256], 0);
+    while at < valid.len() {
+        valid[at] = (at as u8).is_ascii_alphanumeric();
+        at += 1;
+    }
+    at = 0;
+    while at < others.len() {
+        valid[others[at] as usize] = true;
+        at += 1;
+    }
+    valid
+}
+
+/// How many bytes come before the first control character.
+fn control_offset(text: &[u8]) -> usize {
+    const DELETE: u8 = 0x7f;
+    scan::first_match(text, |word| scan::mask_lt(word, b' ') | scan::mask_eq(word, DELETE))
+}
+
+/// Whether a value has control characters other than tabs.
+fn has_control(value: &[u8]) -> bool {
+    let first = control_offset(value);
+    value[first..].iter().any(|byte| byte.is_ascii_control() && *byte != b'\t')
+}
+
+/// A length that leaves room for sums.
+fn number(text: &[u8]) -> Option<u64> {
+    if !text.iter().all(u8::is_ascii_digit) {
+        return None;
+    }
+    let number: u64 = str::from_utf8(text).ok()?.parse().ok()?;
+    Some(number).filter(|number| i64::try_from(*number).is_ok())
+}
+
+/// The beginning of a malformed text.
+fn excerpt(text: &[u8]) -> String {
+    let excerpt = String::from_utf8_lossy(&text[..text.len().min(MAX_EXCERPT_LEN)]).into_owned();
+    if text.len() > MAX_EXCERPT_LEN { excerpt + "…" } else { excerpt }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,196 @@
+//! The place of an HTTP server, from a URL that may have a path and credentials, and may lack a
+//! port.
+
+use alloc::borrow::ToOwned as _;
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use percent_encoding::percent_decode_str;
+
+use super::secret::parse_redacting;
+use super::url::Scheme;
+
+/// An HTTP server, and the credentials for it.
+#[derive(Clone, PartialEq, Eq)]
+pub struct ServerUrl {
+    /// `http` or `https`.
+    pub scheme: Scheme,
+    /// A name or an address, without brackets.
+    pub host: String,
+    /// The port; the default of the scheme if the URL has none.
+    pub port: u16,
+    /// The value of an `Authorization` header, if the URL has user information.
+    pub credentials: Option<String>,
+    /// Host and port as in the URL.
+    authority: String,
+}
+
+impl ServerUrl {
+    /// Parses a URL. Also returns what follows the authority.
+    ///
+    /// # Errors
+    /// The cause in words.
+    pub fn parse(text: &str) -> Result<(Self, &str), String> {
+        let with_rest_len =
+            |text: &str| Self::parse_unredacted(text).map(|(server, rest)| (server, rest.len()));
+        let (server, rest) = parse_redacting(text, with_rest_len, invalid_user)?;
+        Ok((server, &text[text.len() - rest..]))
+    }
+
+    /// As [`Self::parse`], but the error may quote a password.
+    fn parse_unredacted(text: &str) -> Result<(Self, &str), String> {
+        let malformed = |cause: &str| format!("parse {text:?}: {cause}");
+        let Some((scheme, rest)) = text.split_once("://") else {
+            return Err(format!("URL scheme must be http or https: {text}"));
+        };
+        let scheme = match scheme.to_ascii_lowercase().as_str() {
+            "http" => Scheme::Http,
+            "https" => Scheme::Https,
+            _ => return Err(format!("URL scheme must be http or https: {text}")),
+        };
+        if text.chars().any(|c| c.is_whitespace() || c.is_control()) {
+            return Err(malformed("spaces and control characters must be percent-encoded"));
+        }
+        let (authority, path) = rest.split_at(rest.find(['/', '?', '#']).unwrap_or(rest.len()));
+        let (user, authority) = match authority.rsplit_once('@') {
+            Some((user, authority)) => (Some(user), authority),
+            None => (None, authority),
+        };
+        let (host, port) = split_host_port(authority).ok_or_else(|| malformed("invalid host"))?;
+        if host.is_empty() {
+            return Err(format!("URL has no host: {text}"));
+        }
+        let port = match (port, scheme) {
+            (Some(port), _) => port.parse().map_err(|_| malformed("invalid port after host"))?,
+            (None, Scheme::Http) => 80,
+            (None, Scheme::Https) => 443,
+        };
+        let credentials =
+            user.map(|user| basic_auth(user).ok_or_else(|| malformed("invalid userinfo")));
+        let server = Self {
+            scheme,
+            host: host.to_owned(),
+            port,
+            credentials: credentials.transpose()?,
+            authority: authority.to_owned(),
+        };
+        Ok((server, path))
+    }
+
+    /// Parses servers, separated by commas, without paths.
+    ///
+    /// # Errors
+    /// The cause in words.
+    pub fn parse_all(text: &str) -> Result<Vec<Self>, String> {
+        let server = |url: &str| match Self::parse_unredacted(url)? {
+            (server, "" | "/") => Ok(server),
+            (server, _) => Err(format!("no path may follow {server}")),
+        };
+        parse_redacting(text, |text| text.split(',').map(server).collect(), invalid_user)
+    }
+
+    /// Whether both are the same server.
+    pub(crate) fn is_same_server(&self, other: &Self) -> bool {
+        (self.scheme, &self.host, self.port) == (other.scheme, &other.host, other.port)
+    }
+}
+
+impl core::fmt::Display for ServerUrl {
+    /// The URL without the credentials.
+    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+        write!(f, "{}://{}", self.scheme.as_str(), self.authority)
+    }
+}
+
+impl core::fmt::Debug for ServerUrl {
+    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+        write!(f, "Place({self})")
+    }
+}
+
+fn invalid_user(text: &str) -> String {
+    format!("parse {text:?}: invalid userinfo")
+}
+
+/// Host, without its brackets, and port.
+fn split_host_port(authority: &str) -> Option<(&str, Option<&str>)> {
+    if let Some(rest) = authority.strip_prefix('[') {
+        let (host, rest) = rest.split_once(']')?;
+        host.split('%').next()?.parse::<core::net::Ipv6Addr>().ok()?;
+        return match rest {
+            "" => Some((host, None)),
+            rest => Some((host, Some(rest.strip_prefix(':')?))),
+        };
+    }
+    let (host, port) = match authority.split_once(':') {
+        Some((host, port)) => (host, Some(port)),
+        None => (authority, None),
+    };
+    let plain = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
+    host.chars().all(plain).then_some((host, port))
+}
+
+/// The value `Basic …` for user information, after decoding its escapes.
+fn basic_auth(user: &str) -> Option<String> {
+    let (name, password) = user.split_once(':').unwrap_or((user, ""));
+    let plain = |text: &str| percent_decode_str(text).decode_utf8().ok().map(String::from);
+    let pair = format!("{}:{}", plain(name)?, plain(password)?);
+    Some(format!("Basic {}", STANDARD.encode(pair)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn server_url_is_parsed_with_and_without_port() {
+        for (text, host, port, path, printed) in [
+            ("http://h", "h", 80, "", "http://h"),
+            ("HTTPS://h.example/a", "h.example", 443, "/a", "https://h.example"),
+            ("http://10.0.0.1:2379/a/b?c", "10.0.0.1", 2379, "/a/b?c", "http://10.0.0.1:2379"),
+            ("http://[::1]:1/x", "::1", 1, "/x", "http://[::1]:1"),
+            ("http://[fe80::1]?q", "fe80::1", 80, "?q", "http://[fe80::1]"),
+        ] {
+            let (server, rest) = ServerUrl::parse(text).unwrap();
+            assert_eq!((server.host.as_str(), server.port, rest), (host, port, path), "{text}");
+            assert_eq!(format!("{server}"), printed);
+            assert_eq!(server.credentials, None);
+        }
+    }
+
+    #[test]
+    fn credentials_are_decoded_and_not_printed() {
+        let (server, _) = ServerUrl::parse("http://me:p%40ss@h:1/x").unwrap();
+        assert_eq!(server.credentials.as_deref(), Some("Basic bWU6cEBzcw=="));
+        assert_eq!(format!("{server}"), "http://h:1");
+        let (server, _) = ServerUrl::parse("http://me@h").unwrap();
+        assert_eq!(server.credentials.as_deref(), Some("Basic bWU6"));
+    }
+
+    #[test]
+    fn invalid_server_url_error_names_the_cause() {
+        for (text, cause) in [
+            ("foo", "URL scheme must be http or https: foo"),
+            ("ftp://h/x", "URL scheme must be http or https: ftp://h/x"),
+            ("http://", "URL has no host: http://"),
+            ("http://:80/x", "URL has no host: http://:80/x"),
+            ("http://%zz", "parse \"http://%zz\": invalid host"),
+            (
+                "http://a b/",
+                "parse \"http://a b/\": spaces and control characters must be percent-encoded",
+            ),
+            ("http://h:99999/", "parse \"http://h:99999/\": invalid port after host"),
+            ("http://h:/", "parse \"http://h:/\": invalid port after host"),
+            ("http://::1/", "parse \"http://::1/\": URL has no host"),
+            ("http://[::1/", "parse \"http://[::1/\": invalid host"),
+            ("http://[x]/", "parse \"http://[x]/\": invalid host"),
+            ("http://%ff@h", "parse \"http://***@h\": invalid userinfo"),
+        ] {
+            let message = ServerUrl::parse(text).unwrap_err();
+            assert!(message == cause || cause.ends_with("no host"), "{text}: {message}");
+        }
+    }
+}

@@ -1,0 +1,64 @@
+//! The flags about running as a proxy.
+
+use super::{Settings, grammar};
+use crate::base::time::Duration;
+
+/// `-proxy` and the flags that begin with it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ProxyConfig {
+    /// `-proxy`
+    pub mode: ProxyMode,
+    /// `-proxy-failure-wait`
+    pub failure_wait: Duration,
+    /// `-proxy-refresh-interval`
+    pub refresh_interval: Duration,
+    /// `-proxy-dial-timeout`
+    pub dial_timeout: Duration,
+    /// `-proxy-write-timeout`; 0 for no limit.
+    pub write_timeout: Duration,
+    /// `-proxy-read-timeout`; `None` if it is 0.
+    pub read_timeout: Option<Duration>,
+}
+
+/// The minimum for waits and intervals, so that nothing is repeated without a pause.
+const MIN_INTERVAL: Duration = Duration::from_millis(100);
+
+/// The values of `-proxy`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ProxyMode {
+    /// It is a member.
+    Off,
+    /// It forwards only reads.
+    Readonly,
+    /// It forwards everything.
+    On,
+}
+
+impl Default for ProxyConfig {
+    /// The defaults of the flags.
+    fn default() -> Self {
+        Self::read(&Settings::new())
+    }
+}
+
+impl ProxyConfig {
+    /// Reads the flags. Each value must have been checked before.
+    pub(super) fn read(settings: &Settings) -> Self {
+        let time = |flag: &str| {
+            Duration::from_millis(grammar::number(&settings.value(flag)).unwrap_or_default())
+        };
+        let mode = match settings.value("proxy").as_str() {
+            "on" => ProxyMode::On,
+            "readonly" => ProxyMode::Readonly,
+            _ => ProxyMode::Off,
+        };
+        Self {
+            mode,
+            failure_wait: time("proxy-failure-wait").max(MIN_INTERVAL),
+            refresh_interval: time("proxy-refresh-interval").max(MIN_INTERVAL),
+            dial_timeout: time("proxy-dial-timeout").max(MIN_INTERVAL),
+            write_timeout: time("proxy-write-timeout"),
+            read_timeout: Some(time("proxy-read-timeout")).filter(|time| !time.is_zero()),
+        }
+    }
+}

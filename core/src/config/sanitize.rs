@@ -1,0 +1,342 @@
+//! Cleans values of characters that were copied with them.
+//!
+//! systemd removes the quotation marks in a file of variables, but Docker passes them on. Files
+//! from elsewhere have carriage returns and byte-order marks. Web pages and chats turn hyphens and
+//! quotation marks into typographic ones. If only one value can be meant, it is used, and the log
+//! says so. If such a character may belong to the value, the value is refused, and the refusal
+//! names the character.
+
+use alloc::borrow::ToOwned as _;
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use super::grammar::Grammar;
+use super::{Flag, ValueSource};
+
+/// Each opening quotation mark, with the marks that can close it.
+const QUOTES: [(char, &str); 9] = [
+    ('"', "\""),
+    ('\'', "'"),
+    ('`', "`"),
+    ('\u{201c}', "\u{201d}\u{201c}"),
+    ('\u{201d}', "\u{201d}"),
+    ('\u{201e}', "\u{201c}\u{201d}"),
+    ('\u{2018}', "\u{2019}\u{2018}"),
+    ('\u{2019}', "\u{2019}"),
+    ('\u{ab}', "\u{bb}"),
+];
+
+/// How to read a value.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Sanitized {
+    /// As it is.
+    Unchanged,
+    /// As this: the value without the characters that do not belong to it.
+    Cleaned(String),
+    /// In two ways: this character may belong to it or not.
+    Ambiguous(char),
+}
+
+/// Decides how to read a value.
+pub(super) fn clean(grammar: Grammar, text: &str, source: ValueSource) -> Sanitized {
+    let cleaned = match grammar {
+        Grammar::Text => {
+            let (bare, quoted) = strip(text);
+            if let Some(ambiguous) = ambiguous_char(bare, quoted, source) {
+                return Sanitized::Ambiguous(ambiguous);
+            }
+            bare.to_owned()
+        }
+        Grammar::Members => normalize_members(text),
+        _ if grammar.check(text).is_ok() && !text.contains(is_suspicious) => {
+            return Sanitized::Unchanged;
+        }
+        _ => {
+            let plain = normalize(grammar, text);
+            // An invalid value is refused as it was written.
+            let is_valid = plain.is_empty() || grammar.check(&plain).is_ok();
+            if is_valid { plain } else { text.to_owned() }
+        }
+    };
+    if cleaned == text { Sanitized::Unchanged } else { Sanitized::Cleaned(cleaned) }
+}
+
+/// The value of a flag as it was meant, or as it was written if that is not clear.
+pub fn sanitize_value(flag: &Flag, text: &str) -> String {
+    match clean(flag.grammar, text, ValueSource::Flag) {
+        Sanitized::Cleaned(cleaned) => cleaned,
+        Sanitized::Unchanged | Sanitized::Ambiguous(_) => text.to_owned(),
+    }
+}
+
+/// The name of a variable or flag, without what a file had around it.
+pub(super) fn clean_name(text: &str) -> String {
+    let name = text.trim_matches(|c| is_invisible(c) || is_quote(c));
+    let name = name.strip_prefix("export ").unwrap_or(name).trim_start();
+    with_hyphens(name)
+}
+
+/// The characters of `text` that are invisible or look like others, each once.
+pub(super) fn suspicious_chars(text: &str) -> Vec<char> {
+    let mut found = Vec::new();
+    for c in
+        text.chars().filter(|c| *c != ' ' && (is_invisible(*c) || is_quote(*c) || is_hyphen(*c)))
+    {
+        if !found.contains(&c) {
+            found.push(c);
+        }
+    }
+    found
+}
+
+/// The name of a character in messages.
+pub(super) fn describe_char(c: char) -> String {
+    let name = match c {
+        '\r' => "a carriage return",
+        '\n' => "a line break",
+        '\t' => "a tab",
+        '\u{a0}' => "a no-break space",
+        '\u{feff}' => "a byte-order mark",
+        c if is_invisible(c) => "an invisible character",
+        c if is_quote(c) => return format!("the quotation mark {c} (U+{:04X})", u32::from(c)),
+        c => return format!("the character {c} (U+{:04X})", u32::from(c)),
+    };
+    format!("{name} (U+{:04X})", u32::from(c))
+}
+
+/// Whether an argument is left over from a line that ended in a carriage return.
+pub(super) fn is_blank(text: &str) -> bool {
+    !text.is_empty() && text.chars().all(is_invisible)
+}
+
+/// The text without blanks and quotation marks around it, and whether there were quotation marks.
+fn strip(text: &str) -> (&str, bool) {
+    let mut bare = text.trim_matches(is_invisible);
+    let mut quoted = false;
+    while let Some(inner) = unquoted(bare) {
+        (bare, quoted) = (inner.trim_matches(is_invisible), true);
+    }
+    (bare, quoted)
+}
+
+/// The text between two matching quotation marks.
+fn unquoted(text: &str) -> Option<&str> {
+    let first = text.chars().next()?;
+    let (_, ends) = QUOTES.iter().find(|(begin, _)| *begin == first)?;
+    let inner = text.strip_prefix(first)?;
+    let last = inner.chars().next_back().filter(|last| ends.contains(*last))?;
+    let inner = inner.strip_suffix(last)?;
+    (!inner.contains([first, last])).then_some(inner)
+}
+
+fn ambiguous_char(text: &str, quoted: bool, source: ValueSource) -> Option<char> {
+    if let Some(invisible) = text.chars().find(|c| *c != ' ' && is_invisible(*c)) {
+        return Some(invisible);
+    }
+    if quoted {
+        return None;
+    }
+    let ends = [text.chars().next(), text.chars().next_back()];
+    let unmatched = ends.into_iter().flatten().find(|c| is_quote(*c));
+    // For systemd and Docker, only whole lines are comments. People also write them after values.
+    let comment = source == ValueSource::Environment && text.contains(" #");
+    unmatched.or_else(|| comment.then_some('#'))
+}
+
+/// A value that is not free text, as it would be typed.
+fn normalize(grammar: Grammar, text: &str) -> String {
+    let (bare, _) = strip(text);
+    match grammar {
+        Grammar::Bool => bare.to_ascii_lowercase(),
+        Grammar::OneOf(words) => {
+            let word = words.iter().find(|word| word.eq_ignore_ascii_case(bare));
+            word.map_or_else(|| bare.to_owned(), |word| (*word).to_owned())
+        }
+        Grammar::Urls | Grammar::Origins => {
+            let items = bare.split(',').flat_map(|item| {
+                let blank = item.trim_matches(is_invisible).is_empty();
+                blank.then_some("").into_iter().chain(item.split_whitespace())
+            });
+            items.map(normalize_item).collect::<Vec<_>>().join(",")
+        }
+        _ => normalize_item(bare),
+    }
+}
+
+/// The pairs of a member list, which may be on separate lines. A URL has no blanks, so the next
+/// pair follows the first blank.
+fn normalize_members(text: &str) -> String {
+    let mut pairs = Vec::new();
+    for item in strip(text).0.split([',', '\n', '\r']) {
+        let mut rest = strip(item).0;
+        while let Some((name, after)) = rest.split_once('=') {
+            let after = after.trim_start();
+            let (url, next) = after.split_at(after.find(is_invisible).unwrap_or(after.len()));
+            pairs.push(format!("{}={}", strip(name).0, normalize_item(url)));
+            rest = next.trim_matches(is_invisible);
+        }
+        if !rest.is_empty() {
+            pairs.push(rest.to_owned());
+        }
+    }
+    pairs.join(",")
+}
+
+/// A piece without quotation marks around it, invisible characters and typographic hyphens.
+fn normalize_item(text: &str) -> String {
+    with_hyphens(strip(text).0)
+}
+
+fn with_hyphens(text: &str) -> String {
+    let visible = text.chars().filter(|c| *c == ' ' || !is_invisible(*c));
+    visible.map(|c| if is_hyphen(c) { '-' } else { c }).collect()
+}
+
+/// Whether a character is invisible at the beginning or end of a line.
+fn is_invisible(c: char) -> bool {
+    c.is_whitespace()
+        || c.is_control()
+        || matches!(c, '\u{ad}' | '\u{200b}'..='\u{200f}' | '\u{2060}' | '\u{feff}')
+}
+
+fn is_quote(c: char) -> bool {
+    QUOTES.iter().any(|(begin, ends)| *begin == c || ends.contains(c))
+}
+
+/// Whether a character is one that nobody types, though a name may have it.
+fn is_suspicious(c: char) -> bool {
+    is_hyphen(c) || is_quote(c) || (is_invisible(c) && !c.is_whitespace())
+}
+
+const fn is_hyphen(c: char) -> bool {
+    matches!(c, '\u{2010}'..='\u{2015}' | '\u{2212}' | '\u{fe58}' | '\u{fe63}' | '\u{ff0d}')
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::grammar;
+
+    fn sanitized(grammar: Grammar, text: &str) -> String {
+        match clean(grammar, text, ValueSource::Environment) {
+            Sanitized::Unchanged => text.to_owned(),
+            Sanitized::Cleaned(cleaned) => cleaned,
+            Sanitized::Ambiguous(ambiguous) => panic!("{text:?}: {ambiguous:?}"),
+        }
+    }
+
+    #[test]
+    fn surrounding_quotes_and_whitespace_are_stripped() {
+        for text in [
+            "infra0",
+            "\"infra0\"",
+            "'infra0'",
+            "infra0\r",
+            "\"infra0\"\r\n",
+            "\u{feff}infra0",
+            " infra0 ",
+            "\u{201c}infra0\u{201d}",
+            "\u{201e}infra0\u{201c}",
+            "\"'infra0'\"",
+            "infra0\u{a0}",
+            "' infra0'",
+            "\u{2018}infra0\u{2019}",
+        ] {
+            assert_eq!(sanitized(Grammar::Text, text), "infra0", "{text:?}");
+        }
+        for text in ["", "a b", "it's", "/srv/a–b", "Bob \"the\" node x", "a#b"] {
+            assert_eq!(clean(Grammar::Text, text, ValueSource::Environment), Sanitized::Unchanged);
+        }
+        assert_eq!(sanitized(Grammar::Text, "\"\""), "");
+        // Quotation marks that belong to the value are inside others.
+        assert_eq!(sanitized(Grammar::Text, "'\"infra0'"), "\"infra0");
+        assert_eq!(sanitized(Grammar::Text, "\"a #1\""), "a #1");
+    }
+
+    #[test]
+    fn stray_quotes_and_comments_are_ambiguous() {
+        for (text, ambiguous) in [
+            ("\"infra0", '"'),
+            ("infra0'", '\''),
+            ("\"", '"'),
+            ("\"a\" and \"b\"", '"'),
+            ("infra0\u{201d}", '\u{201d}'),
+            ("infra\u{200b}0", '\u{200b}'),
+            ("infra0\r\nETCD_DATA_DIR=x", '\r'),
+            ("infra0 # the first", '#'),
+        ] {
+            assert_eq!(
+                clean(Grammar::Text, text, ValueSource::Environment),
+                Sanitized::Ambiguous(ambiguous)
+            );
+        }
+        let from_flag = clean(Grammar::Text, "infra0 # 1", ValueSource::Flag);
+        assert_eq!(from_flag, Sanitized::Unchanged, "the shell knows comments");
+    }
+
+    #[test]
+    fn keywords_and_numbers_are_normalized() {
+        let states = Grammar::OneOf(&["new", "existing"]);
+        for (grammar, text, value) in [
+            (Grammar::Bool, "tRUE", "true"),
+            (Grammar::Bool, "\"False\"\r", "false"),
+            (states, "Existing", "existing"),
+            (states, "'NEW'", "new"),
+            (Grammar::Number, "\"5000\"", "5000"),
+            (Grammar::Number, "5000\r", "5000"),
+            (Grammar::Duration, "'5s'", "5s"),
+        ] {
+            assert_eq!(sanitized(grammar, text), value, "{text:?}");
+        }
+        // Invalid values are refused as they were written.
+        for (grammar, text) in
+            [(Grammar::Bool, "\"yes\""), (states, "'old'"), (Grammar::Number, "1 0")]
+        {
+            assert_eq!(clean(grammar, text, ValueSource::Flag), Sanitized::Unchanged, "{text:?}");
+        }
+    }
+
+    #[test]
+    fn lists_are_normalized_from_any_layout() {
+        for text in [
+            "http://a-b:1,http://c:2",
+            "\"http://a-b:1,http://c:2\"",
+            "\"http://a-b:1\",\"http://c:2\"",
+            "http://a-b:1,\r\n  http://c:2\r\n",
+            "http://a-b:1 http://c:2",
+            "http://a\u{2013}b:1,http://c:2",
+        ] {
+            let urls = grammar::urls(&sanitized(Grammar::Urls, text)).unwrap();
+            let texts: Vec<&str> = urls.iter().map(crate::base::url::Url::as_str).collect();
+            assert_eq!(texts, ["http://a-b:1", "http://c:2"], "{text:?}");
+        }
+        // An empty piece stays.
+        assert_eq!(clean(Grammar::Urls, "http://a:1,", ValueSource::Flag), Sanitized::Unchanged);
+        for text in [
+            "a=http://h:1,b=http://h-i:2",
+            "\"a=http://h:1,b=http://h-i:2\"",
+            "a=http://h:1, b=http://h-i:2",
+            "a=http://h:1,\n\tb=http://h-i:2,\n",
+            "a=http://h:1\nb=http://h-i:2",
+            "a=http://h:1 b=http://h-i:2",
+            "'a=http://h:1','b=http://h-i:2'",
+            "a = http://h:1, \"b\"=\"http://h\u{2011}i:2\"",
+        ] {
+            assert_eq!(
+                sanitized(Grammar::Members, text),
+                "a=http://h:1,b=http://h-i:2",
+                "{text:?}"
+            );
+        }
+        assert_eq!(sanitized(Grammar::Members, "my node=http://h:1"), "my node=http://h:1");
+        assert_eq!(sanitized(Grammar::Members, "%%%"), "%%%");
+    }
+
+    #[test]
+    fn characters_are_named() {
+        assert_eq!(describe_char('\r'), "a carriage return (U+000D)");
+        assert_eq!(describe_char('\u{201c}'), "the quotation mark \u{201c} (U+201C)");
+        assert_eq!(suspicious_chars("\"a\u{2013}b\" c\r"), ['"', '\u{2013}', '\r']);
+    }
+}

@@ -1,9 +1,0 @@
-//! The contents of log entries, in etcd's encoding.
-
-pub mod command;
-pub mod conf_change;
-pub mod error;
-mod fields;
-pub(crate) mod raftpb;
-pub mod request;
-pub mod veil;

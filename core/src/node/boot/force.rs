@@ -1,0 +1,283 @@
+//! Makes a cluster of one member alone from its data (`-force-new-cluster`), when the others are
+//! lost for good.
+//!
+//! Every durable entry may have been acknowledged, so all of them become committed. Configuration
+//! changes are the exception: those that are not known to be committed are left out, and all other
+//! members are removed. IDs stay, so a member that comes back finds that it was removed.
+
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+
+use super::restore::LoadedMember;
+use super::{BootOutcome, refusals};
+use crate::base::disk::{DiskOps, OpResult, Ticket};
+use crate::base::error::Refusal;
+use crate::base::id::MemberId;
+use crate::base::member::Member;
+use crate::config::Config;
+use crate::raft::{Entry, EntryKind, HardState, Log};
+use crate::state::cluster::Cluster;
+use crate::state::cluster::identity::Identity;
+use crate::state::cluster::json::ConfChangeContext;
+use crate::state::entry::conf_change::{ConfChange, ConfChangeKind};
+use crate::state::v2::store::{Command, Store, StoreImage, Verb};
+use crate::storage::wal;
+
+/// A member whose log is being changed.
+#[derive(Debug)]
+pub(super) struct ForceNewCluster {
+    loaded: LoadedMember,
+    ticket: Ticket,
+    /// The members that are removed.
+    removed: Vec<MemberId>,
+}
+
+/// The changes to the log.
+struct LogRewrite {
+    /// The new entries, from the first that differs.
+    tail: Vec<Entry>,
+    removed: Vec<MemberId>,
+}
+
+impl ForceNewCluster {
+    /// Begins to write the changed log.
+    ///
+    /// # Errors
+    /// This member is not in the cluster by its own log.
+    pub(super) fn begin(
+        config: &Config,
+        mut loaded: LoadedMember,
+        ops: &mut DiskOps,
+    ) -> Result<Self, Refusal> {
+        let local = loaded.owner.member;
+        let LogRewrite { tail, removed } = rewrite_log(
+            local,
+            loaded.snapshot.as_ref().map(|snapshot| &snapshot.content.state.store),
+            loaded.hard,
+            &loaded.log,
+        )
+        .map_err(|cluster| {
+            refusals::not_a_member(local, cluster.removed.contains(&local), &config.data_dir)
+        })?;
+        let (base, first) = (loaded.log.base(), tail.first().map(|entry| entry.index));
+        let retained = (base.index + 1..=loaded.log.last().index)
+            .take_while(|index| first.is_none_or(|first| *index < first));
+        let entries: Vec<Entry> = retained
+            .filter_map(|index| loaded.log.get(index).cloned())
+            .chain(tail.clone())
+            .collect();
+        loaded.log = Log::new(base, entries);
+        loaded.hard = HardState {
+            term: loaded.hard.term.max(loaded.log.last().term),
+            commit: loaded.log.last().index,
+            ..loaded.hard
+        };
+        let batch = wal::WalBatch { hard_state: Some(loaded.hard), entries: &tail, mark: None };
+        let ticket = loaded.wal.append(&batch, ops);
+        Ok(Self { loaded, ticket, removed })
+    }
+
+    /// The members that are removed.
+    pub(super) fn removed(&self) -> &[MemberId] {
+        &self.removed
+    }
+
+    /// A disk operation has ended. Returns true once the log is durable.
+    ///
+    /// # Errors
+    /// The disk failed, or is full.
+    pub(super) fn handle_disk(
+        &mut self,
+        config: &Config,
+        done: &OpResult,
+        ops: &mut DiskOps,
+    ) -> Result<bool, Refusal> {
+        let fault = match self.loaded.wal.handle(done, ops) {
+            wal::WalEvent::Durable(ticket) if ticket >= self.ticket => return Ok(true),
+            wal::WalEvent::Fault(error) => Some(error),
+            _ => self.loaded.wal.full().cloned(),
+        };
+        fault.map_or(Ok(false), |error| Err(refusals::disk(&config.data_dir, &error)))
+    }
+
+    /// The member, which is a cluster alone now.
+    pub(super) fn into_booted(self, identity: Identity) -> BootOutcome {
+        let LoadedMember { owner, wal, snap_dir, segments, hard, log, snapshot, .. } = self.loaded;
+        let (fresh, campaign, join_members) = (false, true, Vec::new());
+        BootOutcome {
+            owner,
+            identity,
+            fresh,
+            wal,
+            snap_dir,
+            segments,
+            hard,
+            log,
+            snapshot,
+            campaign,
+            join_members,
+        }
+    }
+}
+
+/// The changes to the log after the snapshot. Returns the cluster as the error if this member is
+/// not in it.
+fn rewrite_log(
+    local: MemberId,
+    image: Option<&StoreImage>,
+    hard: HardState,
+    log: &Log,
+) -> Result<LogRewrite, Cluster> {
+    let mut store = image.map_or_else(Store::new, |image| Store::from_image(image.clone()));
+    let mut cluster = Cluster::from_image(store.as_image());
+    let mut tail: Vec<Entry> = Vec::new();
+    for index in log.base().index + 1..=log.last().index {
+        let Some(entry) = log.get(index) else { continue };
+        let keep = index <= hard.commit || entry.kind == EntryKind::Normal;
+        if keep {
+            apply_membership(entry, &mut cluster, &mut store);
+        }
+        if !keep {
+            tail.push(Entry { kind: EntryKind::Normal, data: Bytes::new(), ..entry.clone() });
+        } else if !tail.is_empty() {
+            tail.push(entry.clone());
+        }
+    }
+    let Some(member) = cluster.members.get(&local) else { return Err(cluster) };
+    let removed: Vec<MemberId> =
+        cluster.members.keys().copied().filter(|id| *id != local).collect();
+    let promotion = member.learner.then(|| promotion(member));
+    let removals = removed.iter().map(|id| ConfChange {
+        id: 0,
+        kind: ConfChangeKind::RemoveNode,
+        node: *id,
+        context: Bytes::new(),
+    });
+    let term = hard.term.max(log.last().term).max(1);
+    let from = log.last().index + 1;
+    tail.extend((from..).zip(promotion.into_iter().chain(removals)).map(|(index, change)| Entry {
+        term,
+        index,
+        kind: EntryKind::ConfChange,
+        data: change.encode(),
+    }));
+    Ok(LogRewrite { tail, removed })
+}
+
+/// Applies an entry to the membership.
+fn apply_membership(entry: &Entry, cluster: &mut Cluster, store: &mut Store) {
+    match entry.kind {
+        EntryKind::Normal => {
+            if let Ok(request) = Command::decode(&entry.data)
+                && request.verb == Verb::Quorate
+            {
+                cluster.adopt_nonce(&request, store);
+            }
+        }
+        EntryKind::ConfChange => {
+            if let Ok(change) = ConfChange::decode(entry.data.clone()) {
+                // A refused change has no effect, here as when it is applied.
+                let _ = cluster.apply_change(&change, store);
+            }
+        }
+    }
+}
+
+/// Makes this learner a voter, because there is no cluster without one.
+fn promotion(member: &Member) -> ConfChange {
+    let context = ConfChangeContext { member: member.clone(), promote: true }.encode().into();
+    ConfChange { id: 0, kind: ConfChangeKind::AddNode, node: member.id, context }
+}
+
+#[cfg(test)]
+mod tests {
+    use alloc::string::ToString as _;
+    use alloc::vec;
+
+    use super::*;
+    use crate::base::id::LogId;
+    use crate::state::cluster::identity::Nonce;
+    use crate::state::cluster::list::InitialCluster;
+    use crate::state::cluster::record::NONCE_PATH;
+
+    /// The first entries of a cluster of three, and the IDs of its members.
+    fn three_members() -> (Vec<Entry>, Vec<MemberId>) {
+        let list = InitialCluster::parse("a=http://a:1,b=http://b:1,c=http://c:1").unwrap();
+        let members = list.members("t").into_iter().map(|member| member.id).collect();
+        (list.bootstrap_entries("t"), members)
+    }
+
+    fn removal(index: u64, node: MemberId) -> Entry {
+        let (kind, context) = (ConfChangeKind::RemoveNode, Bytes::new());
+        let data = ConfChange { id: 7, kind, node, context }.encode();
+        Entry { term: 2, index, kind: EntryKind::ConfChange, data }
+    }
+
+    /// An entry that says that all members are Quorate.
+    fn nonce_entry(index: u64) -> Entry {
+        let value = Nonce::new(&[1; 32]).to_string().into();
+        let request = Command { value, ..Command::new(Verb::Quorate, NONCE_PATH) };
+        Entry { data: request.encode(), ..write(index) }
+    }
+
+    fn write(index: u64) -> Entry {
+        Entry { term: 2, index, kind: EntryKind::Normal, data: Bytes::from_static(b"write") }
+    }
+
+    fn hard(commit: u64) -> HardState {
+        HardState { term: 3, vote: None, commit }
+    }
+
+    #[test]
+    fn force_drops_only_uncommitted_conf_changes() {
+        let (mut entries, ids) = three_members();
+        entries.extend([removal(4, ids[2]), write(5), removal(6, ids[0]), write(7)]);
+        let log = Log::new(LogId::default(), entries);
+        let rewrite = rewrite_log(ids[0], None, hard(5), &log).map_err(drop).unwrap();
+        assert_eq!(rewrite.removed, [ids[1]], "the third one has gone before");
+        let noop = Entry { data: Bytes::new(), ..write(6) };
+        let last = Entry { term: 3, ..removal(8, ids[1]) };
+        let last = Entry { data: ConfChange { id: 0, ..decoded(&last) }.encode(), ..last };
+        assert_eq!(rewrite.tail, vec![noop, write(7), last]);
+    }
+
+    fn decoded(entry: &Entry) -> ConfChange {
+        ConfChange::decode(entry.data.clone()).unwrap()
+    }
+
+    #[test]
+    fn force_promotes_local_learner() {
+        let (mut entries, ids) = three_members();
+        let local = entries[2].clone();
+        entries[2] = nonce_entry(3);
+        entries.push(Entry { index: 4, ..local });
+        let log = Log::new(LogId::default(), entries);
+        let rewrite = rewrite_log(ids[2], None, hard(4), &log).map_err(drop).unwrap();
+        let context = |entry| ConfChangeContext::decode(&decoded(entry).context).unwrap();
+        assert!(context(&rewrite.tail[0]).promote && decoded(&rewrite.tail[0]).node == ids[2]);
+        assert_eq!(rewrite.removed.len(), 2);
+    }
+
+    #[test]
+    fn force_leaves_log_of_sole_member_unchanged() {
+        let (mut entries, ids) = three_members();
+        entries.extend([removal(4, ids[2]), removal(5, ids[1])]);
+        let log = Log::new(LogId::default(), entries);
+        let rewrite = rewrite_log(ids[0], None, hard(5), &log).map_err(drop).unwrap();
+        assert!(rewrite.tail.is_empty() && rewrite.removed.is_empty());
+    }
+
+    #[test]
+    fn force_fails_if_own_removal_is_committed() {
+        let (mut entries, ids) = three_members();
+        entries.push(removal(4, ids[0]));
+        let log = Log::new(LogId::default(), entries);
+        let cluster = rewrite_log(ids[0], None, hard(4), &log).map(drop).unwrap_err();
+        assert!(cluster.removed.contains(&ids[0]));
+        assert!(
+            rewrite_log(ids[0], None, hard(3), &log).is_ok(),
+            "that is not known to be committed"
+        );
+    }
+}

@@ -1,0 +1,220 @@
+//! How the answers of all members are judged together.
+
+use alloc::borrow::ToOwned as _;
+use alloc::string::ToString as _;
+use alloc::vec;
+
+use bytes::Bytes;
+
+use super::*;
+use crate::peer::members::{
+    MEMBER_HEADER, STATE_FORMED, STATE_FORMING, STATE_HEADER, UNLISTED_HEADER,
+};
+use crate::state::cluster::json;
+use crate::state::cluster::list::InitialCluster;
+
+const LIST: &str = "a=http://a:1,b=http://b:1,c=http://c:1";
+const TOKEN: &str = "t";
+
+/// The last member on the list, which asks the others.
+struct Harness {
+    forming: ClusterFormation,
+    calls: BTreeMap<String, CallId>,
+    last_call: u64,
+}
+
+fn id(name: &str) -> MemberId {
+    InitialCluster::parse(LIST).unwrap().member_id(name, TOKEN).unwrap()
+}
+
+impl Harness {
+    fn begin() -> Self {
+        let list = InitialCluster::parse(LIST).unwrap();
+        let own = Member::listed("c", list.urls("c").unwrap(), TOKEN);
+        let data_dir = ("dir".to_owned(), Incarnation::new(&[1; 32]));
+        let cluster = list.cluster_id(TOKEN);
+        let forming =
+            ClusterFormation::new(own, list.members(TOKEN), cluster, data_dir, Instant::default());
+        let mut harness = Self { forming, calls: BTreeMap::new(), last_call: 0 };
+        harness.ask();
+        harness
+    }
+
+    fn ask(&mut self) {
+        let Self { forming, calls, last_call } = self;
+        let next_call = || {
+            *last_call += 1;
+            CallId(*last_call)
+        };
+        let due = forming.ask(Instant::default() + MIN_LISTEN_TIME + RETRY_INTERVAL * 2, next_call);
+        calls.extend(due.into_iter().map(|(call, request)| (request.url, call)));
+    }
+
+    /// `name` answers that it is empty and has the same list, and that the members `unlisted` have
+    /// contacted it.
+    fn respond_empty(&mut self, name: &str, now: Instant, unlisted: &str) -> FormDecision {
+        let header = |name: &str, value: &str| (name.to_owned(), value.to_owned());
+        let cluster = self.forming.owner().cluster.to_string();
+        let headers = vec![
+            header("x-etcd-cluster-id", &cluster),
+            header(STATE_HEADER, STATE_FORMING),
+            header(MEMBER_HEADER, &id(name).to_string()),
+            header(UNLISTED_HEADER, unlisted),
+        ];
+        let body = Bytes::from(json::encode_members(&members()));
+        self.respond(name, now, CallResponse { status: 200, headers, body })
+    }
+
+    fn respond(&mut self, name: &str, now: Instant, response: CallResponse) -> FormDecision {
+        let call = self.calls.remove(&format!("http://{name}:1/members")).expect("it was asked");
+        self.forming.answered(now, call, Ok(response))
+    }
+
+    /// The members that it waits for before it forms.
+    fn missing(&mut self) -> Vec<(String, String)> {
+        match self.forming.report(after_listen() + REPORT_INTERVAL) {
+            Some(Note::WaitingToForm { missing }) => missing,
+            note => panic!("{note:?}"),
+        }
+    }
+
+    /// The running member `by` answers at the URL of `name`, and names these members.
+    fn respond_formed(&mut self, name: &str, by: MemberId, members: &[Member]) -> FormDecision {
+        let header = |name: &str, value: String| (name.to_owned(), value);
+        let headers = vec![
+            header("x-etcd-cluster-id", self.forming.owner().cluster.to_string()),
+            header(STATE_HEADER, STATE_FORMED.to_owned()),
+            header(MEMBER_HEADER, by.to_string()),
+        ];
+        let body = Bytes::from(json::encode_members(members));
+        self.respond(name, Instant::default(), CallResponse { status: 200, headers, body })
+    }
+}
+
+fn members() -> Vec<Member> {
+    InitialCluster::parse(LIST).unwrap().members(TOKEN)
+}
+
+fn added(name: &str, by: u64, learner: bool) -> Member {
+    let peer_urls = Vec::from([Url::parse(&format!("http://{name}:1")).unwrap()]);
+    let (client_urls, name) = (vec!["http://x:2".to_owned()], String::new());
+    Member { id: MemberId(by), name, peer_urls, client_urls, learner }
+}
+
+/// When a member that asks has listened long enough.
+fn after_listen() -> Instant {
+    Instant::default() + MIN_LISTEN_TIME
+}
+
+#[test]
+fn cluster_forms_once_all_are_empty_and_listen_time_is_over() {
+    let mut harness = Harness::begin();
+    assert_eq!(harness.respond_empty("a", Instant::default(), ""), FormDecision::Wait);
+    assert_eq!(harness.respond_empty("b", Instant::default(), ""), FormDecision::Wait);
+    harness.ask();
+    assert_eq!(harness.respond_empty("a", after_listen(), ""), FormDecision::Form);
+}
+
+#[test]
+fn contact_from_unlisted_member_blocks_forming() {
+    let mut harness = Harness::begin();
+    harness.forming.record_contact(MemberId(0xd));
+    assert_eq!(harness.respond_empty("a", after_listen(), ""), FormDecision::Wait);
+    assert_eq!(harness.respond_empty("b", after_listen(), ""), FormDecision::Wait);
+    let missing = harness.missing();
+    assert_eq!(missing.len(), 1, "{missing:?}");
+    assert_eq!(missing[0].0, MemberId(0xd).to_string());
+    assert!(missing[0].1.contains("-force-new-cluster"), "{missing:?}");
+    (0x100..0x200).for_each(|by| harness.forming.record_contact(MemberId(by)));
+    assert_eq!(harness.forming.unlisted().len(), 16, "what is remembered is bounded");
+    // The answer of a member that has formed the cluster decides.
+    harness.ask();
+    assert_eq!(harness.respond_formed("a", id("a"), &members()), FormDecision::Late);
+}
+
+#[test]
+fn unlisted_contact_reported_by_peer_blocks_forming() {
+    let mut harness = Harness::begin();
+    assert_eq!(harness.respond_empty("a", after_listen(), "d"), FormDecision::Wait);
+    assert_eq!(harness.respond_empty("b", after_listen(), ""), FormDecision::Wait);
+    let missing = harness.missing();
+    assert_eq!(missing, [("a".to_owned(), "d contacted it without being on the list".to_owned())]);
+    harness.ask();
+    assert_eq!(
+        harness.respond_empty("a", after_listen(), ""),
+        FormDecision::Form,
+        "it was started again"
+    );
+}
+
+#[test]
+fn unlisted_contact_does_not_block_late_start() {
+    let mut harness = Harness::begin();
+    harness.forming.record_contact(MemberId(0xd));
+    assert_eq!(harness.respond_empty("a", after_listen(), "d"), FormDecision::Wait);
+    assert_eq!(harness.respond_formed("b", id("b"), &members()), FormDecision::Late);
+}
+
+#[test]
+fn contact_from_listed_member_does_not_block_forming() {
+    let mut harness = Harness::begin();
+    for name in ["a", "b", "c"] {
+        harness.forming.record_contact(id(name));
+    }
+    assert_eq!(harness.respond_empty("a", after_listen(), ""), FormDecision::Wait);
+    assert_eq!(harness.respond_empty("b", after_listen(), ""), FormDecision::Form);
+}
+
+#[test]
+fn late_start_waits_for_all_listed_members() {
+    let mut harness = Harness::begin();
+    harness.forming.record_contact(MemberId(0xd));
+    assert_eq!(harness.respond_formed("a", id("a"), &members()), FormDecision::Wait);
+    let missing = vec![("b".to_owned(), "not asked yet".to_owned())];
+    let waits = Some(Note::WaitingToComeLate { missing });
+    assert_eq!(
+        harness.forming.report(after_listen() + REPORT_INTERVAL),
+        waits,
+        "and for nobody who is on no list"
+    );
+    assert_eq!(harness.forming.report(after_listen() + REPORT_INTERVAL * 2), None, "that was said");
+    assert_eq!(harness.respond_formed("b", id("b"), &members()), FormDecision::Late);
+}
+
+#[test]
+fn late_start_waits_for_added_voters() {
+    let mut harness = Harness::begin();
+    let current = [members(), vec![added("d", 0xd, false), added("e", 0xe, true)]].concat();
+    assert_eq!(harness.respond_formed("a", id("a"), &current), FormDecision::Wait);
+    assert_eq!(harness.respond_formed("b", id("b"), &current), FormDecision::Wait);
+    harness.ask();
+    assert!(!harness.calls.contains_key("http://e:1/members"), "a learner has counted nobody");
+    assert_eq!(harness.respond_formed("d", MemberId(0xd), &current), FormDecision::Late);
+}
+
+#[test]
+fn added_voter_is_awaited_while_any_peer_lists_it() {
+    let mut harness = Harness::begin();
+    let current = [members(), vec![added("d", 0xd, false)]].concat();
+    assert_eq!(harness.respond_formed("a", id("a"), &current), FormDecision::Wait);
+    assert_eq!(harness.respond_formed("b", id("b"), &members()), FormDecision::Wait, "b may lag");
+    harness.ask();
+    assert_eq!(harness.respond_formed("a", id("a"), &members()), FormDecision::Late);
+}
+
+#[test]
+fn late_start_does_not_wait_for_removed_members() {
+    let mut harness = Harness::begin();
+    let without_b: Vec<Member> = members().into_iter().filter(|m| m.id != id("b")).collect();
+    assert_eq!(harness.respond_formed("a", id("a"), &without_b), FormDecision::Late);
+}
+
+#[test]
+fn member_without_url_is_not_queried() {
+    let mut harness = Harness::begin();
+    let without_url = Member { peer_urls: Vec::new(), ..added("d", 0xd, false) };
+    let current = [members(), vec![without_url]].concat();
+    assert_eq!(harness.respond_formed("a", id("a"), &current), FormDecision::Wait);
+    harness.ask();
+    assert_eq!(harness.respond_formed("b", id("b"), &current), FormDecision::Late);
+}

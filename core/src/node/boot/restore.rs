@@ -1,0 +1,445 @@
+//! Reads what a member left when it ended: its log, then the snapshot to begin from.
+
+use alloc::boxed::Box;
+use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
+use alloc::format;
+use alloc::string::String;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+
+use super::{RestoredSnapshot, refusals};
+use crate::base::disk::{
+    DirEntry, DiskError, DiskErrorKind, DiskOps, Op, OpOutput, OpResult, Ticket,
+};
+use crate::base::error::Refusal;
+use crate::base::id::{LogId, LogOwner};
+use crate::base::member::Member;
+use crate::base::note::Note;
+use crate::config::{Config, StorageConfig};
+use crate::raft::{Entry, EntryKind, HardState, Log, Snapshot};
+use crate::state::entry::command::ClockUpdate;
+use crate::state::v2::store::{Command, LeaderClock};
+use crate::state::v3::keyspace::segment::SegmentId;
+use crate::storage::checkpoint::{
+    self, CheckpointIo, Completion, SegmentError, SegmentFiles, SegmentVerifier,
+};
+use crate::storage::disk_state::JOIN_MEMBERS;
+use crate::storage::join_members;
+use crate::storage::snap::{self, SnapshotCandidate, SnapshotDir};
+use crate::storage::wal::{self, RecoveredWal, Wal, WalReader};
+
+/// A member that is being read from disk, one file at a time.
+#[derive(Debug)]
+pub(super) struct MemberLoader {
+    data_dir: String,
+    entropy: u64,
+    segment_bytes: u64,
+    storage: StorageConfig,
+    /// The directories of the log, the snapshots and the segments.
+    listings: [(Ticket, Option<Vec<DirEntry>>); 3],
+    /// The file with the members of the cluster that this one joined; empty if there is none.
+    join_file: (Ticket, Option<Bytes>),
+    step: Option<LoadStep>,
+}
+
+#[derive(Debug)]
+enum LoadStep {
+    Log(Ticket, WalReader),
+    Snapshots {
+        ticket: Ticket,
+        candidate: SnapshotCandidate,
+        found: RecoveryState,
+    },
+    /// The snapshot before the chosen one, which tells which segments it needs.
+    Fallback(Ticket, RecoveryState),
+    /// The segments of a sound snapshot file.
+    Segments {
+        verifier: SegmentVerifier,
+        snapshot: Snapshot,
+        found: RecoveryState,
+    },
+}
+
+/// The log, and the snapshots that may go with it.
+#[derive(Debug)]
+struct RecoveryState {
+    recovered: RecoveredWal,
+    candidates: VecDeque<SnapshotCandidate>,
+    /// The newest snapshot that is sound, and its verified segments.
+    readable: Option<Snapshot>,
+    segments: BTreeMap<SegmentId, Bytes>,
+    /// The segments that have made a newer snapshot useless.
+    damaged: BTreeSet<SegmentId>,
+    /// The segments of the snapshot before the sound one. `None` if that cannot be read.
+    fallback: Option<Vec<SegmentId>>,
+}
+
+/// What was read from disk.
+#[derive(Debug)]
+pub(super) enum LoadResult {
+    /// A member.
+    Member(Box<LoadedMember>),
+    /// The segments of a log without entries. An earlier start ended before its first entries were
+    /// durable, so it has told nobody that it took part.
+    Blank(Vec<Arc<str>>),
+}
+
+/// A member that was read from disk.
+#[derive(Debug)]
+pub(super) struct LoadedMember {
+    pub(super) owner: LogOwner,
+    pub(super) wal: Wal,
+    pub(super) snap_dir: SnapshotDir,
+    pub(super) segments: SegmentFiles,
+    pub(super) hard: HardState,
+    pub(super) log: Log,
+    pub(super) snapshot: Option<RestoredSnapshot>,
+    /// The members of the cluster that it joined, if its log does not have them yet.
+    pub(super) join_members: Vec<Member>,
+    pub(super) notes: Vec<Note>,
+}
+
+impl MemberLoader {
+    pub(super) fn begin(config: &Config, ops: &mut DiskOps) -> Self {
+        let listings = [wal::DIR, snap::DIR, checkpoint::SEGMENT_DIR].map(|path| {
+            let ticket = ops.ticket();
+            ops.push(Op::List { path: path.into(), ticket });
+            (ticket, None)
+        });
+        let (entropy, segment_bytes) = (config.wal_entropy(), config.wal_segment_bytes);
+        let join_file = (read_file(JOIN_MEMBERS.into(), ops), None);
+        let storage = config.storage.clone();
+        let data_dir = config.data_dir.clone();
+        Self { data_dir, entropy, segment_bytes, storage, listings, join_file, step: None }
+    }
+
+    /// A disk operation or a computation has ended.
+    ///
+    /// # Errors
+    /// A file could not be read, or is damaged.
+    pub(super) fn handle(
+        &mut self,
+        completion: Completion<'_>,
+        io: &mut impl CheckpointIo,
+    ) -> Result<Option<LoadResult>, Refusal> {
+        match (self.step.take(), completion) {
+            (Some(LoadStep::Segments { mut verifier, snapshot, mut found }), _) => {
+                match verifier.handle(completion, io) {
+                    Ok(()) => self.verify(verifier, snapshot, found, io.disk_ops()),
+                    Err(SegmentError::Disk(error)) => Err(self.read_refusal(&error)),
+                    Err(SegmentError::Damaged(id)) => {
+                        found.damaged.insert(id);
+                        self.read_snapshot(found, io.disk_ops())
+                    }
+                }
+            }
+            (step, Completion::Disk(done)) => {
+                self.step = step;
+                self.handle_disk(done, io)
+            }
+            (step, Completion::Work(..)) => {
+                self.step = step;
+                Ok(None)
+            }
+        }
+    }
+
+    fn read_refusal(&self, error: &DiskError) -> Refusal {
+        if error.kind.is_lack() {
+            return refusals::disk(&self.data_dir, error);
+        }
+        Refusal::new(format!("cannot read the data directory: {}", error.message)).of_data()
+    }
+
+    fn handle_disk(
+        &mut self,
+        done: &OpResult,
+        io: &mut impl CheckpointIo,
+    ) -> Result<Option<LoadResult>, Refusal> {
+        let ops = io.disk_ops();
+        if self.join_file == (done.ticket, None) && is_not_found(done) {
+            self.join_file.1 = Some(Bytes::new());
+            self.start_replay(ops)?;
+            return Ok(None);
+        }
+        // The verifier of a snapshot that was given up may have asked for more missing segments.
+        if let Some(LoadStep::Snapshots { ticket, .. }) = &self.step
+            && *ticket != done.ticket
+            && is_not_found(done)
+        {
+            return Ok(None);
+        }
+        let found = done.result.clone().map_err(|error| self.read_refusal(&error))?;
+        match (self.step.take(), found) {
+            (None, OpOutput::Entries(entries)) => {
+                if let Some(slot) = self.listings.iter_mut().find(|(t, _)| *t == done.ticket) {
+                    slot.1 = Some(entries);
+                }
+                self.start_replay(ops)?;
+                Ok(None)
+            }
+            (None, OpOutput::Bytes(file)) if self.join_file.0 == done.ticket => {
+                self.join_file.1 = Some(file);
+                self.start_replay(ops)?;
+                Ok(None)
+            }
+            (Some(LoadStep::Log(ticket, mut replay)), OpOutput::Bytes(bytes))
+                if ticket == done.ticket =>
+            {
+                replay.feed(&bytes)?;
+                self.read_log(replay, ops)
+            }
+            (Some(LoadStep::Snapshots { ticket, candidate, found }), OpOutput::Bytes(bytes))
+                if ticket == done.ticket =>
+            {
+                let Some(snapshot) = found.decode(&candidate, &bytes)? else {
+                    return self.read_snapshot(found, ops);
+                };
+                let mut verifier = SegmentVerifier::default();
+                verifier.add(checkpoint::listed_segments(&snapshot.data), io);
+                self.verify(verifier, snapshot, found, io.disk_ops())
+            }
+            (Some(LoadStep::Fallback(ticket, found)), OpOutput::Bytes(bytes))
+                if ticket == done.ticket =>
+            {
+                let older = snap::decode(&bytes).ok();
+                let fallback = older.map(|(_, older)| checkpoint::listed_segments(&older.data));
+                self.finish(RecoveryState { fallback, ..found }, ops).map(Some)
+            }
+            (step, _) => {
+                self.step = step;
+                Ok(None)
+            }
+        }
+    }
+
+    /// Begins to read the log, once all listings are there.
+    fn start_replay(&mut self, ops: &mut DiskOps) -> Result<(), Refusal> {
+        if let [(_, Some(segments)), (_, Some(snapshots)), (_, Some(_))] = &self.listings
+            && self.join_file.1.is_some()
+        {
+            // Unless `-max-wals` keeps more of the log, there is hardly anything that is not
+            // needed.
+            let from = snap::oldest_needed(snapshots).filter(|_| self.storage.segments > 0);
+            let replay = WalReader::new(segments)?.skip_to(from.unwrap_or_default());
+            // A member has at least one segment: without any, this would not be a restart.
+            let loaded = self.read_log(replay, ops)?;
+            assert!(loaded.is_none(), "a log is read before its member is restored");
+        }
+        Ok(())
+    }
+
+    fn read_log(
+        &mut self,
+        replay: WalReader,
+        ops: &mut DiskOps,
+    ) -> Result<Option<LoadResult>, Refusal> {
+        if let Some(path) = replay.next_file() {
+            self.step = Some(LoadStep::Log(read_file(path, ops), replay));
+            return Ok(None);
+        }
+        let recovered = replay.finish()?.ok_or_else(|| {
+            Refusal::new(format!("{}: the log disappeared while it was being read", wal::DIR))
+                .of_data()
+        })?;
+        let snapshots = self.listings[1].1.as_deref().unwrap_or_default();
+        let is_marked = |candidate: &SnapshotCandidate| recovered.marks.contains(&candidate.id);
+        let candidates = snap::candidates(snapshots).into_iter().filter(is_marked).collect();
+        let (segments, damaged) = Default::default();
+        let fallback = Some(Vec::new());
+        self.read_snapshot(
+            RecoveryState { recovered, candidates, readable: None, segments, damaged, fallback },
+            ops,
+        )
+    }
+
+    /// Ends with `snapshot` once its segments are verified.
+    fn verify(
+        &mut self,
+        mut verifier: SegmentVerifier,
+        snapshot: Snapshot,
+        found: RecoveryState,
+        ops: &mut DiskOps,
+    ) -> Result<Option<LoadResult>, Refusal> {
+        if verifier.is_done() {
+            let mut found = RecoveryState {
+                readable: Some(snapshot),
+                segments: verifier.take_segments(),
+                ..found
+            };
+            let has_segments = self.listings[2].1.as_ref().is_some_and(|files| !files.is_empty());
+            let Some(older) = found.candidates.pop_front().filter(|_| has_segments) else {
+                return self.finish(found, ops).map(Some);
+            };
+            self.step = Some(LoadStep::Fallback(read_file(older.path, ops), found));
+            return Ok(None);
+        }
+        self.step = Some(LoadStep::Segments { verifier, snapshot, found });
+        Ok(None)
+    }
+
+    /// Reads snapshots, newest first, until one is sound.
+    fn read_snapshot(
+        &mut self,
+        mut found: RecoveryState,
+        ops: &mut DiskOps,
+    ) -> Result<Option<LoadResult>, Refusal> {
+        if let Some(candidate) = found.candidates.pop_front() {
+            let ticket = read_file(candidate.path.clone(), ops);
+            self.step = Some(LoadStep::Snapshots { ticket, candidate, found });
+            return Ok(None);
+        }
+        self.finish(found, ops).map(Some)
+    }
+
+    fn finish(&self, found: RecoveryState, ops: &mut DiskOps) -> Result<LoadResult, Refusal> {
+        let RecoveryState { mut recovered, readable, segments, damaged, fallback, .. } = found;
+        if is_blank(&recovered) {
+            let segments = self.listings[0].1.iter().flatten();
+            let path = |entry: &DirEntry| Arc::from(format!("{}/{}", wal::DIR, entry.name));
+            return Ok(LoadResult::Blank(segments.map(path).collect()));
+        }
+        let choice = snap::choose(recovered.base, &recovered.marks, Vec::from_iter(readable));
+        let choice = choice.map_err(|refusal| with_corrupt_segments(refusal, &damaged))?;
+        let skipped = choice.skipped.iter().map(|id| Note::SnapshotSkipped { last: *id });
+        let causes = damaged.iter().map(|id| Note::SegmentDamaged { path: id.path() });
+        let mut notes: Vec<Note> = causes.chain(skipped).collect();
+        let base = choice.snapshot.as_ref().map(|snapshot| snapshot.last).unwrap_or_default();
+        let mut snapshot =
+            choice.snapshot.map(|file| restore_state(file, &segments)).transpose()?;
+        let lacks_clock = |restored: &&mut RestoredSnapshot| {
+            let store = &restored.content.state.store;
+            store.has_ttl() && store.leader_clock() == LeaderClock::default()
+        };
+        if let Some(restored) = snapshot.as_mut().filter(lacks_clock) {
+            restored.clock = clock_at(&recovered.entries, base.index);
+        }
+        let mut entries = recovered.log_after(base)?;
+        if planted!(LoseTailBehindSnapshot) && base.index > 0 {
+            entries.clear();
+        }
+        if let Some(wal::TornTail { file, at, cut }) = recovered.tail.clone() {
+            notes.push(Note::TornTail { file, at, cut });
+        }
+        let (owner, hard) = (recovered.owner, recovered.hard_state);
+        let marks = recovered.marks.clone();
+        let wal = recovered.into_wal(self.entropy, self.segment_bytes, ops);
+        let listing = self.listings[1].1.as_deref().unwrap_or_default();
+        let snap_dir = SnapshotDir::keeping(self.storage.snapshots, listing, &marks, ops);
+        let listing = self.listings[2].1.as_deref().unwrap_or_default();
+        let catalog = snapshot.as_ref().and_then(|restored| restored.content.catalog.as_ref());
+        let mut segments = SegmentFiles::new(listing, catalog, ops);
+        segments.set_previous(fallback);
+        if !choice.skipped.is_empty() {
+            segments.keep_all();
+        }
+        let log = Log::new(base, entries);
+        let join_members = self.join_members(log.last())?;
+        let loaded = LoadedMember {
+            owner,
+            wal,
+            snap_dir,
+            segments,
+            hard,
+            log,
+            snapshot,
+            join_members,
+            notes,
+        };
+        Ok(LoadResult::Member(Box::new(loaded)))
+    }
+}
+
+impl MemberLoader {
+    /// The members of the cluster that this one joined, if its log does not have them yet.
+    fn join_members(&self, last: LogId) -> Result<Vec<Member>, Refusal> {
+        match &self.join_file.1 {
+            Some(file) if last.index == 0 && !file.is_empty() => join_members::decode(file),
+            _ => Ok(Vec::new()),
+        }
+    }
+}
+
+/// Whether the file does not exist.
+fn is_not_found(done: &OpResult) -> bool {
+    matches!(&done.result, Err(error) if error.kind == DiskErrorKind::NotFound)
+}
+
+impl RecoveryState {
+    /// Reads a snapshot file. `None` if it is damaged.
+    fn decode(
+        &self,
+        candidate: &SnapshotCandidate,
+        bytes: &Bytes,
+    ) -> Result<Option<Snapshot>, Refusal> {
+        match snap::decode(bytes) {
+            Ok((owner, snapshot))
+                if owner == self.recovered.owner && snapshot.last == candidate.id =>
+            {
+                Ok(Some(snapshot))
+            }
+            Err(error @ snap::SnapError::Version(_)) => {
+                Err(Refusal::new(format!("{}: {error}", candidate.path))
+                    .hint("it was written by a later release of quorate: use that release"))
+            }
+            _ => Ok(None),
+        }
+    }
+}
+
+fn is_blank(recovered: &RecoveredWal) -> bool {
+    recovered.hard_state == HardState::default()
+        && recovered.base == LogId::default()
+        && recovered.entries.is_empty()
+        && recovered.marks.is_empty()
+}
+
+/// Adds the segments that are the reason why no snapshot can be read.
+fn with_corrupt_segments(mut refusal: Refusal, damaged: &BTreeSet<SegmentId>) -> Refusal {
+    for id in damaged {
+        refusal.message += &format!(": {} is missing or damaged", id.path());
+    }
+    refusal
+}
+
+fn restore_state(
+    snapshot: Snapshot,
+    segments: &BTreeMap<SegmentId, Bytes>,
+) -> Result<RestoredSnapshot, Refusal> {
+    let content = checkpoint::load(&snapshot.data, segments).map_err(|cause| {
+        Refusal::new(format!(
+            "the snapshot at entry {} cannot be read: {cause}",
+            snapshot.last.index
+        ))
+        .of_data()
+    })?;
+    Ok(RestoredSnapshot { last: snapshot.last, conf: snapshot.conf, content, clock: Vec::new() })
+}
+
+/// The last entry of each kind about the leader's clock, up to `index`.
+fn clock_at(entries: &[Entry], index: u64) -> Vec<ClockUpdate> {
+    let until = entries.partition_point(|entry| entry.index <= index);
+    let (mut time, mut distance) = (None, None);
+    for entry in entries[..until].iter().rev().filter(|entry| entry.kind == EntryKind::Normal) {
+        match Command::decode(&entry.data).ok().and_then(|request| request.clock_news()) {
+            Some(update @ ClockUpdate::Time(_)) => time = time.or(Some(update)),
+            Some(update @ ClockUpdate::Distance(_)) => distance = distance.or(Some(update)),
+            None => {}
+        }
+        if time.is_some() && distance.is_some() {
+            break;
+        }
+    }
+    time.into_iter().chain(distance).collect()
+}
+
+fn read_file(path: Arc<str>, ops: &mut DiskOps) -> Ticket {
+    let ticket = ops.ticket();
+    ops.push(Op::Read { path, ticket });
+    ticket
+}
+
+#[cfg(test)]
+mod tests;

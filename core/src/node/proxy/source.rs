@@ -1,0 +1,158 @@
+//! Where a proxy finds its cluster at first, and again when no known member answers.
+
+use alloc::boxed::Box;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use crate::base::dns;
+use crate::base::error::Refusal;
+use crate::base::http::{Call, CallResponse};
+use crate::base::id::CallId;
+use crate::base::note::Note;
+use crate::base::rng::Rng;
+use crate::base::time::Instant;
+use crate::base::url::Url;
+use crate::config::{Config, Discovery, MemberSource, SrvDiscovery};
+use crate::discovery::{DiscoveryClient, DiscoveryStatus};
+use crate::interface::Effects;
+use crate::node::boot::StageResult;
+use crate::node::boot::srv::SrvSearch as Search;
+use crate::state::cluster::list::InitialCluster;
+
+/// What the flags say about the cluster.
+#[derive(Debug)]
+pub(super) enum PeerSource {
+    /// Peer URLs of members.
+    List(Vec<Url>),
+    /// A discovery service, and its client while one is asking.
+    Discovery(Discovery, Option<Box<DiscoveryClient>>),
+    /// DNS records, and their search while one is running.
+    Srv(SrvDiscovery, Option<Search>),
+    /// The flags are unusable. Only the data directory tells the members.
+    Unusable,
+}
+
+/// The result of a search.
+#[derive(Debug)]
+pub(super) enum PeerSearch {
+    /// Nothing yet.
+    Pending,
+    /// Peer URLs of members.
+    Peers(Vec<Url>),
+    /// There is no such cluster.
+    Refused(Refusal),
+}
+
+impl PeerSource {
+    /// Reads the source from the flags.
+    ///
+    /// # Errors
+    /// What is wrong with the flags.
+    pub(super) fn from_config(config: &Config) -> Result<Self, Refusal> {
+        match config.bootstrap()?.members {
+            MemberSource::New(list) | MemberSource::Existing(list) | MemberSource::Auto(list) => {
+                InitialCluster::parse(&list).map(|list| Self::List(peer_urls(&list)))
+            }
+            MemberSource::Discovery(discovery) => Ok(Self::Discovery(discovery, None)),
+            MemberSource::Srv(options) => Ok(Self::Srv(options, None)),
+        }
+    }
+
+    /// Begins to look for members. Returns their peer URLs at once if the flags list them.
+    pub(super) fn start_search(
+        &mut self,
+        config: &Config,
+        now: Instant,
+        rng: Rng,
+        fx: &mut Effects<'_>,
+    ) -> Option<Vec<Url>> {
+        match self {
+            Self::List(urls) => Some(urls.clone()),
+            Self::Discovery(discovery, client @ None) => {
+                let Discovery { token, via, .. } = discovery.clone();
+                let data_dir = config.data_dir.clone();
+                *client = Some(Box::new(DiscoveryClient::new(token, via, data_dir, rng, now)));
+                None
+            }
+            Self::Srv(options, search @ None) => {
+                *search = Some(Search::begin(&config.name, options.clone(), Vec::new(), now, fx));
+                None
+            }
+            Self::Discovery(_, Some(_)) | Self::Srv(_, Some(_)) | Self::Unusable => None,
+        }
+    }
+
+    pub(super) fn deadline(&self) -> Option<Instant> {
+        match self {
+            Self::Discovery(_, Some(client)) => client.deadline(),
+            Self::Srv(_, Some(search)) => search.deadline(),
+            _ => None,
+        }
+    }
+
+    /// Time has passed.
+    pub(super) fn wake(&mut self, now: Instant, fx: &mut Effects<'_>) {
+        if let Self::Srv(_, Some(search)) = self {
+            search.wake(now, fx);
+        }
+    }
+
+    /// A look-up has ended.
+    pub(super) fn handle_dns(
+        &mut self,
+        now: Instant,
+        call: CallId,
+        answer: dns::DnsResult,
+        fx: &mut Effects<'_>,
+    ) -> PeerSearch {
+        let Self::Srv(_, slot) = self else { return PeerSearch::Pending };
+        let Some(search) = slot.take() else { return PeerSearch::Pending };
+        match search.handle_dns(now, call, answer, fx) {
+            Ok(StageResult::Waiting(search)) => {
+                *slot = Some(*search);
+                PeerSearch::Pending
+            }
+            Ok(StageResult::Done(listed)) => PeerSearch::Peers(peer_urls(&listed.list)),
+            Err(refusal) => PeerSearch::Refused(refusal),
+        }
+    }
+
+    pub(super) fn poll(
+        &mut self,
+        now: Instant,
+        next_call: impl FnOnce() -> CallId,
+    ) -> Option<(CallId, Call)> {
+        match self {
+            Self::Discovery(_, Some(client)) => client.ask(now, next_call),
+            _ => None,
+        }
+    }
+
+    /// A call has ended, maybe one of this source.
+    pub(super) fn handle_response(
+        &mut self,
+        now: Instant,
+        call: CallId,
+        result: Result<CallResponse, String>,
+        note: impl FnMut(Note),
+    ) -> PeerSearch {
+        let Self::Discovery(_, slot) = self else { return PeerSearch::Pending };
+        let Some(client) = slot else { return PeerSearch::Pending };
+        let verdict = client.answered(now, call, result);
+        client.take_notes().into_iter().for_each(note);
+        let found = match verdict {
+            Ok(DiscoveryStatus::Wait | DiscoveryStatus::Register) => return PeerSearch::Pending,
+            Ok(DiscoveryStatus::Complete(list) | DiscoveryStatus::Full(list, _)) => {
+                PeerSearch::Peers(peer_urls(&list))
+            }
+            Err(refusal) => PeerSearch::Refused(refusal),
+        };
+        *slot = None;
+        found
+    }
+}
+
+/// The peer URLs of all members on a list.
+pub(super) fn peer_urls(list: &InitialCluster) -> Vec<Url> {
+    list.iter().flat_map(|(_, urls)| urls).cloned().collect()
+}

@@ -1,0 +1,73 @@
+//! Decides which refusals of peers are logged.
+//!
+//! A refused peer tries again, and anyone who can reach the peer port can make up causes. So each
+//! pair of peer and cause is logged once, and only a few new ones a minute.
+
+use alloc::collections::BTreeSet;
+use alloc::string::String;
+
+use serde::{Deserialize, Serialize};
+
+use crate::base::id::MemberId;
+use crate::base::time::{Duration, Instant};
+
+/// Refusals that are remembered.
+const MAX_REMEMBERED: usize = 64;
+
+/// Refusals that are logged in one [`WINDOW`].
+const MAX_IN_WINDOW: usize = 16;
+
+const WINDOW: Duration = Duration::from_secs(60);
+
+/// The refusals that were logged.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(super) struct RefusalLimiter {
+    logged: BTreeSet<(MemberId, String)>,
+    /// When the window began, and how many were logged in it.
+    window: (Instant, usize),
+}
+
+impl RefusalLimiter {
+    /// Returns whether to log a refusal now. If it is left out because of too many others, it may
+    /// be logged later.
+    pub(super) fn should_log(&mut self, now: Instant, from: MemberId, cause: &str) -> bool {
+        let refusal = (from, String::from(cause));
+        if self.logged.contains(&refusal) {
+            return false;
+        }
+        if now.since(self.window.0) >= WINDOW {
+            self.window = (now, 0);
+        }
+        if self.window.1 >= MAX_IN_WINDOW {
+            return false;
+        }
+        self.window.1 += 1;
+        if self.logged.len() >= MAX_REMEMBERED {
+            self.logged.clear();
+        }
+        self.logged.insert(refusal);
+        true
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn refusals_are_deduplicated_and_rate_limited() {
+        let mut limiter = RefusalLimiter::default();
+        let mut logs = |seconds: u64, from, cause: &str| {
+            limiter.should_log(Instant::from_nanos(seconds * 1_000_000_000), MemberId(from), cause)
+        };
+        assert!(logs(0, 1, "a"));
+        assert!(!logs(0, 1, "a"));
+        assert!(logs(0, 1, "b") && logs(0, 2, "a"));
+        assert!(!logs(1, 1, "a"), "whatever was said in between");
+        for from in 3..100 {
+            assert_eq!(logs(2, from, "a"), from < 3 + 13, "{from}");
+        }
+        assert!(logs(61, 99, "a"), "it was not said, and now there is room");
+        assert!(!logs(61, 2, "a"));
+    }
+}

@@ -1,0 +1,374 @@
+//! A follower fetches the leader's checkpoint: the segments that it lacks, then the snapshot file.
+//!
+//! One chunk is on its way while the one before it is written, so the slower of network and disk sets
+//! the pace. A request that fails is repeated. Each segment is verified as soon as it is on the disk.
+
+use alloc::collections::VecDeque;
+use alloc::format;
+use alloc::string::{String, ToString as _};
+use core::fmt;
+
+use bytes::Bytes;
+
+use super::pacer::Pacer;
+use crate::base::disk::{DiskError, Op, OpOutput, OpResult, Ticket};
+use crate::base::http::CallResponse;
+use crate::base::id::{CallId, LogOwner, MemberId};
+use crate::base::note::Note;
+use crate::base::time::{Duration, Instant};
+use crate::base::transfer::{TransferDirection, TransferStatus};
+use crate::interface::{Effects, Output};
+use crate::peer::transfer::{APPLIED_BYTES_HEADER, CheckpointOffer, TransferReport, chunk_request};
+use crate::raft::Snapshot;
+use crate::state::cluster::identity::Incarnation;
+use crate::state::v3::keyspace::segment::SegmentId;
+use crate::storage::checkpoint::{
+    CheckpointIo as _, Completion, LoadedSnapshot, ResultKind, SegmentError, SegmentEvent,
+    SegmentFiles, SegmentVerifier, SegmentWriter, TaskKind,
+};
+use crate::storage::snap::{self, SaveEvent, SnapshotCopier};
+
+/// The time between two notes on the progress of a transfer.
+pub(super) const NOTE_INTERVAL: Duration = Duration::from_secs(5);
+
+/// Where a download comes from, and how this member asks.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct DownloadSource {
+    pub(super) leader: MemberId,
+    pub(super) term: u64,
+    pub(super) owner: LogOwner,
+    pub(super) incarnation: Incarnation,
+    /// The timeout of each request.
+    pub(super) timeout: Duration,
+    /// Bytes of the smallest chunk.
+    pub(super) min_chunk: u64,
+}
+
+/// Why a download has ended without a checkpoint.
+#[derive(Clone, Debug)]
+pub(super) enum DownloadError {
+    LeaderChanged,
+    OfferWithdrawn,
+    Disk(DiskError),
+    DamagedSegment(SegmentId),
+    /// The snapshot file cannot be loaded, for this reason.
+    Unreadable(String),
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct Download {
+    snapshot: Snapshot,
+    offer: CheckpointOffer,
+    source: DownloadSource,
+    /// The files that have not arrived, and how much has arrived of the first.
+    missing: VecDeque<DownloadFile>,
+    offset: u64,
+    request: Option<ChunkRequest>,
+    /// How many requests have failed. Each failure tries the leader's next URL.
+    failures: usize,
+    pacer: Pacer,
+    /// The chunks that wait for the disk.
+    arrived: VecDeque<(DownloadFile, Bytes)>,
+    segments: SegmentWriter,
+    verifier: SegmentVerifier,
+    snapshot_file: Option<SnapshotCopier>,
+    stage: DownloadStage,
+    status: TransferStatus,
+    logged_at: Instant,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct DownloadFile {
+    /// `None` for the data of the snapshot file.
+    segment: Option<SegmentId>,
+    len: u64,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct ChunkRequest {
+    call: CallId,
+    sent_at: Instant,
+    len: u64,
+}
+
+#[derive(Clone, Debug)]
+enum DownloadStage {
+    Fetching,
+    /// All files are durable. The snapshot file is being read.
+    Reading(Ticket),
+    /// The snapshot file waits until all segments are verified.
+    Verifying(Bytes),
+    Loading(CallId),
+}
+
+impl Download {
+    pub(super) fn begin(
+        now: Instant,
+        snapshot: Snapshot,
+        offer: CheckpointOffer,
+        source: DownloadSource,
+        files: &mut SegmentFiles,
+        fx: &mut Effects<'_>,
+    ) -> Self {
+        // The transfers of earlier leaders would otherwise fill the disk.
+        files.remove_unlisted(&offer.segments().map(|(id, _)| id).collect(), fx.ops);
+        let (mut verifier, mut missing) = (SegmentVerifier::default(), VecDeque::new());
+        let mut status = TransferStatus {
+            index: snapshot.last.index,
+            total: offer.total(),
+            ..Default::default()
+        };
+        for (id, len) in offer.segments() {
+            if files.contains(id) {
+                verifier.add([id], fx);
+                status.received += len;
+            } else {
+                missing.push_back(DownloadFile { segment: Some(id), len });
+            }
+        }
+        missing.push_back(DownloadFile { segment: None, len: offer.data.len });
+        let download = Self {
+            snapshot,
+            offer,
+            source,
+            missing,
+            offset: 0,
+            request: None,
+            failures: 0,
+            pacer: Pacer::new(now, source.min_chunk, source.timeout),
+            arrived: VecDeque::new(),
+            segments: SegmentWriter::begin(fx.ops),
+            verifier,
+            snapshot_file: None,
+            stage: DownloadStage::Fetching,
+            status,
+            logged_at: now,
+        };
+        download.log_progress(fx);
+        download
+    }
+
+    pub(super) const fn status(&self) -> &TransferStatus {
+        &self.status
+    }
+
+    /// Whether it still needs a leader whose term is over.
+    pub(super) fn is_outdated_in(&self, term: u64) -> bool {
+        term != self.source.term && !self.missing.is_empty()
+    }
+
+    /// When the next chunk is requested, if nothing else has to happen first.
+    pub(super) fn deadline(&self) -> Option<Instant> {
+        // A short file does not keep the disk busy until the next chunk is here.
+        let buffered: u64 = self.arrived.iter().map(|(_, chunk)| chunk.len() as u64).sum();
+        let has_room = buffered < self.pacer.chunk() / 2;
+        let can_request = self.request.is_none() && has_room && !self.missing.is_empty();
+        can_request.then(|| self.pacer.next_at())
+    }
+
+    /// Writes the chunk that has arrived, and requests the next, as far as disk and pace allow.
+    pub(super) fn advance(&mut self, now: Instant, fx: &mut Effects<'_>) {
+        self.write_arrived(fx);
+        let Some(file) = self.missing.front() else { return };
+        if self.deadline().is_none_or(|at| now < at) {
+            return;
+        }
+        let DownloadSource { owner, incarnation, timeout, .. } = self.source;
+        // A short rest would cost a request and a sync of its own.
+        let (chunk, rest) = (self.pacer.chunk(), file.len - self.offset);
+        let len = if rest <= chunk + chunk / 2 { rest } else { chunk };
+        let url = &self.offer.urls[self.failures % self.offer.urls.len()];
+        let range = self.offset..self.offset + len;
+        let request =
+            chunk_request(url, &self.file_name(file.segment), range, (owner, incarnation), timeout);
+        let call = fx.next_call();
+        fx.out.push(Output::Http { call, request });
+        self.request = Some(ChunkRequest { call, sent_at: now, len });
+    }
+
+    /// Handles the answer to a call, if it is the request for a chunk.
+    pub(super) fn handle_response(
+        &mut self,
+        now: Instant,
+        call: CallId,
+        result: &Result<CallResponse, String>,
+        fx: &mut Effects<'_>,
+    ) -> Result<(), DownloadError> {
+        let Some(request) = self.request.take_if(|request| request.call == call) else {
+            return Ok(());
+        };
+        let failure = match result {
+            Ok(response) if response.status == 404 => return Err(DownloadError::OfferWithdrawn),
+            Ok(response) if response.status != 200 => Some(response.outline()),
+            Ok(response) if response.body.len() as u64 != request.len => {
+                Some("a chunk has a wrong length".into())
+            }
+            Ok(response) => {
+                self.handle_chunk(now, request, response);
+                None
+            }
+            Err(cause) => Some(cause.clone()),
+        };
+        if failure.is_some() {
+            self.failures += 1;
+            self.pacer.record_failure(now);
+        }
+        let has_changed = failure.is_some() != self.status.failure.is_some();
+        self.status.failure = failure.map(|cause| format!("cannot fetch from the leader: {cause}"));
+        if has_changed || now.since(self.logged_at) >= NOTE_INTERVAL {
+            self.logged_at = now;
+            self.log_progress(fx);
+        }
+        Ok(())
+    }
+
+    /// Handles a completion. Returns the checkpoint once it is durable and loaded.
+    pub(super) fn handle(
+        &mut self,
+        completion: Completion<'_>,
+        files: &mut SegmentFiles,
+        fx: &mut Effects<'_>,
+    ) -> Result<Option<(Snapshot, LoadedSnapshot)>, DownloadError> {
+        self.verifier.handle(completion, fx)?;
+        match (&self.stage, completion) {
+            (DownloadStage::Fetching, Completion::Disk(done)) => {
+                self.handle_written(done, files, fx)?
+            }
+            (DownloadStage::Reading(ticket), Completion::Disk(done)) if *ticket == done.ticket => {
+                self.stage = match done.result.clone().map_err(DownloadError::Disk)? {
+                    OpOutput::Bytes(file) => DownloadStage::Verifying(file),
+                    OpOutput::Nothing | OpOutput::Entries(_) => {
+                        DownloadStage::Verifying(Bytes::new())
+                    }
+                };
+            }
+            (
+                DownloadStage::Loading(expected),
+                Completion::Work(call, ResultKind::Loaded(loaded)),
+            ) if *expected == call => {
+                let loaded = loaded.clone().map_err(DownloadError::Unreadable)?;
+                return Ok(Some((self.snapshot.clone(), loaded)));
+            }
+            _ => {}
+        }
+        if let DownloadStage::Verifying(file) = &self.stage
+            && self.verifier.is_done()
+        {
+            let load =
+                TaskKind::Load { file: file.clone(), segments: self.verifier.take_segments() };
+            self.stage = DownloadStage::Loading(fx.compute(load));
+        }
+        Ok(None)
+    }
+
+    /// Removes what the next download cannot use. Returns the report for the leader.
+    pub(super) fn abandon(
+        mut self,
+        error: &DownloadError,
+        files: &mut SegmentFiles,
+        fx: &mut Effects<'_>,
+    ) -> TransferReport {
+        self.segments.abort(fx.ops);
+        if let Some(file) = &mut self.snapshot_file {
+            file.abort(fx.ops);
+        }
+        let damaged = match error {
+            DownloadError::DamagedSegment(id) => {
+                if !planted!(ResumeWithDamagedSegment) {
+                    files.mark_suspect(*id, fx.ops);
+                }
+                Some(self.file_name(Some(*id)))
+            }
+            DownloadError::Unreadable(_) => Some(self.file_name(None)),
+            DownloadError::LeaderChanged
+            | DownloadError::OfferWithdrawn
+            | DownloadError::Disk(_) => None,
+        };
+        self.status.failure = Some(error.to_string());
+        self.log_progress(fx);
+        TransferReport { member: self.source.owner.member, status: self.status, damaged }
+    }
+
+    fn handle_chunk(&mut self, now: Instant, request: ChunkRequest, response: &CallResponse) {
+        let applied = response.header(APPLIED_BYTES_HEADER).and_then(|bytes| bytes.parse().ok());
+        self.pacer.record_chunk(request.sent_at, now, request.len, applied.unwrap_or(0));
+        let file = self.missing[0];
+        self.arrived.push_back((file, response.body.clone()));
+        self.status.received += request.len;
+        self.offset += request.len;
+        if self.offset == file.len {
+            self.missing.pop_front();
+            self.offset = 0;
+        }
+    }
+
+    fn write_arrived(&mut self, fx: &mut Effects<'_>) {
+        let is_idle = self.segments.is_idle()
+            && self.snapshot_file.as_ref().is_none_or(SnapshotCopier::wants_chunk);
+        let Some((file, chunk)) = self.arrived.pop_front_if(|_| is_idle) else { return };
+        if let Some(id) = file.segment {
+            return self.segments.write(id, file.len, chunk, fx.ops);
+        }
+        let Snapshot { last, conf, .. } = &self.snapshot;
+        let snapshot_file = self.snapshot_file.get_or_insert_with(|| {
+            // The disk works in order, so the result of this comes before that of the file.
+            self.segments.sync_dirs(fx.ops);
+            SnapshotCopier::begin(self.source.owner, *last, conf, self.offer.data, fx.ops)
+        });
+        snapshot_file.write(chunk, fx.ops);
+    }
+
+    fn handle_written(
+        &mut self,
+        done: &OpResult,
+        files: &mut SegmentFiles,
+        fx: &mut Effects<'_>,
+    ) -> Result<(), DownloadError> {
+        match self.segments.handle(done, files, fx.ops) {
+            SegmentEvent::Nothing => {}
+            SegmentEvent::Added(id) => self.verifier.add([id], fx),
+            SegmentEvent::Failed(error) => return Err(DownloadError::Disk(error)),
+        }
+        match self.snapshot_file.as_mut().map(|file| file.handle(done, fx.ops)) {
+            Some(SaveEvent::Saved(last)) => {
+                let ticket = fx.ops.ticket();
+                fx.ops.push(Op::Read { path: snap::path(last, "snap").into(), ticket });
+                self.stage = DownloadStage::Reading(ticket);
+            }
+            Some(SaveEvent::Failed(error)) => return Err(DownloadError::Disk(error)),
+            Some(SaveEvent::Progress | SaveEvent::Unrelated) | None => {}
+        }
+        Ok(())
+    }
+
+    /// The name under which the leader offers a segment, or the data of the snapshot file.
+    fn file_name(&self, segment: Option<SegmentId>) -> String {
+        segment.map_or_else(|| self.offer.data_name(self.snapshot.last.index), SegmentId::name)
+    }
+
+    fn log_progress(&self, fx: &mut Effects<'_>) {
+        let (peer, status) = (self.source.leader, self.status.clone());
+        fx.note(Note::CheckpointTransfer { direction: TransferDirection::Receiving, peer, status });
+    }
+}
+
+impl From<SegmentError> for DownloadError {
+    fn from(error: SegmentError) -> Self {
+        match error {
+            SegmentError::Disk(error) => Self::Disk(error),
+            SegmentError::Damaged(id) => Self::DamagedSegment(id),
+        }
+    }
+}
+
+impl fmt::Display for DownloadError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::LeaderChanged => f.write_str("the leader has changed"),
+            Self::OfferWithdrawn => f.write_str("the leader no longer offers this checkpoint"),
+            Self::Disk(error) => write!(f, "the follower cannot store it: {}", error.message),
+            Self::DamagedSegment(id) => write!(f, "segment {} has a wrong checksum", id.name()),
+            Self::Unreadable(cause) => write!(f, "the follower cannot load it: {cause}"),
+        }
+    }
+}

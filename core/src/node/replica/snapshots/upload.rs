@@ -1,0 +1,477 @@
+//! The leader's side of checkpoint [transfers](crate::peer::transfer).
+//!
+//! The leader asks each follower that needs a large snapshot whether it can fetch one, offers it a
+//! checkpoint, and follows its progress. The chunks are served from the view, outside the loop. The
+//! offered files stay readable even if a later checkpoint removes them.
+
+use alloc::collections::BTreeMap;
+use alloc::format;
+use alloc::string::{String, ToString};
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+
+use super::SavedSnapshot;
+use super::download::NOTE_INTERVAL;
+use crate::base::disk::{DiskErrorKind, Op, OpOutput, OpResult, Ticket};
+use crate::base::http::{Call, CallResponse};
+use crate::base::id::{CallId, MemberId};
+use crate::base::note::Note;
+use crate::base::time::Instant;
+use crate::base::tls::TlsRole;
+use crate::base::transfer::{TransferDirection, TransferStatus};
+use crate::interface::{Effects, Output};
+use crate::node::replica::{Replica, request_timeout};
+use crate::peer::stream::MAX_FRAME_LEN;
+use crate::peer::transfer::{CheckpointOffer, STATUS_PATH, TransferReport};
+use crate::raft::{ReplicationMode, Snapshot};
+use crate::state::v3::keyspace::segment::SegmentId;
+use crate::storage::checkpoint::{Catalog, CheckpointIo as _, Completion, ResultKind, TaskKind};
+use crate::storage::snap;
+
+/// Election timeouts without a report after which the leader stops keeping files and log for a follower.
+const SILENT_TIMEOUTS: u32 = 60;
+
+/// The followers that get a large snapshot, and the checkpoint for them.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Uploads {
+    followers: BTreeMap<MemberId, UploadTarget>,
+    checkpoint: Option<OfferedCheckpoint>,
+    /// The offered file that is being verified, because it has arrived damaged.
+    verifying: Option<(CallId, String)>,
+}
+
+#[derive(Clone, Debug)]
+struct UploadTarget {
+    stage: UploadStage,
+    /// The request for its report that is under way.
+    call: Option<CallId>,
+    poll_at: Instant,
+    /// How many requests have failed. Each failure tries its next URL.
+    failures: usize,
+    last_contact: Instant,
+    status: TransferStatus,
+    logged_at: Instant,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum UploadStage {
+    /// It is not known whether it can fetch a checkpoint.
+    Unknown,
+    /// It cannot, and waits for the whole state in one message.
+    NeedsWhole,
+    /// It cannot, and the state is too large for one message.
+    NeedsUpgrade,
+    /// It waits for an offer.
+    NeedsOffer,
+    /// It has got the offer of the checkpoint at this index.
+    Fetching(u64),
+}
+
+/// A checkpoint that is offered, once all its files are read.
+#[derive(Clone, Debug)]
+struct OfferedCheckpoint {
+    saved: SavedSnapshot,
+    /// The reads that are under way: those of segments, and that of the snapshot file.
+    reading: BTreeMap<Ticket, Option<SegmentId>>,
+    snapshot_file: Bytes,
+    /// By the names under which followers ask for them.
+    files: Arc<BTreeMap<String, Bytes>>,
+    offer: Option<CheckpointOffer>,
+}
+
+impl Uploads {
+    pub(super) fn is_empty(&self) -> bool {
+        self.followers.is_empty() && self.verifying.is_none()
+    }
+
+    /// When a follower is next asked for its report.
+    pub(super) fn deadline(&self) -> Option<Instant> {
+        let idle = self.followers.values().filter(|follower| follower.call.is_none());
+        idle.map(|follower| follower.poll_at).min()
+    }
+
+    pub(super) fn statuses(&self) -> Vec<(MemberId, TransferStatus)> {
+        self.followers.iter().map(|(id, follower)| (*id, follower.status.clone())).collect()
+    }
+
+    pub(super) fn offered_files(&self) -> Option<Arc<BTreeMap<String, Bytes>>> {
+        let offered = self.checkpoint.as_ref().filter(|checkpoint| checkpoint.reading.is_empty());
+        offered.map(|checkpoint| checkpoint.files.clone())
+    }
+
+    fn needing_offer(&self) -> impl Iterator<Item = MemberId> {
+        let waiting = self.followers.iter().filter(|(_, f)| f.stage == UploadStage::NeedsOffer);
+        waiting.map(|(id, _)| *id)
+    }
+}
+
+impl UploadTarget {
+    fn new(now: Instant) -> Self {
+        Self {
+            stage: UploadStage::Unknown,
+            call: None,
+            poll_at: now,
+            failures: 0,
+            last_contact: now,
+            status: TransferStatus::default(),
+            logged_at: now,
+        }
+    }
+
+    fn require_upgrade(&mut self, id: MemberId, fx: &mut Effects<'_>) {
+        self.stage = UploadStage::NeedsUpgrade;
+        self.fail(id, "its release takes no snapshot above 512 MiB: upgrade it".into(), fx);
+    }
+
+    fn fail(&mut self, id: MemberId, cause: String, fx: &mut Effects<'_>) {
+        if self.status.failure.as_ref() != Some(&cause) {
+            self.status.failure = Some(cause);
+            self.log_progress(id, fx);
+        }
+    }
+
+    fn log_progress(&self, peer: MemberId, fx: &mut Effects<'_>) {
+        let status = self.status.clone();
+        fx.note(Note::CheckpointTransfer { direction: TransferDirection::Sending, peer, status });
+    }
+}
+
+impl Replica {
+    /// Does what the followers that need a large snapshot wait for.
+    pub(super) fn run_uploads(&mut self, now: Instant, fx: &mut Effects<'_>) {
+        if self.snapshots.uploads.followers.is_empty() && !self.raft.wants_snapshot() {
+            return;
+        }
+        self.track_followers(now);
+        self.poll_followers(now, fx);
+        self.read_checkpoint(fx);
+        self.make_offers(fx);
+    }
+
+    /// The followers that need a snapshot, and get the whole state in one message.
+    pub(super) fn full_state_targets(&self) -> Vec<MemberId> {
+        let mut targets = self.raft.snapshot_targets();
+        targets.retain(|id| match self.snapshots.uploads.followers.get(id) {
+            Some(follower) => follower.stage == UploadStage::NeedsWhole,
+            None => !self.has_large_state(),
+        });
+        targets
+    }
+
+    /// Sends the whole state to the followers that wait for it.
+    pub(super) fn send_whole_state(&mut self, snapshot: &Snapshot, fx: &mut Effects<'_>) {
+        let is_too_large = snapshot.data.len() as u64 >= MAX_FRAME_LEN;
+        for id in self.full_state_targets() {
+            match self.snapshots.uploads.followers.get_mut(&id) {
+                Some(follower) if is_too_large => follower.require_upgrade(id, fx),
+                _ => self.raft.send_snapshot_to(id, snapshot.clone()),
+            }
+        }
+    }
+
+    /// Whether a follower waits for an offer, and no snapshot on the disk will do.
+    pub(super) fn lacks_checkpoint_to_offer(&self) -> bool {
+        let snapshots = &self.snapshots;
+        let offered = snapshots.uploads.checkpoint.iter().map(|checkpoint| &checkpoint.saved);
+        snapshots.uploads.needing_offer().next().is_some()
+            && !offered.chain(&snapshots.newest).any(|saved| self.can_offer(saved))
+    }
+
+    /// The index of the checkpoint that followers fetch, or are about to.
+    pub(super) fn offered_index(&self) -> Option<u64> {
+        let snapshots = &self.snapshots;
+        let offered = snapshots.uploads.checkpoint.iter().map(|checkpoint| &checkpoint.saved);
+        let drafted = snapshots.draft.iter().map(|draft| &draft.saved);
+        let mut candidates = offered.chain(&snapshots.newest).chain(drafted);
+        let is_needed = !snapshots.uploads.followers.is_empty();
+        candidates.find(|saved| is_needed && self.can_offer(saved)).map(|saved| saved.last.index)
+    }
+
+    /// Shows the followers that wait for an offer why there is none.
+    pub(super) fn fail_offers(&mut self, cause: &str, fx: &mut Effects<'_>) {
+        for (id, follower) in &mut self.snapshots.uploads.followers {
+            if follower.stage == UploadStage::NeedsOffer {
+                follower.fail(*id, format!("the leader cannot prepare a checkpoint: {cause}"), fx);
+                // The next report leads to the next attempt.
+                follower.stage = UploadStage::Unknown;
+                self.view_dirty = true;
+            }
+        }
+    }
+
+    /// Whether the log continues a snapshot, and the followers that wait are members in it.
+    fn can_offer(&self, saved: &SavedSnapshot) -> bool {
+        let is_member = |id| saved.conf.voters.contains(&id) || saved.conf.learners.contains(&id);
+        saved.last.index >= self.raft.log().base().index
+            && self.snapshots.uploads.needing_offer().all(is_member)
+    }
+
+    /// Adds the followers that have come to need a large snapshot, and forgets those that are done.
+    fn track_followers(&mut self, now: Instant) {
+        let (targets, is_large) = (self.raft.snapshot_targets(), self.has_large_state());
+        let timeout = self.config.election_timeout * SILENT_TIMEOUTS;
+        let uploads = &mut self.snapshots.uploads;
+        let before = uploads.followers.len();
+        uploads.followers.retain(|id, follower| {
+            let Some(progress) = self.raft.follower_status(*id) else { return false };
+            let is_done = match follower.stage {
+                UploadStage::Fetching(index) if progress.matched >= index => {
+                    self.raft.record_installed_snapshot(*id, index);
+                    true
+                }
+                UploadStage::Fetching(_) => false,
+                UploadStage::NeedsWhole => !targets.contains(id),
+                UploadStage::Unknown | UploadStage::NeedsOffer | UploadStage::NeedsUpgrade => {
+                    progress.feed == ReplicationMode::Log
+                }
+            };
+            !is_done && now.since(follower.last_contact) < timeout
+        });
+        self.view_dirty |= uploads.followers.len() != before;
+        for id in targets {
+            match uploads.followers.get_mut(&id) {
+                // Its download has failed, or the offer was lost.
+                Some(follower) if matches!(follower.stage, UploadStage::Fetching(_)) => {
+                    follower.stage = UploadStage::Unknown;
+                }
+                None if is_large => {
+                    uploads.followers.insert(id, UploadTarget::new(now));
+                    self.view_dirty = true;
+                }
+                Some(_) | None => {}
+            }
+        }
+        if uploads.followers.is_empty() {
+            uploads.checkpoint = None;
+        }
+    }
+
+    fn poll_followers(&mut self, now: Instant, fx: &mut Effects<'_>) {
+        for (id, follower) in &mut self.snapshots.uploads.followers {
+            if follower.call.is_some() || now < follower.poll_at {
+                continue;
+            }
+            follower.poll_at = now + self.config.election_timeout;
+            let urls = self.state.cluster.members.get(id).map_or(&[][..], |m| &m.peer_urls);
+            let Some(url) = urls.get(follower.failures % urls.len().max(1)) else { continue };
+            let timeout = request_timeout(&self.config);
+            let request = Call::get(format!("{url}{STATUS_PATH}"), TlsRole::Peer, timeout);
+            let call = fx.next_call();
+            follower.call = Some(call);
+            fx.out.push(Output::Http { call, request });
+        }
+    }
+
+    /// Handles the answer to a call, if it is the report of a follower.
+    pub(super) fn handle_report(
+        &mut self,
+        now: Instant,
+        call: CallId,
+        result: &Result<CallResponse, String>,
+        fx: &mut Effects<'_>,
+    ) {
+        let followers = &mut self.snapshots.uploads.followers;
+        let Some((&id, follower)) = followers.iter_mut().find(|(_, f)| f.call == Some(call)) else {
+            return;
+        };
+        follower.call = None;
+        self.view_dirty = true;
+        let report = match parse_report(id, result) {
+            Ok(Some(report)) => report,
+            Ok(None) => {
+                let keys = self.state.keys.as_image();
+                follower.last_contact = now;
+                // The long values alone may show that encoding the state is no use.
+                if keys.bytes() - keys.index_bytes() >= MAX_FRAME_LEN {
+                    follower.require_upgrade(id, fx);
+                } else if follower.stage != UploadStage::NeedsUpgrade {
+                    follower.stage = UploadStage::NeedsWhole;
+                }
+                return;
+            }
+            Err(cause) => {
+                follower.failures += 1;
+                return follower.fail(id, format!("the follower does not report: {cause}"), fx);
+            }
+        };
+        follower.last_contact = now;
+        match follower.stage {
+            UploadStage::Fetching(index) if report.status.index == index => {
+                let has_changed = report.status.failure != follower.status.failure;
+                follower.status = report.status;
+                if has_changed || now.since(follower.logged_at) >= NOTE_INTERVAL {
+                    follower.logged_at = now;
+                    follower.log_progress(id, fx);
+                }
+            }
+            UploadStage::Fetching(_) | UploadStage::NeedsOffer => {}
+            UploadStage::Unknown | UploadStage::NeedsWhole | UploadStage::NeedsUpgrade => {
+                follower.stage = UploadStage::NeedsOffer;
+                if let Some(cause) = report.status.failure {
+                    follower.status.received = report.status.received;
+                    follower.fail(id, cause, fx);
+                }
+                if let Some(name) = report.damaged {
+                    self.verify_offered(&name, fx);
+                }
+            }
+        }
+    }
+
+    /// Finds out whether the damage that a follower has seen is on this member's disk.
+    fn verify_offered(&mut self, name: &str, fx: &mut Effects<'_>) {
+        let uploads = &mut self.snapshots.uploads;
+        let Some(checkpoint) = &uploads.checkpoint else { return };
+        let segment = SegmentId::parse(name);
+        let work = match (segment, checkpoint.files.get(name)) {
+            (Some(id), Some(file)) => {
+                TaskKind::Verify { id, segment: file.clone(), relocates: None }
+            }
+            (Some(_), None) => return,
+            (None, _) => TaskKind::VerifySnapshot(checkpoint.snapshot_file.clone()),
+        };
+        if !planted!(OfferDamagedFileAgain) {
+            uploads.verifying = Some((fx.compute(work), path(&checkpoint.saved, segment)));
+        }
+    }
+
+    /// Begins to read the files of the last snapshot, if a follower waits and they will do.
+    fn read_checkpoint(&mut self, fx: &mut Effects<'_>) {
+        let uploads = &self.snapshots.uploads;
+        let is_loaded = uploads.checkpoint.as_ref().is_some_and(|old| self.can_offer(&old.saved));
+        if is_loaded || uploads.needing_offer().next().is_none() {
+            return;
+        }
+        let Some(saved) = self.snapshots.newest.as_ref().filter(|new| self.can_offer(new)) else {
+            return;
+        };
+        let segments = saved.catalog.as_deref().into_iter().flat_map(Catalog::files);
+        let read = |segment| {
+            let ticket = fx.ops.ticket();
+            fx.ops.push(Op::Read { path: path(saved, segment).into(), ticket });
+            (ticket, segment)
+        };
+        let reading = segments.map(|(id, _)| Some(id)).chain([None]).map(read).collect();
+        self.snapshots.uploads.checkpoint = Some(OfferedCheckpoint {
+            saved: saved.clone(),
+            reading,
+            snapshot_file: Bytes::new(),
+            files: Arc::default(),
+            offer: None,
+        });
+    }
+
+    /// Handles a completion, if it is about the offered files.
+    pub(super) fn handle_upload_completion(
+        &mut self,
+        completion: Completion<'_>,
+        fx: &mut Effects<'_>,
+    ) {
+        match completion {
+            Completion::Disk(done) => self.handle_file_read(done, fx),
+            Completion::Work(call, outcome) => {
+                let verifying = &mut self.snapshots.uploads.verifying;
+                if let Some((_, path)) = verifying.take_if(|(expected, _)| *expected == call)
+                    && !matches!(outcome, ResultKind::Intact(true))
+                {
+                    self.exit_on_corruption(&path);
+                }
+            }
+        }
+    }
+
+    fn handle_file_read(&mut self, done: &OpResult, fx: &mut Effects<'_>) {
+        let Some(checkpoint) = &mut self.snapshots.uploads.checkpoint else { return };
+        let Some(segment) = checkpoint.reading.remove(&done.ticket) else { return };
+        let local = self.state.cluster.members.get(&self.owner.member);
+        let urls =
+            local.into_iter().flat_map(|local| &local.peer_urls).map(|url| url.as_str().into());
+        let is_usable = match &done.result {
+            Ok(OpOutput::Bytes(file)) => checkpoint.add(segment, file, urls),
+            Err(error) if error.kind.is_lack() => {
+                self.snapshots.uploads.checkpoint = None;
+                return self.fail_offers(&error.message, fx);
+            }
+            Err(error) if error.kind != DiskErrorKind::NotFound => {
+                return self.exit_on_disk_error("reading a snapshot failed", error);
+            }
+            Ok(_) | Err(_) => false,
+        };
+        if !is_usable {
+            let path = path(&checkpoint.saved, segment);
+            self.exit_on_corruption(&path);
+        }
+    }
+
+    fn make_offers(&mut self, fx: &mut Effects<'_>) {
+        let Some(checkpoint) = &self.snapshots.uploads.checkpoint else { return };
+        let is_ready = checkpoint.reading.is_empty()
+            && self.snapshots.uploads.verifying.is_none()
+            && self.can_offer(&checkpoint.saved);
+        let Some(offer) = checkpoint.offer.as_ref().filter(|_| is_ready) else { return };
+        let targets = self.raft.snapshot_targets();
+        let SavedSnapshot { last, conf, .. } = &checkpoint.saved;
+        // The view must have the files before a follower asks for them, which takes a round trip.
+        for (id, follower) in &mut self.snapshots.uploads.followers {
+            if follower.stage != UploadStage::NeedsOffer || !targets.contains(id) {
+                continue;
+            }
+            let snapshot = Snapshot { last: *last, conf: conf.clone(), data: offer.to_data() };
+            self.raft.send_snapshot_to(*id, snapshot);
+            follower.stage = UploadStage::Fetching(last.index);
+            self.view_dirty = true;
+            if follower.status.index != last.index {
+                let (index, total) = (last.index, offer.total());
+                follower.status = TransferStatus { index, total, ..TransferStatus::default() };
+                follower.log_progress(*id, fx);
+            }
+        }
+    }
+}
+
+impl OfferedCheckpoint {
+    /// Adds the content of a segment, or of the snapshot file. Returns false if it is cut off.
+    fn add(
+        &mut self,
+        segment: Option<SegmentId>,
+        file: &Bytes,
+        urls: impl Iterator<Item = String>,
+    ) -> bool {
+        let mut segments = self.saved.catalog.as_deref().into_iter().flat_map(Catalog::files);
+        let files = Arc::make_mut(&mut self.files);
+        if let Some(id) = segment {
+            files.insert(id.name(), file.clone());
+            return segments.any(|listed| listed == (id, file.len() as u64));
+        }
+        let Some((info, data)) = snap::data_of(file, &self.saved.conf) else { return false };
+        let offer = CheckpointOffer::new(urls.collect(), info, segments);
+        files.insert(offer.data_name(self.saved.last.index), data);
+        self.snapshot_file = file.clone();
+        self.offer = Some(offer);
+        true
+    }
+}
+
+/// The path of a segment, or of the snapshot file.
+fn path(saved: &SavedSnapshot, segment: Option<SegmentId>) -> String {
+    segment.map_or_else(|| snap::path(saved.last, "snap"), SegmentId::path)
+}
+
+/// The report of the member `id`. `None` if the member does not know the resource.
+fn parse_report(
+    id: MemberId,
+    result: &Result<CallResponse, String>,
+) -> Result<Option<TransferReport>, String> {
+    let response = result.as_ref()?;
+    match response.status {
+        200 => match serde_json::from_slice::<TransferReport>(&response.body) {
+            Ok(report) if report.member == id => Ok(Some(report)),
+            Ok(report) => Err(format!("member {} answers at its URL", report.member)),
+            Err(error) => Err(error.to_string()),
+        },
+        404 => Ok(None),
+        _ => Err(response.outline()),
+    }
+}

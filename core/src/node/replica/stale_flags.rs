@@ -1,0 +1,189 @@
+//! Detects flags of the first start that contradict the data.
+//!
+//! A member with data ignores these flags. But they show what the operator believes: that the
+//! machine now has another address, or that there is one cluster where there are three.
+
+use alloc::boxed::Box;
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use serde::{Deserialize, Serialize};
+
+use super::Replica;
+use crate::base::member::Member;
+use crate::base::note::{Note, PeerUrlMismatch};
+use crate::base::url::Url;
+use crate::config::Config;
+use crate::interface::Effects;
+use crate::state::cluster::Cluster;
+use crate::state::cluster::list::{InitialCluster, ResolvedHosts};
+
+/// Whether the flags were compared with the data.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum FlagCheck {
+    /// Not yet.
+    Pending,
+    /// They were compared without a quorum, so this member may not know the last changes.
+    WithoutQuorum,
+    /// Nothing is left to compare.
+    Done,
+}
+
+impl Replica {
+    /// Notes once where the flags contradict the data. `quorum` says whether this member knows
+    /// everything that was committed.
+    pub(super) fn compare_flags(&mut self, has_quorum: bool, fx: &mut Effects<'_>) {
+        let is_due = match self.flag_check {
+            FlagCheck::Pending => true,
+            FlagCheck::WithoutQuorum => has_quorum,
+            FlagCheck::Done => false,
+        };
+        if !is_due {
+            return;
+        }
+        self.flag_check = if has_quorum { FlagCheck::Done } else { FlagCheck::WithoutQuorum };
+        if let Some(local) = self.state.cluster.members.get(&self.owner.member) {
+            differences(&self.config, local, &self.state.cluster, has_quorum)
+                .into_iter()
+                .for_each(|note| fx.note(note));
+        }
+    }
+}
+
+/// Where the flags of a member contradict its cluster.
+fn differences(config: &Config, local: &Member, cluster: &Cluster, has_quorum: bool) -> Vec<Note> {
+    let given = |flag| config.first_start.text(flag).filter(|text| !text.is_empty());
+    // Malformed flags are ignored like all others.
+    let Ok(bootstrap) = config.bootstrap() else { return Vec::new() };
+    let list = given("initial-cluster")
+        .and_then(|_| InitialCluster::parse(&config.first_start.expose("initial-cluster")).ok());
+    let list = list.unwrap_or_default();
+    let mut notes = Vec::new();
+
+    let is_absent = |(name, urls): &(&str, &[Url])| {
+        let removed = list.member_id(name, &bootstrap.token);
+        *name != config.name
+            && cluster.iter().all(|member| !may_be_same(urls, &member.peer_urls))
+            && !removed.is_some_and(|id| cluster.removed.contains(&id))
+    };
+    let pairs = |(name, urls): (&str, &[Url])| -> Vec<String> {
+        urls.iter().map(|url| format!("{name}={url}")).collect()
+    };
+    let listed: Vec<String> = list.iter().filter(is_absent).flat_map(pairs).collect();
+    if !listed.is_empty() {
+        // If other members were removed, it is clear why this one is alone.
+        notes.push(if cluster.members.len() == 1 && cluster.removed.is_empty() {
+            Note::AloneDespiteList { listed, data_dir: config.data_dir.clone() }
+        } else {
+            let known = cluster.iter().flat_map(|member| pairs((&member.name, &member.peer_urls)));
+            Note::ListDiffers {
+                listed,
+                known: known.collect::<Vec<_>>().join(","),
+                quorum: has_quorum,
+            }
+        });
+    }
+
+    let flags = match given("initial-advertise-peer-urls") {
+        Some(_) => bootstrap.advertise_peer_urls,
+        None => list.urls(&config.name).unwrap_or_default().to_vec(),
+    };
+    if !flags.is_empty() && !may_be_same(&flags, &local.peer_urls) {
+        let client = config.advertise_client_urls.first().cloned();
+        let moved = PeerUrlMismatch { member: local.clone(), flags, client, quorum: has_quorum };
+        notes.push(Note::PeerUrlsDiffer(Box::new(moved)));
+    }
+    notes
+}
+
+/// Whether both lists may name the same addresses. DNS is not asked, so any host name may match.
+fn may_be_same(flags: &[Url], known: &[Url]) -> bool {
+    let known = InitialCluster::alone("", known);
+    known.advertised_matches("", flags, &ResolvedHosts::new()).is_ok()
+        || !known.hosts_to_resolve("", flags).is_empty()
+}
+
+#[cfg(test)]
+mod tests {
+    use alloc::string::ToString as _;
+    use alloc::vec;
+
+    use super::*;
+    use crate::base::id::MemberId;
+    use crate::config::Settings;
+
+    const TOKEN: &str = "etcd-cluster";
+
+    fn cluster(list: &str) -> Cluster {
+        InitialCluster::parse(list).unwrap().members(TOKEN).into_iter().collect()
+    }
+
+    /// The notes about these flags on member `a` of the cluster.
+    fn notes_for(flags: &[(&str, &str)], cluster: &Cluster) -> Vec<Note> {
+        let settings = Settings::new().flag("name", "a").flag("data-dir", "dir");
+        let settings = flags.iter().fold(settings, |all, (flag, value)| all.flag(flag, *value));
+        let config = Config::validate(settings, [0; 32]).unwrap();
+        let local = cluster.iter().find(|member| member.name == "a").unwrap();
+        differences(&config, local, cluster, true)
+    }
+
+    const THREE_MEMBERS: &str = "a=http://10.0.0.1:1,b=http://10.0.0.2:1,c=http://10.0.0.3:1";
+
+    #[test]
+    fn matching_flags_are_not_reported() {
+        let cluster = cluster(THREE_MEMBERS);
+        let url = ("initial-advertise-peer-urls", "http://10.0.0.1:1");
+        assert_eq!(notes_for(&[], &cluster), []);
+        assert_eq!(notes_for(&[url, ("initial-cluster", THREE_MEMBERS)], &cluster), []);
+        let by_name = ("initial-advertise-peer-urls", "http://a.example:1");
+        assert_eq!(notes_for(&[by_name], &cluster), [], "only DNS could tell, and it is not asked");
+        assert_eq!(notes_for(&[("initial-cluster", "nonsense")], &cluster), []);
+    }
+
+    #[test]
+    fn changed_peer_url_is_reported() {
+        let cluster = cluster(THREE_MEMBERS);
+        for flags in [
+            [
+                ("initial-advertise-peer-urls", "http://10.9.0.1:1"),
+                ("initial-cluster", THREE_MEMBERS),
+            ],
+            [("initial-cluster", "a=http://10.9.0.1:1"), ("initial-cluster-state", "new")],
+        ] {
+            let notes = notes_for(&flags, &cluster);
+            let [Note::PeerUrlsDiffer(moved)] = &notes[..] else { panic!("{notes:?}") };
+            assert_eq!(moved.member.peer_urls, [Url::parse("http://10.0.0.1:1").unwrap()]);
+            assert_eq!(moved.flags, [Url::parse("http://10.9.0.1:1").unwrap()]);
+        }
+    }
+
+    #[test]
+    fn single_member_with_longer_list_is_reported() {
+        let cluster = cluster("a=http://localhost:2380");
+        let flags = [
+            ("initial-advertise-peer-urls", "http://10.0.0.1:1"),
+            ("initial-cluster", THREE_MEMBERS),
+        ];
+        let notes = notes_for(&flags, &cluster);
+        let [Note::AloneDespiteList { listed, .. }, Note::PeerUrlsDiffer(_)] = &notes[..] else {
+            panic!("{notes:?}");
+        };
+        assert_eq!(*listed, ["b=http://10.0.0.2:1", "c=http://10.0.0.3:1"]);
+    }
+
+    #[test]
+    fn removed_members_on_list_are_not_reported() {
+        let mut cluster = cluster(THREE_MEMBERS);
+        let removed: Vec<MemberId> =
+            cluster.iter().filter(|member| member.name != "a").map(|member| member.id).collect();
+        cluster.members.retain(|id, _| !removed.contains(id));
+        cluster.removed.extend(removed);
+        assert_eq!(notes_for(&[("initial-cluster", THREE_MEMBERS)], &cluster), []);
+        let other = vec![("initial-cluster", "a=http://10.0.0.1:1,d=http://10.0.0.4:1")];
+        let notes = notes_for(&other, &cluster);
+        let [Note::ListDiffers { listed, known, .. }] = &notes[..] else { panic!("{notes:?}") };
+        assert_eq!(*listed, ["d=http://10.0.0.4:1".to_string()]);
+        assert_eq!(known, "a=http://10.0.0.1:1");
+    }
+}

@@ -1,0 +1,70 @@
+//! What members of Quorate tell each other in addition to etcd's headers.
+
+use alloc::string::{String, ToString as _};
+use alloc::vec::Vec;
+
+use crate::state::cluster::boots::{BootHistory, KnownPeer};
+use crate::state::cluster::identity::{Incarnation, Introduction, Nonce};
+use crate::state::cluster::version::Version;
+
+/// The header that names the data directory of the sender. Only members of Quorate send it.
+pub const INCARNATION: &str = "X-Quorate-Incarnation";
+/// The header that names the cluster of the sender, once all its members are Quorate.
+pub const NONCE: &str = "X-Quorate-Nonce";
+/// The header that tells whether the sender knows the v3 API.
+pub const API: &str = "X-Quorate-API";
+/// The header with the last starts of the sender's data directory.
+pub const BOOTS: &str = "X-Quorate-Boots";
+/// The header with what the sender remembers of the receiver.
+pub const EVIDENCE: &str = "X-Quorate-Evidence";
+
+impl Introduction {
+    /// Reads an introduction from headers. `header` takes their names in lower case.
+    pub fn read<'a>(header: impl Fn(&str) -> Option<&'a str>) -> Self {
+        Self {
+            incarnation: header("x-quorate-incarnation").and_then(Incarnation::parse),
+            nonce: header("x-quorate-nonce").and_then(Nonce::parse),
+            server: header("x-server-version").and_then(Version::parse),
+            knows_v3: header("x-quorate-api") == Some("3"),
+            boots: header("x-quorate-boots").and_then(BootHistory::parse),
+            evidence: header("x-quorate-evidence").and_then(KnownPeer::parse),
+        }
+    }
+
+    /// The headers of an introduction, without the version: the sender has another header for that.
+    pub fn headers(self) -> Vec<(&'static str, String)> {
+        let incarnation = self.incarnation.map(|it| (INCARNATION, it.to_string()));
+        let nonce = self.nonce.map(|it| (NONCE, it.to_string()));
+        let boots = self.boots.map(|it| (BOOTS, it.to_string()));
+        let evidence = self.evidence.map(|it| (EVIDENCE, it.text()));
+        let api = self.knows_v3.then(|| (API, "3".to_string()));
+        incarnation.into_iter().chain(nonce).chain(boots).chain(evidence).chain(api).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn introduction_round_trips_through_headers() {
+        let intro = Introduction {
+            incarnation: Some(Incarnation::new(&[1; 32])),
+            nonce: Some(Nonce::new(&[2; 32])),
+            server: None,
+            knows_v3: true,
+            boots: Some(BootHistory::first(&[3; 32]).next(&[4; 32])),
+            evidence: KnownPeer::parse("00000000000000000000000000000001:2:0000000000000003:4:5"),
+        };
+        for intro in
+            [intro, Introduction { nonce: None, evidence: None, ..intro }, Introduction::default()]
+        {
+            let headers = intro.headers();
+            let header = |name: &str| {
+                let found = headers.iter().find(|(known, _)| known.eq_ignore_ascii_case(name));
+                found.map(|(_, value)| value.as_str())
+            };
+            assert_eq!(Introduction::read(header), intro);
+        }
+    }
+}

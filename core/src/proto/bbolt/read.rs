@@ -1,0 +1,306 @@
+//! Reads a file of bbolt.
+//!
+//! The file is a tree of pages. Two meta pages take turns: each transaction writes new pages first,
+//! and then the meta page that leads to them. So the newest intact meta page leads to a complete
+//! tree, even after a crash.
+//!
+//! Nothing in the file is trusted. Each offset, count and size is checked before it is used. Keys must
+//! ascend, and no more pages are visited than there are. So a damaged file leads to an error, and
+//! never to an endless loop. Nothing is copied but the path to the current page.
+
+use alloc::vec::Vec;
+use core::ops::RangeInclusive;
+
+use bytes::Buf as _;
+use thiserror::Error;
+
+use super::page::{BRANCH, BUCKET, ELEMENT_LEN, HEADER_LEN, LEAF, Meta, PageHeader};
+
+/// The sizes that pages can have, as powers of two.
+const PAGE_SIZE_BITS: RangeInclusive<u32> = 10..=24;
+/// A tree with two elements a page is not deeper than this.
+const MAX_DEPTH: usize = 64;
+/// The part of a bucket before the page within it: its root page, and a sequence.
+const BUCKET_HEADER_LEN: usize = 16;
+
+/// Why a file cannot be read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
+pub enum BoltError {
+    /// No meta page is valid.
+    #[error("it has no intact meta page, so it is not a database of bbolt, or its start is lost")]
+    NoMeta,
+    /// A page is wrong.
+    #[error("page {page}: {what}")]
+    Page {
+        /// The number of the page.
+        page: u64,
+        /// What is wrong with it.
+        what: &'static str,
+    },
+}
+
+/// A database.
+#[derive(Clone, Copy, Debug)]
+pub struct Database<'a> {
+    file: &'a [u8],
+    page_size: usize,
+    /// The page with the buckets.
+    root: u64,
+    /// The number of pages.
+    pages: u64,
+    transaction: u64,
+}
+
+/// A bucket: keys with values, in order.
+#[derive(Clone, Copy, Debug)]
+pub struct Bucket<'a> {
+    database: Database<'a>,
+    root: BucketRoot<'a>,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum BucketRoot<'a> {
+    Page(u64),
+    /// A small bucket is inside the page of its parent.
+    Inline(Page<'a>),
+}
+
+/// A page with elements. Its `count` elements are within `bytes`; what they point to may not be.
+#[derive(Clone, Copy, Debug)]
+struct Page<'a> {
+    id: u64,
+    bytes: &'a [u8],
+    is_leaf: bool,
+    count: usize,
+}
+
+/// A key with its value.
+struct LeafElement<'a> {
+    key: &'a [u8],
+    value: &'a [u8],
+    is_bucket: bool,
+}
+
+impl<'a> Database<'a> {
+    /// Opens a database as of its last complete transaction.
+    ///
+    /// # Errors
+    /// The file has no intact meta page.
+    pub fn open(file: &'a [u8]) -> Result<Self, BoltError> {
+        let first = meta(file, 0);
+        // The place of the second one depends on the size of pages, which the first one tells.
+        let second = match first {
+            Some(first) => meta(file, first.page_size),
+            None => PAGE_SIZE_BITS
+                .map(|bits| 1 << bits)
+                .find_map(|size| meta(file, size).filter(|found| found.page_size == size)),
+        };
+        let newest = first.into_iter().chain(second).max_by_key(|found| found.transaction);
+        newest.ok_or(BoltError::NoMeta)
+    }
+
+    /// The number of the last complete transaction.
+    pub fn transaction(&self) -> u64 {
+        self.transaction
+    }
+
+    /// The bucket with this name.
+    ///
+    /// # Errors
+    /// The pages that lead to it are damaged.
+    pub fn bucket(&self, name: &[u8]) -> Result<Option<Bucket<'a>>, BoltError> {
+        for pair in Cursor::new(*self, BucketRoot::Page(self.root)) {
+            let LeafElement { key, value, is_bucket } = pair?;
+            if is_bucket && key == name {
+                return self.decode_bucket(value).map(Some);
+            }
+        }
+        Ok(None)
+    }
+
+    fn decode_bucket(&self, value: &'a [u8]) -> Result<Bucket<'a>, BoltError> {
+        let short = BoltError::Page { page: self.root, what: "a bucket is cut off" };
+        let (mut header, inline) = value.split_at_checked(BUCKET_HEADER_LEN).ok_or(short)?;
+        let root = match header.get_u64_le() {
+            0 => BucketRoot::Inline(Page::read(0, inline)?),
+            page => BucketRoot::Page(page),
+        };
+        Ok(Bucket { database: *self, root })
+    }
+
+    /// The page with this number, and those that belong to it.
+    fn page(&self, id: u64) -> Result<Page<'a>, BoltError> {
+        let damaged = |what| BoltError::Page { page: id, what };
+        if id < 2 || id >= self.pages {
+            return Err(damaged("it is used, but the file has no such page"));
+        }
+        let start = usize::try_from(id).ok().and_then(|id| id.checked_mul(self.page_size));
+        let bytes = start.and_then(|start| self.file.get(start..)).unwrap_or_default();
+        let header = PageHeader::read(bytes).ok_or_else(|| damaged("the file ends before it"))?;
+        if header.id != id {
+            return Err(damaged("it has the number of another page"));
+        }
+        let more = usize::try_from(header.overflow).unwrap_or(usize::MAX);
+        let len = more.checked_add(1).and_then(|pages| pages.checked_mul(self.page_size));
+        let bytes = len.and_then(|len| bytes.get(..len));
+        Page::read(id, bytes.ok_or_else(|| damaged("it goes on after the end of the file"))?)
+    }
+}
+
+/// The database that a meta page describes, if the page is intact.
+fn meta(file: &[u8], at: usize) -> Option<Database<'_>> {
+    let meta = Meta::read(file.get(at.checked_add(HEADER_LEN)?..)?)?;
+    let usual = PAGE_SIZE_BITS.contains(&meta.page_size.trailing_zeros());
+    let page_size = Some(meta.page_size).filter(|size| usual && size.is_power_of_two())?;
+    // The walk is bounded by the number of pages. So it must not be larger than the file.
+    let pages = meta.pages.min(file.len() as u64 / u64::from(page_size));
+    let page_size = usize::try_from(page_size).ok()?;
+    Some(Database { file, page_size, root: meta.root, pages, transaction: meta.transaction })
+}
+
+impl<'a> Bucket<'a> {
+    /// The keys with their values, in order. Ends after the first error.
+    pub fn pairs(&self) -> impl Iterator<Item = Result<(&'a [u8], &'a [u8]), BoltError>> + use<'a> {
+        let pairs = Cursor::new(self.database, self.root);
+        pairs.map(|pair| pair.map(|pair| (pair.key, pair.value)))
+    }
+
+    /// The value of a key.
+    ///
+    /// # Errors
+    /// The pages that lead to it are damaged.
+    pub fn get(&self, key: &[u8]) -> Result<Option<&'a [u8]>, BoltError> {
+        for pair in self.pairs() {
+            let (found, value) = pair?;
+            if found == key {
+                return Ok(Some(value));
+            }
+        }
+        Ok(None)
+    }
+}
+
+impl<'a> Page<'a> {
+    fn read(id: u64, bytes: &'a [u8]) -> Result<Self, BoltError> {
+        let damaged = |what| BoltError::Page { page: id, what };
+        let PageHeader { flags, count, .. } =
+            PageHeader::read(bytes).ok_or_else(|| damaged("it is cut off"))?;
+        let is_leaf = match flags {
+            LEAF => true,
+            BRANCH => false,
+            _ => return Err(damaged("it is of another kind than it should be")),
+        };
+        let count = usize::from(count);
+        if HEADER_LEN + count * ELEMENT_LEN > bytes.len() {
+            return Err(damaged("it has more elements than fit into it"));
+        }
+        if !is_leaf && count == 0 {
+            return Err(damaged("it leads to no other page"));
+        }
+        Ok(Self { id, bytes, is_leaf, count })
+    }
+
+    fn damaged(&self, what: &'static str) -> BoltError {
+        BoltError::Page { page: self.id, what }
+    }
+
+    /// The element at a place: its bytes up to the end of the page.
+    fn element(&self, at: usize) -> &'a [u8] {
+        self.bytes.get(HEADER_LEN + at * ELEMENT_LEN..).unwrap_or_default()
+    }
+
+    /// An element of a leaf.
+    fn pair(&self, at: usize) -> Result<LeafElement<'a>, BoltError> {
+        let element = self.element(at);
+        let parts = || {
+            let mut fields = element;
+            let flags = fields.try_get_u32_le().ok()?;
+            let mut length = || usize::try_from(fields.try_get_u32_le().ok()?).ok();
+            let (position, key, value) = (length()?, length()?, length()?);
+            let pair = element.get(position..)?.get(..key.checked_add(value)?)?;
+            let (key, value) = pair.split_at_checked(key)?;
+            Some(LeafElement { key, value, is_bucket: flags & BUCKET != 0 })
+        };
+        parts().ok_or_else(|| self.damaged("an element is not within it"))
+    }
+
+    /// The page to which an element of a branch leads. Its key only repeats the first one there.
+    fn child(&self, at: usize) -> Result<u64, BoltError> {
+        let mut page = self.element(at).get(8..).unwrap_or_default();
+        page.try_get_u64_le().map_err(|_| self.damaged("an element is cut off"))
+    }
+}
+
+/// All elements below a page.
+struct Cursor<'a> {
+    database: Database<'a>,
+    /// The pages on the path from the root, each with its next element.
+    path: Vec<(Page<'a>, usize)>,
+    /// The page to begin with.
+    root: Option<BucketRoot<'a>>,
+    /// How many pages may still be visited.
+    pages_left: u64,
+    last: Option<&'a [u8]>,
+}
+
+impl<'a> Cursor<'a> {
+    fn new(database: Database<'a>, root: BucketRoot<'a>) -> Self {
+        Self {
+            database,
+            path: Vec::new(),
+            root: Some(root),
+            pages_left: database.pages,
+            last: None,
+        }
+    }
+
+    fn visit(&mut self, id: u64) -> Result<(), BoltError> {
+        let cycle = BoltError::Page { page: id, what: "it is in the tree more than once" };
+        self.pages_left = self.pages_left.checked_sub(1).ok_or(cycle)?;
+        if self.path.len() == MAX_DEPTH {
+            return Err(cycle);
+        }
+        self.path.push((self.database.page(id)?, 0));
+        Ok(())
+    }
+
+    fn step(&mut self) -> Result<Option<LeafElement<'a>>, BoltError> {
+        match self.root.take() {
+            Some(BucketRoot::Page(id)) => self.visit(id)?,
+            Some(BucketRoot::Inline(page)) => self.path.push((page, 0)),
+            None => {}
+        }
+        while let Some((page, next)) = self.path.last_mut() {
+            let (page, at) = (*page, *next);
+            *next += 1;
+            if at >= page.count {
+                self.path.pop();
+            } else if page.is_leaf {
+                let pair = page.pair(at)?;
+                if self.last.is_some_and(|last| last >= pair.key) {
+                    return Err(page.damaged("its keys are out of order"));
+                }
+                self.last = Some(pair.key);
+                return Ok(Some(pair));
+            } else {
+                self.visit(page.child(at)?)?;
+            }
+        }
+        Ok(None)
+    }
+}
+
+impl<'a> Iterator for Cursor<'a> {
+    type Item = Result<LeafElement<'a>, BoltError>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        let step = self.step();
+        if step.is_err() {
+            self.path.clear();
+        }
+        step.transpose()
+    }
+}
+
+#[cfg(test)]
+mod tests;

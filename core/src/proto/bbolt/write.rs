@@ -1,0 +1,359 @@
+//! Writes a file, from the first byte to the last.
+//!
+//! A file begins with where its root is and how many pages it has. But the pages of a bucket end with
+//! its root, because each page names those below it. So the rows are passed over twice: first to lay
+//! the pages out, then to write them. Both times, only one page of each level of the tree is in memory.
+
+use alloc::collections::VecDeque;
+use alloc::vec;
+use alloc::vec::Vec;
+use core::iter::Peekable;
+use core::mem;
+
+use bytes::{BufMut as _, Bytes};
+
+use super::page::{
+    BRANCH, BUCKET, ELEMENT_LEN, FREELIST, HEADER_LEN, LEAF, META, Meta, PageHeader,
+};
+
+/// Bytes of a page.
+pub const PAGE_SIZE: usize = 4096;
+
+/// The most bytes of a bucket without a page of its own, as in bbolt.
+const MAX_INLINE_SIZE: usize = PAGE_SIZE / 4;
+
+/// A leaf grows until it has this many bytes of rows for each byte of padding.
+const ROWS_PER_PADDING: usize = 8;
+
+/// The page that lists unused pages. There are none.
+const FREELIST_PAGE: u64 = 2;
+/// The first page of a bucket.
+const FIRST_PAGE: u64 = 3;
+
+/// A key and its value.
+pub trait BucketRow {
+    /// The key.
+    fn key(&self) -> &[u8];
+
+    /// How many bytes the value has.
+    fn value_len(&self) -> usize;
+
+    /// Appends the value to `out`.
+    fn write_value(&self, out: &mut Vec<u8>);
+}
+
+/// A bucket to write.
+#[derive(Clone, Debug)]
+pub struct BucketSource<R> {
+    /// Its name.
+    pub name: &'static str,
+    /// An iterator over its rows. Their keys are in order, and no two are equal.
+    pub rows: R,
+}
+
+/// A file that is laid out, but not written.
+#[derive(Clone, Debug)]
+pub struct FileLayout<R> {
+    buckets: Vec<BucketSource<R>>,
+    root: u64,
+    pages: u64,
+}
+
+impl<R: Iterator<Item: BucketRow> + Clone> FileLayout<R> {
+    /// Lays out a file with these buckets, which are ordered by name. Passes over all rows.
+    pub fn new(buckets: Vec<BucketSource<R>>) -> Self {
+        let mut body = PageStream::new(buckets.clone());
+        let root = body.by_ref().last().map_or(FIRST_PAGE, |page| page.id);
+        Self { buckets, root, pages: body.queue.next }
+    }
+
+    /// How many bytes the file has.
+    pub fn size(&self) -> u64 {
+        self.pages * PAGE_SIZE as u64
+    }
+
+    /// The bytes of the file.
+    pub fn write(self) -> FileChunks<R> {
+        let mut head = Vec::with_capacity(PAGE_SIZE * FIRST_PAGE as usize);
+        for transaction in 0..FREELIST_PAGE {
+            PageHeader { id: transaction, flags: META, ..PageHeader::default() }.write(&mut head);
+            let (page_size, freelist) = (PAGE_SIZE as u32, FREELIST_PAGE);
+            Meta { page_size, root: self.root, freelist, pages: self.pages, transaction }
+                .write(&mut head);
+            pad_page(&mut head);
+        }
+        PageHeader { id: FREELIST_PAGE, flags: FREELIST, ..PageHeader::default() }.write(&mut head);
+        pad_page(&mut head);
+        FileChunks { head: Some(head.into()), body: PageStream::new(self.buckets) }
+    }
+}
+
+/// The bytes of a file, in pieces of a few pages.
+pub struct FileChunks<R: Iterator> {
+    /// The pages before [`FIRST_PAGE`].
+    head: Option<Bytes>,
+    body: PageStream<R>,
+}
+
+impl<R: Iterator<Item: BucketRow>> Iterator for FileChunks<R> {
+    type Item = Bytes;
+
+    fn next(&mut self) -> Option<Bytes> {
+        self.head.take().or_else(|| self.body.next().map(|page| page.write()))
+    }
+}
+
+/// The pages of all buckets. The last one is the root of the file.
+struct PageStream<R: Iterator> {
+    buckets: vec::IntoIter<BucketSource<R>>,
+    /// The bucket whose pages are due.
+    tree: Option<BucketBuilder<R>>,
+    /// The buckets before it.
+    entries: Vec<BucketEntry>,
+    queue: PageQueue<R::Item>,
+    has_root: bool,
+}
+
+impl<R: Iterator> PageStream<R> {
+    fn new(buckets: Vec<BucketSource<R>>) -> Self {
+        let queue = PageQueue { pages: VecDeque::new(), next: FIRST_PAGE };
+        let (buckets, entries) = (buckets.into_iter(), Vec::new());
+        Self { buckets, tree: None, entries, queue, has_root: false }
+    }
+}
+
+impl<R: Iterator<Item: BucketRow>> Iterator for PageStream<R> {
+    type Item = Page<R::Item>;
+
+    fn next(&mut self) -> Option<Page<R::Item>> {
+        loop {
+            if let Some(page) = self.queue.pages.pop_front() {
+                return Some(page);
+            }
+            if let Some(tree) = &mut self.tree {
+                if let Some(value) = tree.finish_leaf(&mut self.queue) {
+                    self.entries.push(BucketEntry { name: tree.name, value });
+                    self.tree = None;
+                }
+            } else if let Some(BucketSource { name, rows }) = self.buckets.next() {
+                self.tree =
+                    Some(BucketBuilder { name, rows: rows.peekable(), branches: Vec::new() });
+            } else if mem::replace(&mut self.has_root, true) {
+                return None;
+            } else {
+                let entries = mem::take(&mut self.entries);
+                let size = HEADER_LEN + entries.iter().map(size_of_row).sum::<usize>();
+                self.queue.add(size, PageContent::Root(entries));
+            }
+        }
+    }
+}
+
+/// The rows of a bucket, as they become a tree.
+struct BucketBuilder<R: Iterator> {
+    name: &'static str,
+    rows: Peekable<R>,
+    /// For each level above the leaves, the pages whose parent is not complete.
+    branches: Vec<Vec<BranchElement>>,
+}
+
+impl<R: Iterator<Item: BucketRow>> BucketBuilder<R> {
+    /// Completes the next leaf. After the last one, returns the value of the bucket.
+    fn finish_leaf(&mut self, queue: &mut PageQueue<R::Item>) -> Option<Vec<u8>> {
+        let (mut rows, mut size) = (Vec::new(), HEADER_LEN);
+        while let Some(row) = self.rows.peek() {
+            let more = size_of_row(row);
+            // A leaf may span several pages. With one row of 4 KiB each, half the file would be padding.
+            let free = size.next_multiple_of(PAGE_SIZE) - size;
+            if more > free && free <= size / ROWS_PER_PADDING {
+                break;
+            }
+            size += more;
+            rows.extend(self.rows.next());
+        }
+        let is_last = self.rows.peek().is_none();
+        if is_last && self.branches.is_empty() && size <= MAX_INLINE_SIZE {
+            let mut value = value_of_bucket(0);
+            PageHeader { flags: LEAF, count: rows.len() as u16, ..PageHeader::default() }
+                .write(&mut value);
+            write_leaf(&rows, 0, &mut value);
+            return Some(value);
+        }
+        let first_key = rows.first().map(|row| row.key().to_vec()).unwrap_or_default();
+        let page = queue.add(size, PageContent::Leaf(rows));
+        self.add(0, BranchElement { first_key, page }, queue);
+        is_last.then(|| value_of_bucket(self.finish_branches(queue)))
+    }
+
+    /// Adds a page to its parent. If that is full, it is completed, and another one begins.
+    fn add(&mut self, mut level: usize, mut child: BranchElement, queue: &mut PageQueue<R::Item>) {
+        while let Some(branch) = self.branches.get_mut(level) {
+            // With a single page below each, branches would go on for ever.
+            if branch.len() < 2 || size_of_branch(branch) + child.size() <= PAGE_SIZE {
+                branch.push(child);
+                return;
+            }
+            child = queue.add_branch(mem::replace(branch, vec![child]));
+            level += 1;
+        }
+        self.branches.push(vec![child]);
+    }
+
+    /// Returns the root of the bucket.
+    fn finish_branches(&mut self, queue: &mut PageQueue<R::Item>) -> u64 {
+        let mut level = 0;
+        loop {
+            let branch = mem::take(&mut self.branches[level]);
+            level += 1;
+            match &branch[..] {
+                [root] if level == self.branches.len() => return root.page,
+                _ => {
+                    let child = queue.add_branch(branch);
+                    self.add(level, child, queue);
+                }
+            }
+        }
+    }
+}
+
+/// Pages that are complete, but not written.
+struct PageQueue<T> {
+    pages: VecDeque<Page<T>>,
+    /// The place of the next page.
+    next: u64,
+}
+
+impl<T> PageQueue<T> {
+    /// Returns the place of the page.
+    fn add(&mut self, size: usize, content: PageContent<T>) -> u64 {
+        let id = self.next;
+        self.next += size.div_ceil(PAGE_SIZE) as u64;
+        self.pages.push_back(Page { id, size, content });
+        id
+    }
+
+    fn add_branch(&mut self, children: Vec<BranchElement>) -> BranchElement {
+        let first_key = children.first().map(|child| child.first_key.clone()).unwrap_or_default();
+        let page = self.add(size_of_branch(&children), PageContent::Branch(children));
+        BranchElement { first_key, page }
+    }
+}
+
+struct Page<T> {
+    id: u64,
+    /// Bytes that are used.
+    size: usize,
+    content: PageContent<T>,
+}
+
+enum PageContent<T> {
+    Leaf(Vec<T>),
+    Branch(Vec<BranchElement>),
+    /// The leaf with the buckets.
+    Root(Vec<BucketEntry>),
+}
+
+/// A page below a branch.
+struct BranchElement {
+    /// The first key in it.
+    first_key: Vec<u8>,
+    page: u64,
+}
+
+/// A bucket as a row of the root.
+struct BucketEntry {
+    name: &'static str,
+    value: Vec<u8>,
+}
+
+impl BucketRow for BucketEntry {
+    fn key(&self) -> &[u8] {
+        self.name.as_bytes()
+    }
+
+    fn value_len(&self) -> usize {
+        self.value.len()
+    }
+
+    fn write_value(&self, out: &mut Vec<u8>) {
+        out.put_slice(&self.value);
+    }
+}
+
+impl BranchElement {
+    fn size(&self) -> usize {
+        ELEMENT_LEN + self.first_key.len()
+    }
+}
+
+impl<T: BucketRow> Page<T> {
+    fn write(&self) -> Bytes {
+        let mut out = Vec::with_capacity(self.size.next_multiple_of(PAGE_SIZE));
+        let (flags, count) = match &self.content {
+            PageContent::Leaf(rows) => (LEAF, rows.len()),
+            PageContent::Branch(children) => (BRANCH, children.len()),
+            PageContent::Root(entries) => (LEAF, entries.len()),
+        };
+        let overflow = (self.size.div_ceil(PAGE_SIZE) - 1) as u32;
+        PageHeader { id: self.id, flags, count: count as u16, overflow }.write(&mut out);
+        match &self.content {
+            PageContent::Leaf(rows) => write_leaf(rows, 0, &mut out),
+            PageContent::Branch(children) => write_branch(children, &mut out),
+            PageContent::Root(entries) => write_leaf(entries, BUCKET, &mut out),
+        }
+        pad_page(&mut out);
+        out.into()
+    }
+}
+
+fn size_of_row(row: &impl BucketRow) -> usize {
+    ELEMENT_LEN + row.key().len() + row.value_len()
+}
+
+fn size_of_branch(children: &[BranchElement]) -> usize {
+    HEADER_LEN + children.iter().map(BranchElement::size).sum::<usize>()
+}
+
+/// The value of a bucket with this root; 0 if a leaf follows instead.
+fn value_of_bucket(root: u64) -> Vec<u8> {
+    let mut value = Vec::new();
+    value.put_u64_le(root);
+    value.put_u64_le(0);
+    value
+}
+
+fn write_leaf(rows: &[impl BucketRow], flags: u32, out: &mut Vec<u8>) {
+    let mut content = rows.len() * ELEMENT_LEN;
+    for (index, row) in rows.iter().enumerate() {
+        out.put_u32_le(flags);
+        out.put_u32_le((content - index * ELEMENT_LEN) as u32);
+        out.put_u32_le(row.key().len() as u32);
+        out.put_u32_le(row.value_len() as u32);
+        content += row.key().len() + row.value_len();
+    }
+    for row in rows {
+        out.put_slice(row.key());
+        row.write_value(out);
+    }
+}
+
+fn write_branch(children: &[BranchElement], out: &mut Vec<u8>) {
+    let mut content = children.len() * ELEMENT_LEN;
+    for (index, child) in children.iter().enumerate() {
+        out.put_u32_le((content - index * ELEMENT_LEN) as u32);
+        out.put_u32_le(child.first_key.len() as u32);
+        out.put_u64_le(child.page);
+        content += child.first_key.len();
+    }
+    for child in children {
+        out.put_slice(&child.first_key);
+    }
+}
+
+/// Adds zeros up to the end of the page.
+fn pad_page(out: &mut Vec<u8>) {
+    out.resize(out.len().next_multiple_of(PAGE_SIZE), 0);
+}
+
+#[cfg(test)]
+pub(crate) mod tests;

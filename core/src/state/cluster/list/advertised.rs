@@ -1,0 +1,185 @@
+//! Checks that a member advertises the URLs under which the others know it.
+//!
+//! IDs are hashes of the listed URLs, so members agree on them whatever is advertised. But if a
+//! member advertised something else, others would look for it in the wrong place. Host names are
+//! resolved only if the comparison needs it. The caller does the lookups.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::format;
+use alloc::string::{String, ToString as _};
+use alloc::vec::Vec;
+use core::net::IpAddr;
+
+use super::{InitialCluster, setup_error};
+use crate::base::error::Refusal;
+use crate::base::secret::redact;
+use crate::base::url::Url;
+
+/// The results of looking up host names.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ResolvedHosts {
+    hosts: BTreeMap<String, Result<BTreeSet<IpAddr>, String>>,
+}
+
+impl ResolvedHosts {
+    /// Nothing was looked up.
+    pub const fn new() -> Self {
+        Self { hosts: BTreeMap::new() }
+    }
+
+    /// Records the result of the lookup of `host`: addresses in text form, or the cause of the
+    /// failure in words. Texts that are not addresses are left out.
+    pub fn insert(&mut self, host: &str, result: Result<Vec<String>, String>) {
+        let result = result.map(|texts| texts.iter().filter_map(|text| address(text)).collect());
+        self.hosts.insert(host.to_ascii_lowercase(), result);
+    }
+
+    /// The addresses of a URL's host: the host itself if it is an address, or what it resolved to.
+    fn addresses(&self, url: &Url) -> BTreeSet<IpAddr> {
+        match literal_address(url) {
+            Some(ip) => BTreeSet::from([ip]),
+            None => match self.hosts.get(&url.canonical_host()) {
+                Some(Ok(addresses)) => addresses.clone(),
+                _ => BTreeSet::new(),
+            },
+        }
+    }
+
+    fn describe(&self, url: &Url) -> String {
+        let canonical = redact(&url.canonical()).into_owned();
+        match self.hosts.get(&url.canonical_host()) {
+            None => canonical,
+            Some(Err(cause)) => format!("{canonical} (not resolved: {cause})"),
+            Some(Ok(addresses)) => {
+                let texts: Vec<String> = addresses.iter().map(IpAddr::to_string).collect();
+                format!("{canonical} (resolved: {})", texts.join(" "))
+            }
+        }
+    }
+}
+
+/// The URLs that are on one side only, by their canonical form.
+struct UrlDiff<'a> {
+    listed: Vec<&'a Url>,
+    advertised: Vec<&'a Url>,
+}
+
+impl InitialCluster {
+    /// The host names (in lower case) that must be looked up before
+    /// [`InitialCluster::advertised_matches`] can decide. None if the URLs are equal as they are,
+    /// or if no address could make them equal.
+    pub fn hosts_to_resolve(&self, name: &str, advertised: &[Url]) -> BTreeSet<String> {
+        let Some(listed) = self.urls(name) else { return BTreeSet::new() };
+        let diff = UrlDiff::between(listed, advertised);
+        if !diff.all_match(|a, b| same_except_host(a, b) && may_be_same_host(a, b)) {
+            return BTreeSet::new();
+        }
+        let urls = diff.listed.iter().chain(&diff.advertised);
+        urls.filter(|url| is_dns_name(url)).map(|url| url.canonical_host()).collect()
+    }
+
+    /// Checks that `advertised` are the URLs under which `name` is listed. Their canonical forms
+    /// are compared, and where those differ, the addresses of their hosts.
+    ///
+    /// # Errors
+    /// They are not, or `name` is not listed. The hints show both sets and the difference.
+    pub fn advertised_matches(
+        &self,
+        name: &str,
+        advertised: &[Url],
+        resolved: &ResolvedHosts,
+    ) -> Result<(), Refusal> {
+        let listed = self.require(name)?;
+        let diff = UrlDiff::between(listed, advertised);
+        if diff.all_match(|a, b| same_endpoint(a, b, resolved)) {
+            return Ok(());
+        }
+        Err(mismatch(name, listed, advertised, &diff, resolved))
+    }
+}
+
+impl<'a> UrlDiff<'a> {
+    fn between(listed: &'a [Url], advertised: &'a [Url]) -> Self {
+        let without = |urls: &'a [Url], others: &[Url]| {
+            let others: BTreeSet<String> = others.iter().map(Url::canonical).collect();
+            urls.iter().filter(|url| !others.contains(&url.canonical())).collect()
+        };
+        Self { listed: without(listed, advertised), advertised: without(advertised, listed) }
+    }
+
+    /// Whether everything on either side has a counterpart on the other.
+    fn all_match(&self, same: impl Fn(&Url, &Url) -> bool) -> bool {
+        self.listed.len() == self.advertised.len()
+            && self.listed.iter().all(|a| self.advertised.iter().any(|b| same(a, b)))
+            && self.advertised.iter().all(|b| self.listed.iter().any(|a| same(a, b)))
+    }
+}
+
+fn same_except_host(a: &Url, b: &Url) -> bool {
+    a.scheme() == b.scheme()
+        && a.port() == b.port()
+        && a.userinfo_and_tail() == b.userinfo_and_tail()
+}
+
+/// Whether both are the same place: by their texts, or by what their hosts resolved to.
+pub(super) fn same_endpoint(a: &Url, b: &Url, resolved: &ResolvedHosts) -> bool {
+    a.canonical() == b.canonical()
+        || same_except_host(a, b) && !resolved.addresses(a).is_disjoint(&resolved.addresses(b))
+}
+
+/// Two addresses are the same or not. If one of the hosts is a name, only DNS knows.
+fn may_be_same_host(a: &Url, b: &Url) -> bool {
+    match (literal_address(a), literal_address(b)) {
+        (Some(a), Some(b)) => a == b,
+        (Some(_), None) => is_dns_name(b),
+        (None, Some(_)) => is_dns_name(a),
+        (None, None) => is_dns_name(a) && is_dns_name(b),
+    }
+}
+
+fn address(text: &str) -> Option<IpAddr> {
+    text.parse().ok().map(|ip: IpAddr| ip.to_canonical())
+}
+
+/// The host, if it is an address. An IPv4 address that is written as IPv6 counts as IPv4. An
+/// address with a zone does not count: the same address is another place in another zone.
+fn literal_address(url: &Url) -> Option<IpAddr> {
+    if url.host().contains('%') { None } else { url.ip().map(|ip| ip.to_canonical()) }
+}
+
+/// Whether the host is looked up. `localhost` is not, as in etcd: it is another machine for each
+/// member, so it never stands for an address that the others know.
+pub(super) fn is_dns_name(url: &Url) -> bool {
+    url.ip().is_none() && !url.host().is_empty() && url.canonical_host() != "localhost"
+}
+
+fn mismatch(
+    name: &str,
+    listed: &[Url],
+    advertised: &[Url],
+    diff: &UrlDiff<'_>,
+    resolved: &ResolvedHosts,
+) -> Refusal {
+    let show = |urls: &mut dyn Iterator<Item = &Url>| {
+        let texts: Vec<String> = urls.map(|url| resolved.describe(url)).collect();
+        if texts.is_empty() { "nothing".into() } else { texts.join(", ") }
+    };
+    let pairs: Vec<String> = advertised.iter().map(|url| format!("{name}={url}")).collect();
+    let flag: Vec<String> = listed.iter().map(|url| format!("{url}")).collect();
+    setup_error(&format!(
+        "{name} has different advertised URLs in the cluster and advertised peer URLs list"
+    ))
+    .hint(format!("-initial-cluster lists {name} at {}", show(&mut listed.iter())))
+    .hint(format!("-initial-advertise-peer-urls is {}", show(&mut advertised.iter())))
+    .hint(format!(
+        "only in -initial-cluster: {}; only in -initial-advertise-peer-urls: {}",
+        show(&mut diff.listed.iter().copied()),
+        show(&mut diff.advertised.iter().copied()),
+    ))
+    .hint(format!(
+        "start {name} with -initial-advertise-peer-urls {}, or list it as {} in -initial-cluster \
+         on every member",
+        flag.join(","),
+        pairs.join(","),
+    ))
+}

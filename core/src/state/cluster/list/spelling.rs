@@ -1,0 +1,50 @@
+//! Lists that differ only in spelling.
+//!
+//! IDs are made from URLs as they are written, so `http://Node1:2380` and `http://node1:2380` are
+//! two members. That is easily missed when the lists are compared by eye.
+
+use alloc::collections::BTreeMap;
+use alloc::format;
+use alloc::string::String;
+
+use crate::base::member::Member;
+use crate::base::url::Url;
+
+/// How `theirs` differ from `ours`, if they differ only in spelling.
+pub(crate) fn spelling_mismatch(ours: &[Url], theirs: &[Member]) -> Option<String> {
+    let by_canonical = |urls: &mut dyn Iterator<Item = &Url>| -> BTreeMap<String, String> {
+        urls.map(|url| (url.canonical(), format!("{url}"))).collect()
+    };
+    let ours = by_canonical(&mut ours.iter());
+    let theirs = by_canonical(&mut theirs.iter().flat_map(|member| &member.peer_urls));
+    if !ours.keys().eq(theirs.keys()) {
+        return None;
+    }
+    let (here, there) = ours.values().zip(theirs.values()).find(|(here, there)| here != there)?;
+    Some(format!(
+        "the lists differ only in spelling, but IDs depend on the spelling: {there} there, {here} \
+         here"
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::state::cluster::list::InitialCluster;
+
+    #[test]
+    fn mismatch_is_reported_only_if_just_the_spelling_differs() {
+        let list = |text: &str| InitialCluster::parse(text).unwrap();
+        let ours =
+            ["http://node1:2380", "http://[2001:db8::1]:2380"].map(|url| Url::parse(url).unwrap());
+        let mismatch = |text: &str| spelling_mismatch(&ours, &list(text).members("t"));
+        assert_eq!(mismatch("a=http://node1:2380,b=http://[2001:db8::1]:2380"), None);
+        assert_eq!(mismatch("a=http://node2:2380,b=http://[2001:db8::1]:2380"), None);
+        assert_eq!(mismatch("a=http://Node1:2380"), None);
+        let mismatch =
+            mismatch("a=http://Node1:2380,b=http://[2001:DB8::1]:2380").expect("case is all");
+        assert!(
+            mismatch.ends_with("http://[2001:DB8::1]:2380 there, http://[2001:db8::1]:2380 here")
+        );
+    }
+}

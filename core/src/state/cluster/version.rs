@@ -1,0 +1,175 @@
+//! Versions, and which version a member reports as its own.
+
+use alloc::format;
+use alloc::string::String;
+use core::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use crate::raft::EtcdRelease;
+
+/// `major.minor.patch`
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Version {
+    /// Changes when releases become incompatible.
+    pub major: u16,
+    /// Changes with new features.
+    pub minor: u16,
+    /// Changes with fixes.
+    pub patch: u16,
+}
+
+/// What members report as the cluster's version before one is decided.
+pub const NOT_DECIDED: &str = "not_decided";
+
+/// The first release of etcd without the v2 API. Its members exit when the log brings them a write
+/// of that API.
+const FIRST_WITHOUT_V2: Version = Version::new(3, 6, 0);
+
+/// The version of a member that reports none.
+pub const DEFAULT_VERSION: Version = Version::new(2, 0, 0);
+
+impl Version {
+    /// The version `major.minor.patch`.
+    pub const fn new(major: u16, minor: u16, patch: u16) -> Self {
+        Self { major, minor, patch }
+    }
+
+    /// Reads `a.b.c`. What a release adds after `-` or `+` is ignored.
+    pub fn parse(text: &str) -> Option<Self> {
+        let numbers = text.split(['-', '+']).next()?;
+        let mut numbers = numbers.split('.').map(|number| {
+            let digits = number.bytes().all(|byte| byte.is_ascii_digit());
+            if digits { number.parse().ok() } else { None }
+        });
+        let version = Self::new(numbers.next()??, numbers.next()??, numbers.next()??);
+        numbers.next().is_none().then_some(version)
+    }
+
+    /// Why a member of etcd with this version cannot be in a cluster with Quorate; `None` if it
+    /// can.
+    pub fn incompatibility(self) -> Option<String> {
+        (self >= FIRST_WITHOUT_V2).then(|| {
+            format!(
+                "it runs etcd {self}, but etcd {}.{} and later has no v2 API, and would exit at \
+                 the first write. Run etcd 3.4 or Quorate there",
+                FIRST_WITHOUT_V2.major, FIRST_WITHOUT_V2.minor
+            )
+        })
+    }
+
+    /// The same version with patch 0, as versions of clusters are.
+    #[must_use]
+    pub const fn without_patch(self) -> Self {
+        Self::new(self.major, self.minor, 0)
+    }
+}
+
+impl fmt::Display for Version {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}.{}.{}", self.major, self.minor, self.patch)
+    }
+}
+
+/// The versions that a member reports in headers and answers. All members of a cluster report the
+/// same ones: no setting fits both 2.3 and 3.4.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct VersionProfile {
+    /// The version of the server.
+    pub server: Version,
+    /// The version of a cluster of such servers.
+    pub cluster: Version,
+    /// The lowest version of a cluster that such a server joins.
+    pub min_cluster: Version,
+}
+
+impl VersionProfile {
+    /// Among etcd 3.4 members, and where all members are Quorate.
+    ///
+    /// Clients choose by the version of the server what they use. The last release of 3.4 has all
+    /// fixes that Quorate follows. Kubernetes asks for progress of watches since 3.4.31. Releases
+    /// from 3.5 on answer some requests to the gateway with another status, and the cluster would
+    /// decide on a version that members of 3.4 refuse.
+    pub const V3_4: Self = Self {
+        server: Version::new(3, 4, 45),
+        cluster: Version::new(3, 4, 0),
+        min_cluster: Version::new(3, 0, 0),
+    };
+
+    /// Among etcd 2.3 members.
+    pub const V2_3: Self = Self {
+        server: Version::new(2, 3, 8),
+        cluster: Version::new(2, 3, 0),
+        min_cluster: Version::new(2, 2, 0),
+    };
+
+    /// While nothing is known of the others: members of both releases accept it.
+    pub const UNDECIDED: Self = Self { min_cluster: Self::V2_3.min_cluster, ..Self::V3_4 };
+
+    /// Among members of etcd of this release.
+    pub const fn among(release: EtcdRelease) -> Self {
+        match release {
+            EtcdRelease::V2_3 => Self::V2_3,
+            EtcdRelease::V3_4 => Self::V3_4,
+        }
+    }
+
+    /// Whether such a member and a peer that says `server` and `min_cluster` understand each
+    /// other. Patch versions do not count.
+    pub fn accepts(&self, server: Version, min_cluster: Version) -> bool {
+        server < FIRST_WITHOUT_V2
+            && server.without_patch() >= self.min_cluster.without_patch()
+            && min_cluster.without_patch() <= self.server.without_patch()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use alloc::string::ToString as _;
+
+    #[test]
+    fn version_is_parsed_from_three_numbers() {
+        assert_eq!(Version::parse("3.4.23"), Some(Version::new(3, 4, 23)));
+        assert_eq!(Version::parse("2.1.0-alpha.0+git"), Some(Version::new(2, 1, 0)));
+        for bad in ["", "3", "3.4", "3.4.", "3.4.x", "3.4.5.6", "v3.4.5", "+3.4.5", "3.-4.5"] {
+            assert_eq!(Version::parse(bad), None, "{bad}");
+        }
+        assert_eq!(Version::new(3, 4, 0).to_string(), "3.4.0");
+    }
+
+    #[test]
+    fn etcd_without_the_v2_api_is_refused_by_its_version() {
+        for fits in ["2.3.8", "3.4.23", "3.5.99"] {
+            assert_eq!(Version::parse(fits).unwrap().incompatibility(), None, "{fits}");
+        }
+        for unfit in ["3.6.0", "3.6.0-rc.1", "3.7.2", "4.0.0"] {
+            let version = Version::parse(unfit).unwrap();
+            let cause = version.incompatibility().expect(unfit);
+            assert!(cause.contains(&format!("etcd {version}")), "{cause}");
+        }
+    }
+
+    #[test]
+    fn version_profiles_accept_the_same_peers_as_etcd() {
+        let accepts = |server, min| {
+            let parse = |text| Version::parse(text).unwrap_or(DEFAULT_VERSION);
+            VersionProfile::V3_4.accepts(parse(server), parse(min))
+        };
+        assert!(accepts("3.0.0", "3.0.0"));
+        assert!(accepts("3.5.9", "3.4.99"));
+        assert!(!accepts("2.3.8", "2.2.0"));
+        assert!(!accepts("3.4.0", "3.5.0"));
+        assert!(!accepts("3.6.0", "3.0.0"));
+        assert!(!accepts("", ""));
+        assert!(!VersionProfile::V2_3.accepts(DEFAULT_VERSION, DEFAULT_VERSION));
+        assert!(VersionProfile::V2_3.accepts(Version::new(2, 2, 0), Version::new(2, 3, 0)));
+        let both = VersionProfile::UNDECIDED;
+        for other in [VersionProfile::V2_3, VersionProfile::V3_4, both] {
+            assert!(both.accepts(other.server, other.min_cluster));
+            assert!(other.accepts(both.server, both.min_cluster));
+        }
+        let patched = VersionProfile { min_cluster: Version::new(3, 0, 5), ..VersionProfile::V3_4 };
+        assert!(patched.accepts(Version::new(3, 0, 4), Version::new(3, 0, 0)));
+    }
+}

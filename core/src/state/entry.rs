@@ -1,0 +1,9 @@
+//! The contents of log entries, in etcd's encoding.
+
+pub mod command;
+pub mod conf_change;
+pub mod error;
+mod fields;
+pub(crate) mod raftpb;
+pub mod redactor;
+pub mod request;

@@ -1,0 +1,136 @@
+//! The fields of a protobuf message, without a schema.
+
+use alloc::vec::Vec;
+use core::ops::Range;
+
+use bytes::Bytes;
+
+/// The types of fields, from the lowest three bits of a field's key.
+const VARINT: u64 = 0;
+const FIXED_64: u64 = 1;
+const BYTES: u64 = 2;
+const FIXED_32: u64 = 5;
+
+/// Why bytes are not a valid message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::state::entry) struct ProtoError(pub(in crate::state::entry) &'static str);
+
+/// The value of a field.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(in crate::state::entry) enum FieldValue {
+    Number(u64),
+    /// The position of the bytes in the message.
+    Bytes(Range<usize>),
+    /// A value of fixed width. No field that matters here has one.
+    Other,
+}
+
+/// Reads the fields one after the other.
+pub(in crate::state::entry) struct FieldReader<'a> {
+    data: &'a [u8],
+    at: usize,
+}
+
+impl<'a> FieldReader<'a> {
+    pub(in crate::state::entry) const fn new(data: &'a [u8]) -> Self {
+        Self { data, at: 0 }
+    }
+
+    /// The next field with its number; `None` at the end.
+    pub(in crate::state::entry) fn next(
+        &mut self,
+    ) -> Result<Option<(u64, FieldValue)>, ProtoError> {
+        if self.at == self.data.len() {
+            return Ok(None);
+        }
+        let key = self.varint()?;
+        let value = match key & 7 {
+            VARINT => FieldValue::Number(self.varint()?),
+            BYTES => {
+                let len = self.varint()?;
+                FieldValue::Bytes(self.skip(len)?)
+            }
+            FIXED_64 => self.skip(8).map(|_| FieldValue::Other)?,
+            FIXED_32 => self.skip(4).map(|_| FieldValue::Other)?,
+            _ => return Err(ProtoError("a field has an unknown type")),
+        };
+        match key >> 3 {
+            0 => Err(ProtoError("a field has the number 0")),
+            field => Ok(Some((field, value))),
+        }
+    }
+
+    fn skip(&mut self, len: u64) -> Result<Range<usize>, ProtoError> {
+        let rest = self.data.len() - self.at;
+        let len = usize::try_from(len).ok().filter(|len| *len <= rest).ok_or(TRUNCATED)?;
+        let range = self.at..self.at + len;
+        self.at = range.end;
+        Ok(range)
+    }
+
+    #[inline(always)]
+    fn varint(&mut self) -> Result<u64, ProtoError> {
+        match self.data.get(self.at) {
+            // Most numbers are small.
+            Some(byte) if *byte < 0x80 => {
+                self.at += 1;
+                Ok(u64::from(*byte))
+            }
+            _ => self.long_varint(),
+        }
+    }
+
+    fn long_varint(&mut self) -> Result<u64, ProtoError> {
+        let mut number = 0;
+        for shift in (0..64).step_by(7) {
+            let byte = *self.data.get(self.at).ok_or(TRUNCATED)?;
+            self.at += 1;
+            if shift == 63 && byte > 1 {
+                break;
+            }
+            number |= u64::from(byte & 0x7f) << shift;
+            if byte < 0x80 {
+                return Ok(number);
+            }
+        }
+        Err(ProtoError("a number is too long"))
+    }
+}
+
+const TRUNCATED: ProtoError = ProtoError("it is truncated");
+
+/// Writes fields.
+pub(in crate::state::entry) struct FieldWriter(Vec<u8>);
+
+impl FieldWriter {
+    pub(in crate::state::entry) fn with_capacity(bytes: usize) -> Self {
+        Self(Vec::with_capacity(bytes))
+    }
+
+    pub(in crate::state::entry) fn number(&mut self, field: u64, number: u64) {
+        self.varint(field << 3 | VARINT);
+        self.varint(number);
+    }
+
+    pub(in crate::state::entry) fn flag(&mut self, field: u64, flag: bool) {
+        self.number(field, flag.into());
+    }
+
+    pub(in crate::state::entry) fn bytes(&mut self, field: u64, bytes: &[u8]) {
+        self.varint(field << 3 | BYTES);
+        self.varint(bytes.len() as u64);
+        self.0.extend_from_slice(bytes);
+    }
+
+    pub(in crate::state::entry) fn finish(self) -> Bytes {
+        self.0.into()
+    }
+
+    fn varint(&mut self, mut number: u64) {
+        while number >= 0x80 {
+            self.0.push(number as u8 | 0x80);
+            number >>= 7;
+        }
+        self.0.push(number as u8);
+    }
+}

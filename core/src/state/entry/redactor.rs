@@ -1,0 +1,452 @@
+//! Takes secrets out of what is recorded and, if that is wanted, all keys and values.
+//!
+//! Each text is replaced by another one of the same length. Equal texts get equal replacements, and
+//! different texts get different ones. So a replay compares and counts as the member did. The replacements
+//! depend on a key that is written nowhere, so nobody can find a text by trying.
+//!
+//! Keys that begin with the same bytes also do so after their replacement. So a range of all
+//! keys with a prefix stays one. Other ranges do not: they may hold other keys in a replay.
+
+mod keys;
+
+use alloc::borrow::Cow;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use bytes::Bytes;
+use prost::Message as _;
+use sha2::{Digest as _, Sha256};
+
+use super::command::ZeroFields;
+use super::fields::FieldReader;
+use super::request::{COMMAND_TAG, EntryRequest};
+use crate::base::redact::Redact;
+use crate::base::scan;
+use crate::proto::kv::{Operand, Operation, PutRequest, RequestOp, TxnRequest};
+use crate::proto::log::{Proposal, RaftRequest};
+use crate::raft::{Body, Entry, Message};
+use crate::state::v2::store::Command;
+
+/// The fields of an entry that has secrets: a login, a new user, another password.
+const SECRET_FIELDS: [u64; 3] = [1012, 1100, 1103];
+
+/// What a hash of a password begins with, before its cost, and how long it is.
+const BCRYPT_PREFIX: &[u8] = b"$2";
+const BCRYPT_LEN: usize = 60;
+/// How much of a hash says only how it was made.
+const BCRYPT_HEADER_LEN: usize = 7;
+
+/// What comes before the user name and the password in a URL.
+const SCHEME_END: &[u8] = b"://";
+/// The most that is searched for their end.
+const MAX_USERINFO_LEN: usize = 512;
+
+/// Texts of this length or more are replaced by letters that are derived from a hash. Two shorter ones
+/// could get the same letters.
+const MIN_HASHED_LEN: usize = 16;
+
+/// Keeps the hash for letters apart from those of the rounds.
+const LETTERS_DOMAIN: u8 = u8::MAX;
+
+/// How often the halves of a short text are mixed.
+const FEISTEL_ROUNDS: u8 = 8;
+
+/// Replaces what must not be recorded.
+#[derive(Clone, Debug)]
+pub struct Redactor {
+    key: [u8; 32],
+    hides_values: bool,
+}
+
+impl Redactor {
+    /// `key` is random, and must be written nowhere. `hides_values` says whether all keys and values are
+    /// replaced too.
+    pub const fn new(key: [u8; 32], hides_values: bool) -> Self {
+        Self { key, hides_values }
+    }
+
+    /// Whether all keys and values are replaced.
+    pub const fn hides_values(&self) -> bool {
+        self.hides_values
+    }
+
+    /// The replacement of a secret: letters.
+    pub(crate) fn letters(&self, text: &[u8]) -> Vec<u8> {
+        let letters = self.hash_nibbles(LETTERS_DOMAIN, text).map(|nibble| b'a' + nibble);
+        letters.cycle().take(text.len()).collect()
+    }
+
+    /// Another value, which no other value of the same length gets.
+    fn permute_value(&self, value: &[u8]) -> Vec<u8> {
+        if value.len() >= MIN_HASHED_LEN {
+            return self.letters(value);
+        }
+        // This is a Feistel network. It maps no two texts to the same one.
+        let nibbles: Vec<u8> = value.iter().flat_map(|byte| [byte >> 4, byte & 15]).collect();
+        let (left, right) = nibbles.split_at(value.len());
+        let (mut left, mut right) = (left.to_vec(), right.to_vec());
+        for round in 0..FEISTEL_ROUNDS {
+            let noise = self.hash_nibbles(round, &left);
+            right.iter_mut().zip(noise).for_each(|(nibble, noise)| *nibble ^= noise);
+            core::mem::swap(&mut left, &mut right);
+        }
+        left.iter().zip(&right).map(|(high, low)| high << 4 | low).collect()
+    }
+
+    /// Numbers below 16 that depend on the key and a text. `domain` keeps several uses apart.
+    fn hash_nibbles(&self, domain: u8, text: &[u8]) -> impl Iterator<Item = u8> + Clone {
+        let hash = Sha256::new().chain_update(self.key).chain_update([domain]);
+        let hash: [u8; 32] = hash.chain_update(text).finalize().into();
+        hash.into_iter().flat_map(|byte| [byte >> 4, byte & 15])
+    }
+
+    /// Takes secrets and values out of the data of an entry. Returns `None` if it has none.
+    pub(crate) fn entry(&self, data: &Bytes) -> Option<Bytes> {
+        if data.is_empty() || !self.hides_values && !has_secrets(data) {
+            return None;
+        }
+        match EntryRequest::decode(data).ok()? {
+            EntryRequest::V2(command) => {
+                Some(self.command(&command)?.encode_with(ZeroFields::detect(data)))
+            }
+            EntryRequest::V3(RaftRequest { id, proposal, header }) => {
+                let proposal = Some(self.proposal(&proposal?)?);
+                Some(RaftRequest { id, proposal, header }.encode_to_vec().into())
+            }
+        }
+    }
+
+    /// As [`entry`](Self::entry), for a command of the v2 API.
+    pub(crate) fn command(&self, command: &Command) -> Option<Command> {
+        self.hides_values.then(|| Command {
+            value: self.value_at(&command.path, &command.value).into_owned().into(),
+            prev_value: self.value_at(&command.path, &command.prev_value).into_owned().into(),
+            path: self.path(&command.path).into_owned(),
+            ..command.clone()
+        })
+    }
+
+    /// As [`entry`](Self::entry), for a request of the v3 API.
+    pub(crate) fn proposal(&self, proposal: &Proposal) -> Option<Proposal> {
+        // Nearly all requests have nothing to hide, so they are not copied.
+        match proposal {
+            Proposal::Authenticate(_) | Proposal::UserAdd(_) | Proposal::UserChangePassword(_) => {}
+            Proposal::Put(_)
+            | Proposal::Txn(_)
+            | Proposal::DeleteRange(_)
+            | Proposal::RoleGrantPermission(_)
+            | Proposal::RoleRevokePermission(_)
+                if self.hides_values => {}
+            _ => return None,
+        }
+        let mut redacted = proposal.clone();
+        match &mut redacted {
+            Proposal::Authenticate(login) => {
+                login.simple_token = self.text(&login.simple_token);
+                login.password = self.text(&login.password);
+            }
+            Proposal::UserAdd(user) => {
+                user.password = self.text(&user.password);
+                user.hashed_password = self.hash(&user.hashed_password);
+            }
+            Proposal::UserChangePassword(user) => {
+                user.password = self.text(&user.password);
+                user.hashed_password = self.hash(&user.hashed_password);
+            }
+            Proposal::Put(put) => self.put(put),
+            Proposal::DeleteRange(delete) => self.range(&mut delete.key, &mut delete.range_end),
+            Proposal::Txn(txn) => self.txn(txn),
+            Proposal::RoleGrantPermission(granted) => {
+                let permission = granted.perm.iter_mut();
+                permission.for_each(|perm| self.range(&mut perm.key, &mut perm.range_end));
+            }
+            Proposal::RoleRevokePermission(revoked) => {
+                self.range(&mut revoked.key, &mut revoked.range_end);
+            }
+            _ => {}
+        }
+        Some(redacted)
+    }
+
+    fn put(&self, put: &mut PutRequest) {
+        put.key = self.key(&put.key).into_owned().into();
+        put.value = self.value(&put.value).into_owned().into();
+    }
+
+    fn range(&self, key: &mut Bytes, end: &mut Bytes) {
+        *end = self.range_end(key, end).into_owned().into();
+        *key = self.key(key).into_owned().into();
+    }
+
+    fn txn(&self, txn: &mut TxnRequest) {
+        let mut stack = Vec::from([txn]);
+        while let Some(TxnRequest { compare, success, failure }) = stack.pop() {
+            for compared in compare {
+                if let Some(Operand::Value(value)) = &mut compared.target_union {
+                    *value = self.value(value).into_owned().into();
+                }
+                self.range(&mut compared.key, &mut compared.range_end);
+            }
+            for RequestOp { request } in success.iter_mut().chain(failure) {
+                match request {
+                    Some(Operation::Put(put)) => self.put(put),
+                    Some(Operation::Range(read)) => self.range(&mut read.key, &mut read.range_end),
+                    Some(Operation::DeleteRange(delete)) => {
+                        self.range(&mut delete.key, &mut delete.range_end);
+                    }
+                    Some(Operation::Txn(txn)) => stack.push(txn),
+                    None => {}
+                }
+            }
+        }
+    }
+
+    /// Hides the hash of a password in an entry. The result matches the hash in the state after [`scrub`].
+    ///
+    /// [`scrub`]: Self::scrub
+    fn hash(&self, hashed: &str) -> String {
+        match STANDARD.decode(hashed) {
+            Ok(mut hash) => {
+                self.scrub(&mut hash);
+                STANDARD.encode(hash)
+            }
+            Err(_) => self.text(hashed),
+        }
+    }
+
+    fn text(&self, text: &str) -> String {
+        self.letters(text.as_bytes()).into_iter().map(char::from).collect()
+    }
+
+    /// As [`entry`](Self::entry), for all entries of a message. A snapshot in it becomes zeros.
+    pub(crate) fn message(&self, message: &Message) -> Option<Message> {
+        match &message.body {
+            Body::Append { entries, .. } | Body::Propose { entries } => {
+                let has_any = |entry: &Entry| self.hides_values || has_secrets(&entry.data);
+                if !entries.iter().any(has_any) {
+                    return None;
+                }
+            }
+            Body::Snapshot(_) => {}
+            _ => return None,
+        }
+        let mut redacted = message.clone();
+        redacted.for_each_data(&mut |data| self.redact(data));
+        Some(redacted)
+    }
+
+    /// Replaces the data of an entry, if it has secrets or values.
+    pub(crate) fn redact(&self, data: &mut Bytes) {
+        if let Some(redacted) = self.entry(data) {
+            *data = redacted;
+        }
+    }
+
+    /// Replaces the hashes of passwords, and the users and passwords in URLs, wherever they are in
+    /// `bytes`.
+    pub fn scrub(&self, bytes: &mut [u8]) {
+        let mut at = 0;
+        while let Some(found) = next_candidate(bytes, at) {
+            at = found + BCRYPT_PREFIX.len();
+            let rest = &bytes[found..];
+            let secret = if rest.starts_with(SCHEME_END) {
+                userinfo_len(rest)
+                    .map(|len| found + SCHEME_END.len()..found + SCHEME_END.len() + len)
+            } else {
+                is_bcrypt_hash(rest).then(|| found + BCRYPT_HEADER_LEN..found + BCRYPT_LEN)
+            };
+            if let Some(secret) = secret {
+                let letters = self.letters(&bytes[secret.clone()]);
+                bytes[secret.clone()].copy_from_slice(&letters);
+                at = secret.end;
+            }
+        }
+    }
+}
+
+impl Redact for Redactor {
+    fn value<'a>(&self, value: &'a [u8]) -> Cow<'a, [u8]> {
+        if self.hides_values { self.permute_value(value).into() } else { value.into() }
+    }
+
+    fn key<'a>(&self, key: &'a [u8]) -> Cow<'a, [u8]> {
+        if self.hides_values { keys::key(&self.key, key) } else { key.into() }
+    }
+
+    fn range_end<'a>(&self, key: &[u8], end: &'a [u8]) -> Cow<'a, [u8]> {
+        if self.hides_values { keys::range_end(&self.key, key, end) } else { end.into() }
+    }
+
+    fn path<'a>(&self, path: &'a str) -> Cow<'a, str> {
+        if self.hides_values { keys::path(&self.key, path) } else { path.into() }
+    }
+
+    fn value_at<'a>(&self, path: &str, value: &'a [u8]) -> Cow<'a, [u8]> {
+        match path {
+            _ if !self.hides_values => value.into(),
+            path if path.starts_with("/1") => self.value(value),
+            // The permissions of the role name keys.
+            path if path.starts_with("/2/roles/") => {
+                keys::role_permissions(&self.key, value).into()
+            }
+            _ => value.into(),
+        }
+    }
+
+    fn secret(&self, text: &str) -> String {
+        self.text(text)
+    }
+}
+
+/// The next place from `at` on where a secret may begin.
+fn next_candidate(bytes: &[u8], at: usize) -> Option<usize> {
+    let mask = |word| scan::mask_eq(word, b'$') | scan::mask_eq(word, b':');
+    let mut at = at;
+    loop {
+        at += scan::first_match(bytes.get(at..)?, mask);
+        let rest = bytes.get(at..).filter(|rest| !rest.is_empty())?;
+        if rest.starts_with(BCRYPT_PREFIX) || rest.starts_with(SCHEME_END) {
+            return Some(at);
+        }
+        at += 1;
+    }
+}
+
+/// Whether a hash of a password begins here: `$2b$10$`, and 53 letters.
+fn is_bcrypt_hash(bytes: &[u8]) -> bool {
+    let Some(hash) = bytes.get(..BCRYPT_LEN) else { return false };
+    let (head, rest) = hash.split_at(BCRYPT_HEADER_LEN);
+    let is_base64 = |byte: &u8| byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'/');
+    head[3] == b'$' && head[6] == b'$' && rest.iter().all(is_base64)
+}
+
+/// How many bytes the user and the password have in a URL, if it has any.
+fn userinfo_len(url: &[u8]) -> Option<usize> {
+    let rest = &url[SCHEME_END.len()..];
+    let ends = |byte: &u8| !byte.is_ascii_graphic() || b"/?#,;\"'\\".contains(byte);
+    let end = rest
+        .iter()
+        .take(MAX_USERINFO_LEN)
+        .position(ends)
+        .unwrap_or_else(|| rest.len().min(MAX_USERINFO_LEN));
+    rest[..end].iter().rposition(|byte| *byte == b'@')
+}
+
+/// Whether an entry has secrets. This runs for every entry, so it copies nothing.
+fn has_secrets(data: &[u8]) -> bool {
+    // Commands of the v2 API have many fields.
+    if data.first() == Some(&COMMAND_TAG) {
+        return false;
+    }
+    let mut fields = FieldReader::new(data);
+    while let Ok(Some((field, _))) = fields.next() {
+        if SECRET_FIELDS.contains(&field) {
+            return true;
+        }
+    }
+    false
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::proto::auth::UserAddRequest;
+    use crate::proto::log::LoginRequest;
+    use crate::state::v2::store::Verb;
+
+    const SECRETS_ONLY: Redactor = Redactor::new([7; 32], false);
+    const STRICT: Redactor = Redactor::new([7; 32], true);
+    const PASSWORD: &str = "$2b$10$N9qo8uLOickgx2ZMRZoMyeIjZAgcfl7p92ldGxad68LJZdL17lhWy";
+
+    fn entry(proposal: Proposal) -> Bytes {
+        RaftRequest { proposal: Some(proposal), ..RaftRequest::default() }.encode_to_vec().into()
+    }
+
+    fn contains(bytes: &[u8], text: &str) -> bool {
+        bytes.windows(text.len()).any(|part| part == text.as_bytes())
+    }
+
+    #[test]
+    fn login_token_is_always_redacted() {
+        let simple_token = String::from("abcdefghijklmnop");
+        let login = LoginRequest { name: "root".into(), simple_token, ..LoginRequest::default() };
+        let login = entry(Proposal::Authenticate(login));
+        for redactor in [SECRETS_ONLY, STRICT] {
+            let redacted = redactor.entry(&login).unwrap();
+            assert!(!contains(&redacted, "abcdefgh") && contains(&redacted, "root"));
+            assert_eq!(redacted.len(), login.len());
+        }
+    }
+
+    #[test]
+    fn password_hash_is_redacted_alike_in_log_and_state() {
+        let hashed_password = STANDARD.encode(PASSWORD);
+        let user =
+            UserAddRequest { name: "a".into(), hashed_password, ..UserAddRequest::default() };
+        let redacted = SECRETS_ONLY.proposal(&Proposal::UserAdd(user)).unwrap();
+        let Proposal::UserAdd(redacted) = redacted else { panic!("{redacted:?}") };
+        let mut state = PASSWORD.as_bytes().to_vec();
+        SECRETS_ONLY.scrub(&mut state);
+        assert_eq!(STANDARD.decode(redacted.hashed_password).unwrap(), state);
+        assert_ne!(state, PASSWORD.as_bytes());
+    }
+
+    #[test]
+    fn values_are_redacted_only_on_request() {
+        let value = || Bytes::from_static(b"secret value that is long");
+        let put = |key: &'static str| PutRequest {
+            key: key.into(),
+            value: value(),
+            ..PutRequest::default()
+        };
+        let success = alloc::vec![RequestOp { request: Some(Operation::Put(put("b"))) }];
+        let txn = TxnRequest { success, ..TxnRequest::default() };
+        let command = Command { value: value(), ..Command::new(Verb::Put, "/1/a") };
+        let (long, short) = (command.encode(), command.encode_with(ZeroFields::Omitted));
+        for data in [entry(Proposal::Put(put("a"))), entry(Proposal::Txn(txn)), long, short] {
+            assert_eq!(SECRETS_ONLY.entry(&data), None);
+            let redacted = STRICT.entry(&data).unwrap();
+            assert!(contains(&data, "secret") && !contains(&redacted, "secret"), "{redacted:?}");
+            assert_eq!(redacted.len(), data.len());
+            assert!(contains(&redacted, &String::from_utf8_lossy(&STRICT.value(&value()))));
+        }
+        let of_cluster = Command { value: value(), ..Command::new(Verb::Put, "/0/version") };
+        let data = of_cluster.encode();
+        assert_eq!(STRICT.entry(&data), Some(data));
+    }
+
+    #[test]
+    fn distinct_values_stay_distinct_at_any_length() {
+        let values: Vec<[u8; 1]> = (0..=255).map(|byte| [byte]).collect();
+        let redacted: alloc::collections::BTreeSet<_> =
+            values.iter().map(|value| STRICT.permute_value(value)).collect();
+        assert_eq!(redacted.len(), 256);
+        for len in 0..40 {
+            let value = alloc::vec![b'x'; len];
+            let redacted = STRICT.value(&value);
+            assert!(redacted.len() == len && (len < 2 || redacted != value));
+            assert_eq!(redacted, STRICT.value(&value));
+        }
+    }
+
+    #[test]
+    fn scrub_redacts_hashes_and_userinfo_anywhere() {
+        for (text, secrets) in [
+            (alloc::format!("\x01{{\"password\":\"{PASSWORD}\"}}"), &PASSWORD[7..20]),
+            (String::from("http://me:pass@h:1/x"), "me:pass"),
+            (String::from("$2$2http://a@b,://c:d@e$2"), "c:d"),
+        ] {
+            let mut bytes = text.clone().into_bytes();
+            SECRETS_ONLY.scrub(&mut bytes);
+            assert!(!contains(&bytes, secrets), "{}", String::from_utf8_lossy(&bytes));
+            assert_eq!(bytes.len(), text.len());
+        }
+        for text in ["http://h:1/a@b", "$2b$10$short", "a $2 b://", "", "://", "$2"] {
+            let mut bytes = text.as_bytes().to_vec();
+            SECRETS_ONLY.scrub(&mut bytes);
+            assert_eq!(bytes, text.as_bytes());
+        }
+    }
+}

@@ -1,0 +1,82 @@
+//! Requests as the data of log entries: those of the v2 API, and those of the v3 API.
+
+use bytes::Bytes;
+use prost::Message as _;
+
+use super::command::CommandError;
+use crate::proto::log::{Proposal, RaftRequest};
+use crate::state::v2::store::Command;
+
+/// The first byte of a bare command: it begins with its first field, even if that is zero.
+pub(super) const COMMAND_TAG: u8 = 1 << 3;
+
+/// What a log entry asks for.
+#[derive(Clone, Debug, PartialEq)]
+pub enum EntryRequest {
+    /// A command for the v2 store.
+    V2(Command),
+    /// A request of the v3 API.
+    V3(RaftRequest),
+}
+
+impl EntryRequest {
+    /// Decodes the data of an entry, which must not be empty.
+    ///
+    /// # Errors
+    /// The data is neither, or is a command that this member cannot carry out.
+    pub fn decode(data: &Bytes) -> Result<Self, CommandError> {
+        if data.first() != Some(&COMMAND_TAG)
+            && let Ok(request) = RaftRequest::decode(data.clone())
+        {
+            match request.proposal {
+                Some(Proposal::V2(_)) | None => {}
+                Some(_) => return Ok(Self::V3(request)),
+            }
+        }
+        Command::decode(data).map(Self::V2)
+    }
+}
+
+/// A request of the v3 API in a recording: as the log has it.
+pub(crate) mod as_bytes {
+    use bytes::Bytes;
+    use prost::Message as _;
+    use serde::de::Error as _;
+    use serde::{Deserialize as _, Deserializer, Serializer};
+
+    use crate::proto::log::{Proposal, RaftRequest};
+
+    pub(crate) fn serialize<S: Serializer>(proposal: &Proposal, to: S) -> Result<S::Ok, S::Error> {
+        let request = RaftRequest { proposal: Some(proposal.clone()), ..RaftRequest::default() };
+        to.serialize_bytes(&request.encode_to_vec())
+    }
+
+    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Proposal, D::Error> {
+        let request = RaftRequest::decode(Bytes::deserialize(from)?).map_err(D::Error::custom)?;
+        request.proposal.ok_or_else(|| D::Error::custom("a request of no kind"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::proto::kv::PutRequest;
+    use crate::state::v2::store::Verb;
+
+    #[test]
+    fn decode_distinguishes_v2_from_v3() {
+        let command = Command::new(Verb::Put, "/1/a");
+        assert_eq!(EntryRequest::decode(&command.encode()), Ok(EntryRequest::V2(command.clone())));
+        let wrapped = Proposal::V2(command.encode());
+        let put = PutRequest { key: "a".into(), ..PutRequest::default() };
+        for (proposal, is_v3) in [(wrapped, false), (Proposal::Put(put), true)] {
+            let request = RaftRequest { proposal: Some(proposal), ..RaftRequest::default() };
+            let read = EntryRequest::decode(&request.encode_to_vec().into()).unwrap();
+            assert_eq!(
+                read,
+                if is_v3 { EntryRequest::V3(request) } else { EntryRequest::V2(command.clone()) }
+            );
+        }
+        assert!(EntryRequest::decode(&Bytes::from_static(b"\x22\xff")).is_err());
+    }
+}

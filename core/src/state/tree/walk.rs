@@ -1,0 +1,151 @@
+//! Reading a tree.
+
+use alloc::vec::Vec;
+use core::ops::{Bound, ControlFlow, RangeInclusive};
+use core::slice;
+
+use super::leaf::Slot;
+use super::{Bounds, Child, Tree, TreeEntry, TreeNode};
+use crate::state::span::KeySpan;
+
+/// What is known of the entries below a node, before they are visited.
+#[derive(Clone, Copy)]
+pub(crate) struct SubtreeStats {
+    /// How many of them are live.
+    pub(crate) live: usize,
+    /// None was changed after this revision.
+    pub(crate) max_rev: i64,
+}
+
+impl<E: TreeEntry> Tree<E> {
+    /// The entry with this key.
+    pub(crate) fn get(&self, key: &[u8]) -> Option<&E> {
+        let mut node = &*self.root.node;
+        loop {
+            match node {
+                TreeNode::Leaf(entries) => return entries.get(key),
+                TreeNode::Inner { bounds, children } => {
+                    let at = bounds.partition_point(|bound| bound <= key);
+                    node = &children.get(at)?.node;
+                }
+            }
+        }
+    }
+
+    /// How many live entries a span has. O(log n).
+    pub(crate) fn count(&self, span: KeySpan<'_>) -> usize {
+        if span.is_empty() { 0 } else { count(&self.root, span) }
+    }
+
+    /// All entries, in order.
+    pub(crate) fn iter(&self) -> Iter<'_, E> {
+        Iter { leaf: [].iter(), stack: Vec::from([slice::from_ref(&self.root).iter()]) }
+    }
+
+    /// The entries that follow `last`, in order; all entries if there is no `last`.
+    pub(crate) fn after<'a>(&'a self, last: Option<&E>) -> Iter<'a, E> {
+        let Some(key) = last.map(E::key) else { return self.iter() };
+        let (mut node, mut stack) = (&*self.root.node, Vec::new());
+        loop {
+            match node {
+                TreeNode::Leaf(entries) => return Iter { leaf: entries.slots_after(key), stack },
+                TreeNode::Inner { bounds, children } => {
+                    let at = bounds.partition_point(|bound| bound <= key);
+                    stack.push(children[at + 1..].iter());
+                    node = &children[at].node;
+                }
+            }
+        }
+    }
+
+    /// Visits the entries of a span, in order or `backwards`, until `visit` breaks. `enter` decides
+    /// for each node whether its entries are worth a visit.
+    pub(crate) fn walk<'a>(
+        &'a self,
+        span: KeySpan<'_>,
+        backwards: bool,
+        enter: impl Fn(SubtreeStats) -> bool,
+        mut visit: impl FnMut(&'a E) -> ControlFlow<()>,
+    ) -> ControlFlow<()> {
+        if span.is_empty() {
+            return ControlFlow::Continue(());
+        }
+        walk(&self.root, span, backwards, &enter, &mut visit)
+    }
+}
+
+/// Entries in order.
+pub(crate) struct Iter<'a, E> {
+    /// What is left of a leaf.
+    leaf: slice::Iter<'a, Slot<E>>,
+    /// What is left of the nodes above it.
+    stack: Vec<slice::Iter<'a, Child<E>>>,
+}
+
+impl<'a, E: TreeEntry> Iterator for Iter<'a, E> {
+    type Item = &'a E;
+
+    fn next(&mut self) -> Option<&'a E> {
+        loop {
+            if let Some((_, entry)) = self.leaf.next() {
+                return Some(entry);
+            }
+            match self.stack.last_mut()?.next().map(|child| &*child.node) {
+                Some(TreeNode::Leaf(entries)) => self.leaf = entries.slots(),
+                Some(TreeNode::Inner { children, .. }) => self.stack.push(children.iter()),
+                None => _ = self.stack.pop(),
+            }
+        }
+    }
+}
+
+fn count<E: TreeEntry>(child: &Child<E>, span: KeySpan<'_>) -> usize {
+    if span.from.is_empty() && span.to == Bound::Unbounded {
+        return child.live;
+    }
+    match &*child.node {
+        TreeNode::Leaf(entries) => entries.within(span).filter(|entry| entry.is_live()).count(),
+        TreeNode::Inner { bounds, children } => {
+            let overlap = overlap(bounds, span);
+            overlap.clone().map(|at| count(&children[at], clamp_span(span, &overlap, at))).sum()
+        }
+    }
+}
+
+fn walk<'a, E: TreeEntry>(
+    child: &'a Child<E>,
+    span: KeySpan<'_>,
+    backwards: bool,
+    enter: &impl Fn(SubtreeStats) -> bool,
+    visit: &mut impl FnMut(&'a E) -> ControlFlow<()>,
+) -> ControlFlow<()> {
+    if !enter(SubtreeStats { live: child.live, max_rev: child.max_rev }) {
+        return ControlFlow::Continue(());
+    }
+    match &*child.node {
+        TreeNode::Leaf(entries) if backwards => entries.within(span).rev().try_for_each(visit),
+        TreeNode::Leaf(entries) => entries.within(span).try_for_each(visit),
+        TreeNode::Inner { bounds, children } => {
+            let overlap = overlap(bounds, span);
+            let mut left = overlap.clone();
+            while let Some(at) = if backwards { left.next_back() } else { left.next() } {
+                walk(&children[at], clamp_span(span, &overlap, at), backwards, enter, visit)?;
+            }
+            ControlFlow::Continue(())
+        }
+    }
+}
+
+/// The parts of a node that can have keys of a span.
+fn overlap(bounds: &Bounds, span: KeySpan<'_>) -> RangeInclusive<usize> {
+    let first = bounds.partition_point(|bound| bound <= span.from);
+    first..=bounds.partition_point(|bound| span.is_before_end(bound))
+}
+
+/// What is left of a span for one of the parts that it touches: only the outermost ones are cut.
+fn clamp_span<'a>(span: KeySpan<'a>, overlap: &RangeInclusive<usize>, at: usize) -> KeySpan<'a> {
+    KeySpan {
+        from: if at == *overlap.start() { span.from } else { b"" },
+        to: if at == *overlap.end() { span.to } else { Bound::Unbounded },
+    }
+}

@@ -1,0 +1,177 @@
+//! Decides whether the credentials of a request are sufficient.
+
+use alloc::string::String;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+
+use super::password::from_bytes;
+use super::{Access, Auth};
+use crate::base::http::RequestHead;
+use crate::proto::log::RequestHeader;
+use crate::state::v3::auth;
+
+/// Whether a request is allowed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum AuthVerdict {
+    /// It is allowed.
+    Granted,
+    /// It is not allowed.
+    Refused,
+    /// It depends on a password, which must be verified first.
+    Password {
+        /// The user that the client claims to be.
+        user: String,
+        /// The password that it gave.
+        password: String,
+        /// The stored hash.
+        hash: String,
+        /// Whether the request is allowed if the password is right.
+        granted: bool,
+    },
+}
+
+/// Judges a request. `common_name` is that of the client's certificate, if one was required and
+/// verified. It counts only if the request has no credentials. If no user has that name, the client
+/// is a guest.
+pub fn authorize(
+    auth: &Auth,
+    head: &RequestHead,
+    common_name: Option<&str>,
+    access: Access<'_>,
+) -> AuthVerdict {
+    let granted = |granted| if granted { AuthVerdict::Granted } else { AuthVerdict::Refused };
+    if !auth.enabled {
+        return AuthVerdict::Granted;
+    }
+    let header = head.header("authorization").unwrap_or_default();
+    if header.is_empty() {
+        return granted(match common_name.and_then(|name| auth.user(name)) {
+            Some(user) => auth.allows(user, access),
+            None => auth.allows_guests(access),
+        });
+    }
+    let Some((name, password)) = parse_basic_auth(header) else { return AuthVerdict::Refused };
+    let Some(user) = auth.user(&name) else { return AuthVerdict::Refused };
+    AuthVerdict::Password {
+        granted: auth.allows(user, access),
+        user: name,
+        password,
+        hash: user.password.clone(),
+    }
+}
+
+/// Judges a request to a member that has users of both APIs. Those of the v3 API do not count for keys
+/// of the v2 API. But if only the v3 API has authentication on, its administrators alone may change or
+/// copy what belongs to the whole cluster. Otherwise its users could be passed by.
+pub fn authorize_both_apis(
+    auth: &Auth,
+    users: &auth::UsersImage,
+    head: &RequestHead,
+    common_name: Option<&str>,
+    access: Access<'_>,
+) -> AuthVerdict {
+    if auth.enabled || !users.enabled() || access != Access::Root {
+        return authorize(auth, head, common_name, access);
+    }
+    authorize_v3_root(users, head, common_name)
+}
+
+/// Judges an HTTP request that needs a user of the v3 API with the role `root`, if that API has
+/// authentication on.
+pub fn authorize_v3_root(
+    users: &auth::UsersImage,
+    head: &RequestHead,
+    common_name: Option<&str>,
+) -> AuthVerdict {
+    if !users.enabled() {
+        return AuthVerdict::Granted;
+    }
+    let is_admin = |name: &str| {
+        let header = RequestHeader { username: name.into(), ..auth::internal_header() };
+        let permissions = users.rights(&header);
+        permissions.is_ok_and(|permissions| permissions.may_administer().is_ok())
+    };
+    let header = head.header("authorization").unwrap_or_default();
+    if header.is_empty() {
+        let granted = common_name.is_some_and(is_admin);
+        return if granted { AuthVerdict::Granted } else { AuthVerdict::Refused };
+    }
+    let Some((user, password)) = parse_basic_auth(header) else { return AuthVerdict::Refused };
+    let Ok(hash) = users.password_hash(&user) else { return AuthVerdict::Refused };
+    AuthVerdict::Password { granted: is_admin(&user), hash: hash.into(), user, password }
+}
+
+/// The text after `Basic` in a header for basic authentication.
+pub(super) fn basic_payload(header: &str) -> Option<&str> {
+    let (scheme, encoded) = header.split_once(' ')?;
+    scheme.eq_ignore_ascii_case("basic").then_some(encoded)
+}
+
+/// The name and password in a header `Basic …`.
+pub(super) fn parse_basic_auth(header: &str) -> Option<(String, String)> {
+    let decoded = STANDARD.decode(basic_payload(header)?).ok()?;
+    let (name, password) = decoded.split_at(decoded.iter().position(|byte| *byte == b':')?);
+    Some((str::from_utf8(name).ok()?.into(), from_bytes(&password[1..])))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::api::v2::fixture::head;
+    use crate::base::http::Method;
+    use crate::proto::auth::{EmptyRequest, UserAddRequest, UserGrantRoleRequest};
+    use crate::proto::log::Proposal;
+    use crate::state::v3::auth::Users;
+
+    #[test]
+    fn v3_auth_protects_v2_admin_requests() {
+        let mut users = Users::new();
+        let change = |users: &mut Users, proposal| users.change(&proposal).unwrap().unwrap();
+        for name in ["root", "ann"] {
+            let mut request =
+                Proposal::UserAdd(UserAddRequest { name: name.into(), ..Default::default() });
+            auth::password::set_hash(&mut request, name);
+            change(&mut users, request);
+        }
+        let root = UserGrantRoleRequest { user: "root".into(), role: "root".into() };
+        change(&mut users, Proposal::UserGrantRole(root));
+        let check = |users: &Users, header: Option<&str>, name, access| {
+            let headers = header.map(|value| ("authorization".into(), value.into()));
+            let headers = headers.into_iter().collect();
+            let head = RequestHead { headers, ..head(Method::Get, "/") };
+            authorize_both_apis(&Auth::default(), users.as_image(), &head, name, access)
+        };
+        assert_eq!(check(&users, None, None, Access::Root), AuthVerdict::Granted);
+        change(&mut users, Proposal::AuthEnable(EmptyRequest {}));
+        assert_eq!(check(&users, None, None, Access::Root), AuthVerdict::Refused);
+        assert_eq!(check(&users, None, Some("ann"), Access::Root), AuthVerdict::Refused);
+        assert_eq!(check(&users, None, Some("root"), Access::Root), AuthVerdict::Granted);
+        assert_eq!(check(&users, Some("Basic Ym9iOnB3"), None, Access::Root), AuthVerdict::Refused);
+        for (header, name, granted) in
+            [("Basic cm9vdDpwdw==", "root", true), ("Basic YW5uOnB3", "ann", false)]
+        {
+            let [user, hash] = [name, name].map(Into::into);
+            let expected = AuthVerdict::Password { user, password: "pw".into(), hash, granted };
+            assert_eq!(check(&users, Some(header), None, Access::Root), expected);
+        }
+        let keys = Access::Keys { key: "/a", recursive: false, write: true };
+        assert_eq!(check(&users, None, None, keys), AuthVerdict::Granted, "it has other keys");
+    }
+
+    #[test]
+    fn basic_auth_header_is_parsed() {
+        let pair = |name: &str, password: &str| Some((name.into(), password.into()));
+        for (header, read) in [
+            ("Basic cm9vdDpyb290cHc=", pair("root", "rootpw")),
+            ("basic YTpiOmM=", pair("a", "b:c")),
+            ("BASIC YTo=", pair("a", "")),
+            ("Basic YQ==", None),
+            ("Basic !", None),
+            ("Basic", None),
+            ("Bearer abc", None),
+        ] {
+            assert_eq!(parse_basic_auth(header), read, "{header}");
+        }
+    }
+}

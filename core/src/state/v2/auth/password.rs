@@ -1,0 +1,159 @@
+//! Hashes of passwords, as etcd stores them: bcrypt, by default with the cost of Go's library.
+//!
+//! A hash takes long on purpose. So it is computed outside the loop.
+
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use base64::Engine as _;
+use base64::alphabet::BCRYPT;
+use base64::engine::general_purpose::{GeneralPurpose, NO_PAD};
+
+/// The default cost of new hashes: the exponent of a power of two.
+pub const DEFAULT_COST: u32 = 10;
+/// The lowest cost that bcrypt has.
+pub const COST_MIN: u32 = 4;
+/// The highest cost that is accepted. With a higher one in the store, a check would take for ever.
+pub const COST_MAX: u32 = 16;
+/// Characters of the salt, and of salt and hash together. They follow the cost.
+const SALT_CHARS: usize = 22;
+const TEXT_CHARS: usize = SALT_CHARS + 31;
+/// bcrypt computes 24 bytes, and the last is never written.
+const HASH_BYTES: usize = 23;
+/// How many bytes of a password bcrypt uses. etcd ignores the rest silently, too.
+const PASSWORD_BYTES: usize = 72;
+
+/// Marks a password that is not UTF-8: each character after it stands for one byte. Unicode reserves it for
+/// internal use.
+const BINARY_MARKER: char = '\u{fdd0}';
+
+const BCRYPT_BASE64: GeneralPurpose = GeneralPurpose::new(&BCRYPT, NO_PAD);
+
+/// Hashes a password for the store: `$2a$10$…`.
+pub fn hash(password: &str, salt: [u8; 16]) -> String {
+    hash_with_cost(DEFAULT_COST, password, salt)
+}
+
+/// The same with another cost, from [`COST_MIN`] to [`COST_MAX`].
+pub fn hash_with_cost(cost: u32, password: &str, salt: [u8; 16]) -> String {
+    let cost = cost.clamp(COST_MIN, COST_MAX);
+    let text = compute_hash(password, cost, salt);
+    format!("$2a${cost:02}${text}")
+}
+
+/// Whether a password matches a stored hash.
+pub fn verify(password: &str, stored: &str) -> bool {
+    let Some((cost, text)) = parse_hash(stored) else { return false };
+    let Some(salt) = decode_salt(&text[..SALT_CHARS]) else { return false };
+    let computed = compute_hash(password, cost, salt);
+    // Compare every character, so that the time does not show where the first difference is.
+    let differences = computed.bytes().zip(text.bytes()).map(|(one, other)| one ^ other);
+    differences.fold(0, |all, difference| all | difference) == 0
+}
+
+/// Whether `stored` is a hash that can verify a password.
+pub(crate) fn is_hash(stored: &str) -> bool {
+    parse_hash(stored).is_some()
+}
+
+/// The part of a password that bcrypt uses, and maybe a few bytes more. The rest need not be kept.
+fn significant_prefix(password: &str) -> &str {
+    &password[..password.ceil_char_boundary(PASSWORD_BYTES)]
+}
+
+/// A password of any bytes as text, which is hashed as etcd hashes those bytes.
+pub(crate) fn from_bytes(password: &[u8]) -> String {
+    match str::from_utf8(password) {
+        Ok(text) if !text.starts_with(BINARY_MARKER) => significant_prefix(text).into(),
+        _ => {
+            let bytes = password.iter().take(PASSWORD_BYTES).copied().map(char::from);
+            [BINARY_MARKER].into_iter().chain(bytes).collect()
+        }
+    }
+}
+
+fn to_bytes(password: &str) -> Vec<u8> {
+    let binary = password.strip_prefix(BINARY_MARKER);
+    let binary = binary.and_then(|text| text.chars().map(|byte| u8::try_from(byte).ok()).collect());
+    binary.unwrap_or_else(|| password.into())
+}
+
+/// Splits a stored hash into the cost, and salt and hash.
+fn parse_hash(stored: &str) -> Option<(u32, &str)> {
+    let rest = stored.strip_prefix("$2")?;
+    let (minor, rest) = rest.split_once('$')?;
+    let (cost, text) = rest.split_once('$')?;
+    let cost = cost.parse().ok().filter(|cost| (COST_MIN..=COST_MAX).contains(cost))?;
+    (minor.len() <= 1 && text.len() == TEXT_CHARS && text.is_ascii()).then_some((cost, text))
+}
+
+fn decode_salt(salt: &str) -> Option<[u8; 16]> {
+    // The last character has unused bits, which some libraries set.
+    let engine = GeneralPurpose::new(&BCRYPT, NO_PAD.with_decode_allow_trailing_bits(true));
+    engine.decode(salt).ok()?.try_into().ok()
+}
+
+fn compute_hash(password: &str, cost: u32, salt: [u8; 16]) -> String {
+    let mut bytes = to_bytes(password);
+    bytes.push(0);
+    bytes.truncate(PASSWORD_BYTES);
+    let hash = bcrypt::bcrypt(cost, salt, &bytes);
+    let mut text = BCRYPT_BASE64.encode(salt);
+    BCRYPT_BASE64.encode_string(&hash[..HASH_BYTES], &mut text);
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn jbcrypt_test_vectors_are_verified() {
+        // Test vectors of jBCrypt, which etcd's bcrypt library has too.
+        for (password, stored) in [
+            ("", "$2a$06$DCq7YPn5Rq63x1Lad4cll.TV4S6ytwfsfvkgY8jIucDrjc8deX1s."),
+            ("a", "$2a$06$m0CrhHm10qJ3lXRY.5zDGO3rS2KdeeWLuGmsfGlMfOxih58VYVfxe"),
+            ("abc", "$2a$06$If6bvum7DFjUnE9p2uDeDu0YHzrHM6tf.iqN8.yx.jNN1ILEf7h0i"),
+        ] {
+            assert!(verify(password, stored), "{password:?}");
+            assert!(!verify("other", stored), "{password:?}");
+            let flipped = stored.replace('6', "7");
+            assert!(!verify(password, &flipped), "another cost");
+        }
+    }
+
+    #[test]
+    fn password_is_verified_only_by_its_hash() {
+        let stored = hash("secret", [9; 16]);
+        assert!(stored.starts_with("$2a$10$"), "{stored}");
+        assert!(verify("secret", &stored));
+        assert!(!verify("secrets", &stored) && !verify("", &stored));
+        assert_ne!(hash("secret", [8; 16]), stored);
+        for (requested, used) in [(0, "$2a$04$"), (4, "$2a$04$"), (6, "$2a$06$")] {
+            let stored = hash_with_cost(requested, "secret", [9; 16]);
+            assert!(stored.starts_with(used) && verify("secret", &stored), "{stored}");
+        }
+        let long = "x".repeat(72);
+        let stored = hash(&long, [1; 16]);
+        assert!(verify(&format!("{long}y"), &stored), "cut as etcd cuts it");
+        assert_eq!(significant_prefix(&format!("{long}yz")), long);
+        for short in ["", "secret", "é"] {
+            assert_eq!(significant_prefix(short), short);
+        }
+        let multibyte = format!("x{}", "é".repeat(40));
+        assert!(
+            verify(significant_prefix(&multibyte), &hash(&multibyte, [1; 16])),
+            "a character stands on the border"
+        );
+    }
+
+    #[test]
+    fn malformed_hash_verifies_no_password() {
+        for stored in ["", "secret", "$2a$10$", "$2a$31$", "$1$10$x", "$2a$10$é"] {
+            assert!(!verify("secret", stored), "{stored}");
+        }
+        let stored = hash("secret", [9; 16]);
+        assert!(!verify("secret", &stored.replace("$10$", "$31$")), "it would take for ever");
+    }
+}

@@ -1,0 +1,131 @@
+//! Remembers verified passwords, so that not every request costs a hash.
+//!
+//! An entry is valid only while the store has the hash that verified the password. So a changed
+//! password or a deleted user ends it. Only a digest of the password is kept, made with a key that
+//! nothing else knows.
+
+use alloc::collections::{BTreeMap, VecDeque};
+use alloc::string::String;
+
+use sha2::{Digest as _, Sha256};
+
+/// Users whose passwords are remembered.
+const MAX_USERS: usize = 16 << 10;
+/// Wrong passwords that are remembered. A client with an outdated password sends it again and
+/// again.
+const MAX_WRONG_PASSWORDS: usize = 4 << 10;
+
+/// The passwords that were verified.
+#[derive(Clone, Debug)]
+pub struct PasswordCache {
+    key: [u8; 32],
+    entries: BTreeMap<String, VerifiedPassword>,
+    /// Counts the passwords that were remembered.
+    next_sequence: u64,
+    /// Digests of wrong passwords, in order of arrival. They take no room from right ones.
+    wrong: VecDeque<[u8; 32]>,
+}
+
+#[derive(Clone, Debug)]
+struct VerifiedPassword {
+    digest: [u8; 32],
+    hash: String,
+    sequence: u64,
+}
+
+impl PasswordCache {
+    /// Without any passwords yet. `key` is random bytes from the platform's entropy.
+    pub const fn new(key: [u8; 32]) -> Self {
+        Self { key, entries: BTreeMap::new(), next_sequence: 0, wrong: VecDeque::new() }
+    }
+
+    /// Whether this hash has verified this password.
+    pub fn knows(&self, user: &str, password: &str, hash: &str) -> bool {
+        let known = self.entries.get(user);
+        known.is_some_and(|known| known.hash == hash && known.digest == self.digest(password))
+    }
+
+    /// Whether this password is known to be wrong for this hash.
+    pub fn refuses(&self, password: &str, hash: &str) -> bool {
+        !self.wrong.is_empty() && self.wrong.contains(&self.digest_with_hash(password, hash))
+    }
+
+    /// Remembers that the hash has verified the password.
+    pub fn remember(&mut self, user: String, password: &str, hash: String) {
+        if self.entries.len() >= MAX_USERS && !self.entries.contains_key(&user) {
+            let oldest = self.entries.iter().min_by_key(|(_, known)| known.sequence);
+            if let Some(oldest) = oldest.map(|(user, _)| user.clone()) {
+                self.entries.remove(&oldest);
+            }
+        }
+        self.next_sequence += 1;
+        let digest = self.digest(password);
+        self.entries.insert(user, VerifiedPassword { digest, hash, sequence: self.next_sequence });
+    }
+
+    /// Remembers that the password is wrong for the hash.
+    pub fn remember_wrong(&mut self, password: &str, hash: &str) {
+        if self.refuses(password, hash) {
+            return;
+        }
+        if self.wrong.len() >= MAX_WRONG_PASSWORDS {
+            self.wrong.pop_front();
+        }
+        self.wrong.push_back(self.digest_with_hash(password, hash));
+    }
+
+    fn digest(&self, password: &str) -> [u8; 32] {
+        Sha256::new().chain_update(self.key).chain_update(password).finalize().into()
+    }
+
+    fn digest_with_hash(&self, password: &str, hash: &str) -> [u8; 32] {
+        // The digest has a fixed length, so no other pair gives the same bytes.
+        Sha256::new().chain_update(self.digest(password)).chain_update(hash).finalize().into()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use alloc::string::ToString as _;
+
+    use super::*;
+
+    #[test]
+    fn cached_password_is_tied_to_user_and_hash() {
+        let mut cache = PasswordCache::new([1; 32]);
+        assert!(!cache.knows("a", "pw", "h1"));
+        cache.remember("a".to_string(), "pw", "h1".to_string());
+        assert!(cache.knows("a", "pw", "h1"));
+        for (user, password, hash) in [("b", "pw", "h1"), ("a", "px", "h1"), ("a", "pw", "h2")] {
+            assert!(!cache.knows(user, password, hash), "{user} {password} {hash}");
+        }
+        cache.remember("a".to_string(), "new", "h2".to_string());
+        assert!(!cache.knows("a", "pw", "h1"));
+    }
+
+    #[test]
+    fn wrong_password_is_cached_per_hash() {
+        let mut cache = PasswordCache::new([1; 32]);
+        assert!(!cache.refuses("old", "h1"));
+        cache.remember_wrong("old", "h1");
+        assert!(cache.refuses("old", "h1"));
+        assert!(!cache.refuses("old", "h2") && !cache.refuses("new", "h1"));
+    }
+
+    #[test]
+    fn cache_evicts_oldest_entries() {
+        let mut cache = PasswordCache::new([1; 32]);
+        for number in 0..MAX_USERS + 10 {
+            cache.remember(number.to_string(), "pw", "h".to_string());
+            assert!(cache.knows(&number.to_string(), "pw", "h"));
+        }
+        assert_eq!(cache.entries.len(), MAX_USERS);
+        assert!(!cache.knows("9", "pw", "h") && cache.knows("10", "pw", "h"), "the oldest go");
+        for number in 0..MAX_WRONG_PASSWORDS + 10 {
+            cache.remember_wrong(&number.to_string(), "h");
+        }
+        assert_eq!(cache.wrong.len(), MAX_WRONG_PASSWORDS);
+        assert!(!cache.refuses("9", "h") && cache.refuses("10", "h"));
+        assert!(cache.knows("10", "pw", "h"), "wrong ones push out no right one");
+    }
+}

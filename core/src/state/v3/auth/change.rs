@@ -1,0 +1,198 @@
+//! Changes of users, roles and permissions.
+
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+
+use super::ranges::covers_keys;
+use super::role::RoleEntry;
+use super::session::Sessions;
+use super::{AuthError, ROOT, UserEntry, Users, UsersState, password};
+use crate::proto::auth::{
+    Permission, PermissionType, RoleAddRequest, RoleGrantPermissionRequest, RoleRequest,
+    RoleRevokePermissionRequest, UserAddRequest, UserChangePasswordRequest, UserGrantRoleRequest,
+    UserRequest, UserRevokeRoleRequest,
+};
+use crate::proto::log::Proposal;
+
+impl Users {
+    /// Carries out a proposal that changes users, roles or permissions. The answer to a successful
+    /// one is an empty message. `None` if it is a proposal of another kind.
+    ///
+    /// The caller has [authorized](super::Image::authorize) the proposal, and has
+    /// [hashed](super::password) its password.
+    pub fn change(&mut self, proposal: &Proposal) -> Option<Result<(), AuthError>> {
+        Some(match proposal {
+            Proposal::AuthEnable(_) => self.state_mut().enable(),
+            Proposal::AuthDisable(_) => {
+                self.state_mut().disable();
+                Ok(())
+            }
+            Proposal::UserAdd(request) => self.state_mut().add_user(request),
+            Proposal::UserDelete(request) => self.state_mut().delete_user(request),
+            Proposal::UserChangePassword(request) => self.state_mut().change_password(request),
+            Proposal::UserGrantRole(request) => self.state_mut().grant_role(request),
+            Proposal::UserRevokeRole(request) => self.state_mut().revoke_role(request),
+            Proposal::RoleAdd(request) => self.state_mut().add_role(request),
+            Proposal::RoleDelete(request) => self.state_mut().delete_role(request),
+            Proposal::RoleGrantPermission(request) => self.state_mut().grant_permission(request),
+            Proposal::RoleRevokePermission(request) => self.state_mut().revoke_permission(request),
+            _ => return None,
+        })
+    }
+}
+
+/// Each of these checks everything before it changes anything.
+impl UsersState {
+    fn enable(&mut self) -> Result<(), AuthError> {
+        let root = self.users.get(ROOT).ok_or(AuthError::NoRootUser)?;
+        if !root.has_role(ROOT) {
+            return Err(AuthError::RootWithoutRole);
+        }
+        // This takes no revision, as in etcd.
+        self.enabled = true;
+        Ok(())
+    }
+
+    fn disable(&mut self) {
+        if self.enabled {
+            self.enabled = false;
+            self.sessions = Sessions::default();
+            self.bump_revision();
+        }
+    }
+
+    fn bump_revision(&mut self) {
+        self.revision = self.revision.saturating_add(1);
+    }
+
+    fn add_user(&mut self, request: &UserAddRequest) -> Result<(), AuthError> {
+        let UserAddRequest { name, options, hashed_password, .. } = request;
+        if name.is_empty() {
+            return Err(AuthError::EmptyUserName);
+        }
+        if self.users.contains_key(name) {
+            return Err(AuthError::UserExists);
+        }
+        let no_password = options.is_some_and(|options| options.no_password);
+        let password = if no_password { String::new() } else { password::decode(hashed_password)? };
+        self.bump_revision();
+        let password_revision = self.revision;
+        let user = UserEntry { password, no_password, password_revision, roles: Vec::new() };
+        self.users.insert_mut(name.clone(), user);
+        Ok(())
+    }
+
+    fn delete_user(&mut self, request: &UserRequest) -> Result<(), AuthError> {
+        if self.enabled && request.name == ROOT {
+            return Err(AuthError::InvalidAuthManagement);
+        }
+        if !self.users.remove_mut(&request.name) {
+            return Err(AuthError::UserNotFound);
+        }
+        self.bump_revision();
+        Ok(())
+    }
+
+    fn change_password(&mut self, request: &UserChangePasswordRequest) -> Result<(), AuthError> {
+        let mut user = self.user(&request.name)?.clone();
+        if !user.no_password {
+            user.password = password::decode(&request.hashed_password)?;
+        }
+        self.bump_revision();
+        user.password_revision = self.revision;
+        self.users.insert_mut(request.name.clone(), user);
+        Ok(())
+    }
+
+    fn grant_role(&mut self, request: &UserGrantRoleRequest) -> Result<(), AuthError> {
+        let mut user = self.user(&request.user)?.clone();
+        if request.role != ROOT {
+            self.role(&request.role)?;
+        }
+        // To grant it again is fine, and takes no revision.
+        if let Err(position) = user.roles.binary_search(&request.role) {
+            user.roles.insert(position, request.role.clone());
+            self.users.insert_mut(request.user.clone(), user);
+            self.bump_revision();
+        }
+        Ok(())
+    }
+
+    fn revoke_role(&mut self, request: &UserRevokeRoleRequest) -> Result<(), AuthError> {
+        if self.enabled && request.name == ROOT && request.role == ROOT {
+            return Err(AuthError::InvalidAuthManagement);
+        }
+        let mut user = self.user(&request.name)?.clone();
+        let position = user.roles.binary_search(&request.role);
+        user.roles.remove(position.map_err(|_| AuthError::RoleNotGranted)?);
+        self.users.insert_mut(request.name.clone(), user);
+        self.bump_revision();
+        Ok(())
+    }
+
+    fn add_role(&mut self, request: &RoleAddRequest) -> Result<(), AuthError> {
+        if request.name.is_empty() {
+            return Err(AuthError::EmptyRoleName);
+        }
+        if self.roles.contains_key(&request.name) {
+            return Err(AuthError::RoleExists);
+        }
+        self.roles.insert_mut(request.name.clone(), RoleEntry::default());
+        self.bump_revision();
+        Ok(())
+    }
+
+    fn delete_role(&mut self, request: &RoleRequest) -> Result<(), AuthError> {
+        let name = &request.role;
+        if self.enabled && name == ROOT {
+            return Err(AuthError::InvalidAuthManagement);
+        }
+        if !self.roles.remove_mut(name) {
+            return Err(AuthError::RoleNotFound);
+        }
+        let holders = self.users.iter().filter(|(_, user)| user.has_role(name));
+        let holders: Vec<_> = holders.map(|(name, user)| (name.clone(), user.clone())).collect();
+        for (holder, mut user) in holders {
+            user.roles.retain(|role| role != name);
+            self.users.insert_mut(holder, user);
+        }
+        self.bump_revision();
+        Ok(())
+    }
+
+    fn grant_permission(&mut self, request: &RoleGrantPermissionRequest) -> Result<(), AuthError> {
+        let Permission { perm_type, key, range_end } =
+            request.perm.as_ref().ok_or(AuthError::PermissionNotGiven)?;
+        let role = self.role(&request.name)?;
+        if !covers_keys(key, range_end) || !PermissionType::is_valid(*perm_type) {
+            return Err(AuthError::InvalidAuthManagement);
+        }
+        // Copies, so that the permission does not keep the whole entry in memory.
+        let [key, range_end] = [key, range_end].map(|bytes| Bytes::copy_from_slice(bytes));
+        let role = role.with(Permission { perm_type: *perm_type, key, range_end });
+        self.roles.insert_mut(request.name.clone(), role);
+        self.bump_revision();
+        Ok(())
+    }
+
+    fn revoke_permission(
+        &mut self,
+        request: &RoleRevokePermissionRequest,
+    ) -> Result<(), AuthError> {
+        let role = self.role(&request.role)?.without(&request.key, &request.range_end);
+        let role = role.ok_or(AuthError::PermissionNotGranted)?;
+        self.roles.insert_mut(request.role.clone(), role);
+        self.bump_revision();
+        Ok(())
+    }
+
+    pub(super) fn user(&self, name: &str) -> Result<&UserEntry, AuthError> {
+        self.users.get(name).ok_or(AuthError::UserNotFound)
+    }
+
+    pub(super) fn role(&self, name: &str) -> Result<&RoleEntry, AuthError> {
+        self.roles.get(name).ok_or(AuthError::RoleNotFound)
+    }
+}

@@ -1,0 +1,229 @@
+//! The state as bytes, for snapshots: a version, then a message in protobuf.
+//!
+//! The bytes depend only on the replicated state. The records of users and roles are those that etcd
+//! has in its database, with one field of our own.
+
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use prost::Message as _;
+use thiserror::Error;
+
+use super::role::RoleEntry;
+use super::session::{Session, login_index};
+use super::{UserEntry, UsersImage, UsersState};
+use crate::base::redact::Redact;
+use crate::base::time::WallTime;
+use crate::proto::auth::{Permission, UserAddOptions};
+
+/// The version of the form.
+const VERSION: u8 = 1;
+
+/// Why bytes are no state of users and roles.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
+#[error("not a state of users and roles: {0}")]
+pub struct UsersDecodeError(&'static str);
+
+impl UsersDecodeError {
+    /// Another release has written them.
+    pub const UNKNOWN_VERSION: Self = Self("an unknown version");
+}
+
+#[derive(Clone, PartialEq, prost::Message)]
+struct UsersSection {
+    #[prost(bool, tag = "1")]
+    enabled: bool,
+    #[prost(uint64, tag = "2")]
+    revision: u64,
+    #[prost(message, repeated, tag = "3")]
+    users: Vec<UserRecord>,
+    #[prost(message, repeated, tag = "4")]
+    roles: Vec<RoleRecord>,
+    #[prost(message, repeated, tag = "5")]
+    sessions: Vec<SessionRecord>,
+}
+
+#[derive(Clone, PartialEq, prost::Message)]
+struct UserRecord {
+    #[prost(string, tag = "1")]
+    name: String,
+    #[prost(string, tag = "2")]
+    password: String,
+    #[prost(string, repeated, tag = "3")]
+    roles: Vec<String>,
+    #[prost(message, optional, tag = "4")]
+    options: Option<UserAddOptions>,
+    /// etcd has none.
+    #[prost(uint64, tag = "100")]
+    password_revision: u64,
+}
+
+#[derive(Clone, PartialEq, prost::Message)]
+struct RoleRecord {
+    #[prost(string, tag = "1")]
+    name: String,
+    #[prost(message, repeated, tag = "2")]
+    permissions: Vec<Permission>,
+}
+
+#[derive(Clone, PartialEq, prost::Message)]
+struct SessionRecord {
+    #[prost(string, tag = "1")]
+    token: String,
+    #[prost(string, tag = "2")]
+    user: String,
+    #[prost(uint64, tag = "3")]
+    auth_revision: u64,
+    /// In Unix nanoseconds.
+    #[prost(sint64, tag = "4")]
+    renewed: i64,
+}
+
+impl UserRecord {
+    fn of(name: &str, user: &UserEntry) -> Self {
+        Self {
+            name: name.into(),
+            password: user.password.clone(),
+            roles: user.roles.clone(),
+            options: Some(UserAddOptions { no_password: user.no_password }),
+            password_revision: user.password_revision,
+        }
+    }
+}
+
+impl RoleRecord {
+    fn of(name: &str, role: &RoleEntry) -> Self {
+        Self { name: name.into(), permissions: role.permissions().to_vec() }
+    }
+
+    fn redacted(mut self, redact: &dyn Redact) -> Self {
+        for Permission { key, range_end, .. } in &mut self.permissions {
+            *range_end = redact.range_end(key, range_end).into_owned().into();
+            *key = redact.key(key).into_owned().into();
+        }
+        // Roles keep their permissions in the order of the keys.
+        Self { permissions: RoleEntry::new(self.permissions).permissions().to_vec(), ..self }
+    }
+}
+
+impl UsersImage {
+    /// The state as bytes.
+    pub fn encode(&self) -> Vec<u8> {
+        self.encode_with(None)
+    }
+
+    /// The state as bytes, with other keys and tokens.
+    pub(crate) fn encode_with(&self, redact: Option<&dyn Redact>) -> Vec<u8> {
+        let UsersState { enabled, revision, users, roles, sessions } = self.state();
+        let users = users.iter().map(|(name, user)| UserRecord::of(name, user));
+        let roles = roles.iter().map(|(name, role)| match redact {
+            Some(redact) => RoleRecord::of(name, role).redacted(redact),
+            None => RoleRecord::of(name, role),
+        });
+        let sessions = sessions.iter().map(|session| SessionRecord {
+            token: redacted_token(&session.token, redact),
+            user: session.user.clone(),
+            auth_revision: session.auth_revision,
+            renewed: session.renewed.unix_nanos(),
+        });
+        let section = UsersSection {
+            enabled: *enabled,
+            revision: *revision,
+            users: users.collect(),
+            roles: roles.collect(),
+            sessions: sessions.collect(),
+        };
+        let mut out = Vec::with_capacity(1 + section.encoded_len());
+        out.push(VERSION);
+        section.encode_raw(&mut out);
+        out
+    }
+
+    /// The users as etcd stores them: their names, and their records.
+    pub fn user_records(&self) -> impl Iterator<Item = (Vec<u8>, Vec<u8>)> {
+        self.state().users.iter().map(|(name, user)| {
+            let record = UserRecord { password_revision: 0, ..UserRecord::of(name, user) };
+            (name.clone().into(), record.encode_to_vec())
+        })
+    }
+
+    /// The roles as etcd stores them: their names, and their records.
+    pub fn role_records(&self) -> impl Iterator<Item = (Vec<u8>, Vec<u8>)> {
+        let roles = self.state().roles.iter();
+        roles.map(|(name, role)| (name.clone().into(), RoleRecord::of(name, role).encode_to_vec()))
+    }
+
+    /// The state in etcd's database: the records of users and of roles. Logins are not in it, and so
+    /// end.
+    ///
+    /// # Errors
+    /// A record is malformed.
+    pub fn of_etcd<'a>(
+        enabled: bool,
+        revision: u64,
+        users: impl IntoIterator<Item = &'a [u8]>,
+        roles: impl IntoIterator<Item = &'a [u8]>,
+    ) -> Result<Self, UsersDecodeError> {
+        let malformed = |_| UsersDecodeError("malformed records");
+        let mut section = UsersSection { enabled, revision, ..UsersSection::default() };
+        for user in users {
+            let user = UserRecord::decode(user).map_err(malformed)?;
+            // etcd does not note when a password was set. What is older than now counts no longer, as
+            // in etcd.
+            section.users.push(UserRecord { password_revision: revision, ..user });
+        }
+        for role in roles {
+            section.roles.push(RoleRecord::decode(role).map_err(malformed)?);
+        }
+        section.into_state().map(Self::new)
+    }
+
+    /// Reads what [`encode`](Self::encode) has written.
+    ///
+    /// # Errors
+    /// If it was not written so.
+    pub fn decode(section: &[u8]) -> Result<Self, UsersDecodeError> {
+        let Some((&VERSION, message)) = section.split_first() else {
+            return Err(UsersDecodeError::UNKNOWN_VERSION);
+        };
+        let message =
+            UsersSection::decode(message).map_err(|_| UsersDecodeError("malformed records"))?;
+        let image = Self::new(message.into_state()?);
+        // This finds records that are twice there, in disorder or of an unknown kind.
+        if image.encode() == section {
+            Ok(image)
+        } else {
+            Err(UsersDecodeError("records in disorder"))
+        }
+    }
+}
+
+/// The letters before the dot are the secret.
+fn redacted_token(token: &str, redact: Option<&dyn Redact>) -> String {
+    let Some((letters, index)) = token.split_once('.') else { return token.into() };
+    let letters = redact.map_or_else(|| letters.into(), |redact| redact.secret(letters));
+    alloc::format!("{letters}.{index}")
+}
+
+impl UsersSection {
+    fn into_state(self) -> Result<UsersState, UsersDecodeError> {
+        let mut state =
+            UsersState { enabled: self.enabled, revision: self.revision, ..UsersState::default() };
+        for UserRecord { name, password, mut roles, options, password_revision } in self.users {
+            roles.sort_unstable();
+            roles.dedup();
+            let no_password = options.is_some_and(|options| options.no_password);
+            let user = UserEntry { password, no_password, password_revision, roles };
+            state.users.insert_mut(name, user);
+        }
+        for RoleRecord { name, permissions } in self.roles {
+            state.roles.insert_mut(name, RoleEntry::new(permissions));
+        }
+        for SessionRecord { token, user, auth_revision, renewed } in self.sessions {
+            let index = login_index(&token).ok_or(UsersDecodeError("a malformed token"))?;
+            let renewed = WallTime::from_unix_nanos(renewed);
+            state.sessions.insert(index, Session { token, user, auth_revision, renewed });
+        }
+        Ok(state)
+    }
+}

@@ -1,0 +1,143 @@
+//! Passwords in proposals.
+//!
+//! A hash takes long on purpose, and needs chance. So it is computed outside of the state machine,
+//! before the request is proposed, and the log holds no password:
+//!
+//! 1. [`take`] takes the password out of the request.
+//! 2. The caller hashes it.
+//! 3. [`set_hash`] puts the hash into the request.
+//!
+//! etcd 3.4 writes passwords into the log, and each member hashes them by itself. Such an entry
+//! [`lacks_hash`], and takes the same three steps before it is applied.
+
+use alloc::string::String;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+
+use super::{AuthError, UsersImage};
+use crate::proto::auth::{UserAddRequest, UserChangePasswordRequest};
+use crate::proto::log::Proposal;
+
+/// Takes the password out of a proposal. A hash that is already there is dropped, since clients
+/// cannot choose it. `None` if the proposal needs no hash.
+pub fn take(proposal: &mut Proposal) -> Option<String> {
+    let needed = needs_hash(proposal);
+    let (password, hash) = password_fields(proposal)?;
+    hash.clear();
+    let password = core::mem::take(password);
+    needed.then_some(password)
+}
+
+/// Sets the hash of the password, in the form that is stored: `$2a$10$…`.
+pub fn set_hash(proposal: &mut Proposal, hash: &str) {
+    if let Some((_, hashed)) = password_fields(proposal) {
+        *hashed = STANDARD.encode(hash);
+    }
+}
+
+/// Gives a user a password with this hash, unless it has it already or is not to have any. `None` if
+/// there is nothing to do.
+pub(crate) fn reset_proposal(users: &UsersImage, name: &str, hash: &str) -> Option<Proposal> {
+    let user = users.state().user(name).ok()?;
+    if user.no_password || user.password == hash {
+        return None;
+    }
+    let request = UserChangePasswordRequest { name: name.into(), ..Default::default() };
+    let mut proposal = Proposal::UserChangePassword(request);
+    set_hash(&mut proposal, hash);
+    Some(proposal)
+}
+
+/// Whether an entry of the log holds a password instead of its hash.
+pub fn lacks_hash(proposal: &Proposal) -> bool {
+    let hash = match proposal {
+        Proposal::UserAdd(request) => &request.hashed_password,
+        Proposal::UserChangePassword(request) => &request.hashed_password,
+        _ => return false,
+    };
+    hash.is_empty() && needs_hash(proposal)
+}
+
+fn needs_hash(proposal: &Proposal) -> bool {
+    match proposal {
+        Proposal::UserAdd(request) => !request.options.is_some_and(|options| options.no_password),
+        Proposal::UserChangePassword(_) => true,
+        _ => false,
+    }
+}
+
+fn password_fields(proposal: &mut Proposal) -> Option<(&mut String, &mut String)> {
+    match proposal {
+        Proposal::UserAdd(UserAddRequest { password, hashed_password, .. })
+        | Proposal::UserChangePassword(UserChangePasswordRequest {
+            password,
+            hashed_password,
+            ..
+        }) => Some((password, hashed_password)),
+        _ => None,
+    }
+}
+
+/// The hash in a proposal. Without one, no password fits.
+pub(super) fn decode(hashed_password: &str) -> Result<String, AuthError> {
+    let hash = STANDARD.decode(hashed_password).ok();
+    let hash = hash.and_then(|hash| String::from_utf8(hash).ok());
+    hash.ok_or(AuthError::AuthenticationFailed)
+}
+
+#[cfg(test)]
+mod tests {
+    use alloc::string::ToString as _;
+
+    use super::*;
+    use crate::proto::auth::UserAddOptions;
+    use crate::state::v3::auth::Users;
+
+    fn add(password: &str, hashed_password: &str, no_password: bool) -> Proposal {
+        Proposal::UserAdd(UserAddRequest {
+            name: "ann".to_string(),
+            password: password.to_string(),
+            options: Some(UserAddOptions { no_password }),
+            hashed_password: hashed_password.to_string(),
+        })
+    }
+
+    #[test]
+    fn hash_replaces_password_in_proposal() {
+        // The hash in the entry is that of etcd 3.5 for the text `$2a$`.
+        let entry = add("", "JDJhJA==", false);
+        for mut request in [add("secret", "", false), add("secret", "chosen", false)] {
+            assert_eq!(take(&mut request).as_deref(), Some("secret"));
+            assert!(lacks_hash(&request));
+            set_hash(&mut request, "$2a$");
+            assert_eq!(request, entry);
+        }
+        assert!(!lacks_hash(&entry));
+        assert_eq!(decode("JDJhJA==").as_deref(), Ok("$2a$"));
+    }
+
+    #[test]
+    fn password_is_reset_once() {
+        let mut users = Users::new();
+        assert_eq!(reset_proposal(users.as_image(), "ann", "new"), None, "there is no such user");
+        for (no_password, changes) in [(false, 1), (true, 0)] {
+            users = Users::new();
+            users.change(&add("", "JDJhJA==", no_password)).unwrap().unwrap();
+            let mut changed = 0;
+            while let Some(change) = reset_proposal(users.as_image(), "ann", "new") {
+                users.change(&change).unwrap().unwrap();
+                changed += 1;
+            }
+            assert_eq!(changed, changes);
+        }
+    }
+
+    #[test]
+    fn user_without_password_needs_no_hash() {
+        let mut request = add("secret", "", true);
+        assert!(!lacks_hash(&request));
+        assert_eq!(take(&mut request), None);
+        assert_eq!(request, add("", "", true), "it does not get into the log");
+    }
+}

@@ -1,0 +1,65 @@
+//! Answers to those who ask about users and roles. Their heads are left to the caller.
+
+use alloc::vec;
+
+use bytes::Bytes;
+
+use super::{AuthError, ROOT, UsersImage};
+use crate::proto::auth::{
+    AuthStatusResponse, Permission, PermissionType, RoleGetResponse, RoleListResponse, RoleRequest,
+    UserGetResponse, UserListResponse, UserRequest,
+};
+
+impl UsersImage {
+    /// Whether authentication is on.
+    pub fn status(&self) -> AuthStatusResponse {
+        AuthStatusResponse { header: None, enabled: self.enabled(), auth_revision: self.revision() }
+    }
+
+    /// The roles of a user.
+    ///
+    /// # Errors
+    /// There is no such user.
+    pub fn user(&self, request: &UserRequest) -> Result<UserGetResponse, AuthError> {
+        let user = self.state().user(&request.name)?;
+        Ok(UserGetResponse { header: None, roles: user.roles.clone() })
+    }
+
+    /// All users.
+    pub fn users(&self) -> UserListResponse {
+        UserListResponse { header: None, users: self.state().users.keys().cloned().collect() }
+    }
+
+    /// The permissions of a role.
+    ///
+    /// # Errors
+    /// There is no such role. That includes `root`, unless somebody has added it.
+    pub fn role(&self, request: &RoleRequest) -> Result<RoleGetResponse, AuthError> {
+        let role = self.state().role(&request.role)?;
+        let perm = if request.role == ROOT {
+            let perm_type = PermissionType::Readwrite.into();
+            vec![Permission { perm_type, key: Bytes::new(), range_end: Bytes::from_static(&[0]) }]
+        } else {
+            role.permissions().to_vec()
+        };
+        Ok(RoleGetResponse { header: None, perm })
+    }
+
+    /// All roles.
+    pub fn roles(&self) -> RoleListResponse {
+        RoleListResponse { header: None, roles: self.state().roles.keys().cloned().collect() }
+    }
+
+    /// The hash that the password of a login must match.
+    ///
+    /// # Errors
+    /// - Authentication is off.
+    /// - There is no such user, or it has no password.
+    pub fn password_hash(&self, name: &str) -> Result<&str, AuthError> {
+        if !self.enabled() {
+            return Err(AuthError::AuthNotEnabled);
+        }
+        let user = self.state().users.get(name).filter(|user| !user.no_password);
+        Ok(&user.ok_or(AuthError::AuthenticationFailed)?.password)
+    }
+}

@@ -1,0 +1,91 @@
+//! Builds a keyspace from its records, in the order in which they were made.
+
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
+
+use super::image::{KeyspaceImage, KeyspaceState};
+use super::lease::Lease;
+use super::record::{KeyRecord, Payload, RecordMeta};
+use crate::state::tree::Tree;
+
+/// A keyspace that is being built. The caller checks the order of the records.
+pub(super) struct KeyspaceBuilder {
+    state: KeyspaceState,
+}
+
+/// The content of a record.
+pub(super) struct RecordDraft<'a> {
+    /// The builder sets the position and the depth.
+    pub(super) meta: RecordMeta,
+    pub(super) key: &'a [u8],
+    pub(super) value: Payload<'a>,
+    pub(super) lease: i64,
+}
+
+/// The revisions of a keyspace: see [`KeyspaceState`].
+#[derive(Clone, Copy)]
+pub(super) struct Revisions {
+    pub(super) last: i64,
+    pub(super) compacted: i64,
+    pub(super) swept: i64,
+}
+
+impl KeyspaceBuilder {
+    pub(super) fn new() -> Self {
+        Self { state: KeyspaceImage::initial().state().clone() }
+    }
+
+    /// The last record of a key so far.
+    pub(super) fn latest(&self, key: &[u8]) -> Option<&KeyRecord> {
+        self.state.keys.get(key)
+    }
+
+    /// Adds a key as it was before the history. It replaces an earlier record of the key, and a deletion
+    /// removes that. All of these come before the first change.
+    pub(super) fn add_base(&mut self, draft: RecordDraft<'_>) -> KeyRecord {
+        let RecordDraft { meta, key, value, lease } = draft;
+        let record = KeyRecord::new(meta, Payload::key(key), value, lease);
+        let replaced = if record.is_live() {
+            self.state.size.add(&record);
+            self.state.keys.insert(record.clone())
+        } else {
+            self.state.keys.remove(key)
+        };
+        if let Some(replaced) = replaced {
+            self.state.size.remove(&replaced);
+        }
+        record
+    }
+
+    /// Adds a change to the history.
+    pub(super) fn add_change(&mut self, draft: RecordDraft<'_>) -> KeyRecord {
+        let before = self.latest(draft.key).cloned();
+        let meta = RecordMeta {
+            position: self.state.history.next_position(),
+            depth: before.as_ref().map_or(0, |before| before.depth.saturating_add(1)),
+            ..draft.meta
+        };
+        let key = before.as_ref().map_or_else(|| Payload::key(draft.key), KeyRecord::key_payload);
+        let record = KeyRecord::new(meta, key, draft.value, draft.lease);
+        self.state.size.add(&record);
+        self.state.keys.insert(record.clone());
+        self.state.history.push(record.clone(), before);
+        record
+    }
+
+    /// The keys of each lease that a key names, in order.
+    pub(super) fn keys_by_lease(&self) -> BTreeMap<i64, Vec<KeyRecord>> {
+        let mut attached = BTreeMap::<i64, Vec<KeyRecord>>::new();
+        for record in self.state.keys.iter().filter(|record| record.lease() != 0) {
+            attached.entry(record.lease()).or_default().push(record.clone());
+        }
+        attached
+    }
+
+    /// The keyspace, with leases that ascend by ID.
+    pub(super) fn finish(self, revisions: Revisions, leases: Vec<Lease>) -> KeyspaceImage {
+        let Revisions { last, compacted, swept } = revisions;
+        let leases = Tree::from_sorted(leases);
+        KeyspaceImage::new(KeyspaceState { leases, revision: last, compacted, swept, ..self.state })
+    }
+}

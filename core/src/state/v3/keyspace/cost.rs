@@ -1,0 +1,220 @@
+//! How much memory a response takes, found before it is built.
+//!
+//! Each function stops counting once the sum exceeds `limit`, so a refusal is cheap.
+
+use core::ops::ControlFlow;
+
+use super::KeyspaceImage;
+use super::range::passes_filters;
+use super::record::KeyRecord;
+use crate::proto::kv::{DeleteRangeRequest, Operation, PutRequest, RangeRequest, TxnRequest};
+use crate::proto::log::Proposal;
+use crate::state::span::KeySpan;
+
+/// Bytes that a key takes in a response besides its text: the message, its allocations, its encoding.
+pub(crate) const KEY_OVERHEAD: usize = 256;
+
+/// A key and its value are in memory twice: in the message, and encoded.
+const fn key_cost(text_bytes: usize) -> usize {
+    KEY_OVERHEAD + 2 * text_bytes
+}
+
+fn record_cost(record: &KeyRecord) -> usize {
+    key_cost(record.key().len() + record.value_len())
+}
+
+impl KeyspaceImage {
+    /// Bytes of memory for the response to a write.
+    pub(crate) fn write_cost(&self, proposal: &Proposal, limit: usize) -> usize {
+        match proposal {
+            Proposal::Put(put) => self.put_cost(put),
+            Proposal::DeleteRange(delete) => self.delete_cost(delete, limit),
+            Proposal::Txn(txn) => self.txn_cost(txn, limit),
+            _ => 0,
+        }
+    }
+
+    /// Bytes of memory for the response to a read. If it is sorted and cut off, the first keys stand for
+    /// those that will be chosen.
+    pub(crate) fn range_cost(&self, request: &RangeRequest, limit: usize) -> usize {
+        let state = self.state();
+        let Ok(revision) = state.resolve_revision(request.revision) else { return 0 };
+        if request.count_only {
+            return 0;
+        }
+        let mut remaining = if request.limit > 0 { request.limit } else { i64::MAX };
+        let mut cost = 0;
+        let span = KeySpan::new(&request.key, &request.range_end);
+        state.visit(span, revision, false, request.min_mod_revision, |record| {
+            if passes_filters(request, record) {
+                remaining -= 1;
+                cost += if request.keys_only {
+                    key_cost(record.key().len())
+                } else {
+                    record_cost(record)
+                };
+            }
+            if remaining > 0 && cost <= limit {
+                ControlFlow::Continue(())
+            } else {
+                ControlFlow::Break(())
+            }
+        });
+        cost
+    }
+
+    /// Bytes of memory for the response to a transaction, whichever branches it takes.
+    pub(crate) fn txn_cost(&self, txn: &TxnRequest, limit: usize) -> usize {
+        self.branches_cost(txn, &PutCosts::of(txn), limit)
+    }
+
+    fn branches_cost(&self, txn: &TxnRequest, puts: &PutCosts, limit: usize) -> usize {
+        let branches = [&txn.success, &txn.failure].map(|branch| {
+            let mut cost = 0_usize;
+            for operation in branch.iter().filter_map(|operation| operation.request.as_ref()) {
+                let Some(remaining) = limit.checked_sub(cost) else { break };
+                cost = cost.saturating_add(match operation {
+                    Operation::Range(range) => {
+                        self.range_cost(range, remaining) + puts.cost_for(range)
+                    }
+                    Operation::Put(put) => self.put_cost(put),
+                    Operation::DeleteRange(delete) => self.delete_cost(delete, remaining),
+                    Operation::Txn(txn) => self.branches_cost(txn, puts, remaining),
+                });
+            }
+            cost
+        });
+        branches[0].max(branches[1])
+    }
+
+    fn put_cost(&self, put: &PutRequest) -> usize {
+        if put.prev_kv { self.state().keys.get(&put.key).map_or(0, record_cost) } else { 0 }
+    }
+
+    fn delete_cost(&self, delete: &DeleteRangeRequest, limit: usize) -> usize {
+        if !delete.prev_kv {
+            return 0;
+        }
+        let (key, range_end) = (delete.key.clone(), delete.range_end.clone());
+        self.range_cost(&RangeRequest { key, range_end, ..RangeRequest::default() }, limit)
+    }
+
+    /// Bytes by which a write makes the store larger beyond its own length: the values that it keeps.
+    pub(crate) fn retained_value_bytes(&self, proposal: &Proposal) -> u64 {
+        let mut bytes = 0;
+        let mut count = |put: &PutRequest| {
+            if put.ignore_value {
+                bytes += self.state().keys.get(&put.key).map_or(0, KeyRecord::bytes);
+            }
+        };
+        match proposal {
+            Proposal::Put(put) => count(put),
+            Proposal::Txn(txn) => for_each_put(txn, &mut count),
+            _ => {}
+        }
+        bytes
+    }
+}
+
+/// The cost of the keys that a transaction writes. Its own reads may return them.
+#[derive(Default)]
+struct PutCosts {
+    total: usize,
+    largest: usize,
+}
+
+impl PutCosts {
+    fn of(txn: &TxnRequest) -> Self {
+        let mut puts = Self::default();
+        for_each_put(txn, &mut |put| {
+            let cost = key_cost(put.key.len() + put.value.len());
+            puts = Self { total: puts.total + cost, largest: puts.largest.max(cost) };
+        });
+        puts
+    }
+
+    fn cost_for(&self, range: &RangeRequest) -> usize {
+        match range {
+            RangeRequest { count_only: true, .. } => 0,
+            _ if range.range_end.is_empty() => self.largest,
+            _ => self.total,
+        }
+    }
+}
+
+/// The decoder limits the depth.
+fn for_each_put(txn: &TxnRequest, visit: &mut impl FnMut(&PutRequest)) {
+    for operation in txn.success.iter().chain(&txn.failure) {
+        match &operation.request {
+            Some(Operation::Put(put)) => visit(put),
+            Some(Operation::Txn(txn)) => for_each_put(txn, visit),
+            _ => {}
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use alloc::vec::Vec;
+    use alloc::{format, vec};
+
+    use prost::Message as _;
+
+    use super::*;
+    use crate::proto::kv::RequestOp;
+    use crate::state::v3::keyspace::Keyspace;
+
+    fn put(number: usize, len: usize) -> PutRequest {
+        let (key, value) = (format!("k{number:04}").into(), vec![7; len].into());
+        PutRequest { key, value, ..PutRequest::default() }
+    }
+
+    fn all() -> RangeRequest {
+        RangeRequest { key: "k".into(), range_end: "l".into(), ..RangeRequest::default() }
+    }
+
+    fn txn(operations: impl IntoIterator<Item = Operation>) -> TxnRequest {
+        let success = operations.into_iter().map(|op| RequestOp { request: Some(op) }).collect();
+        TxnRequest { success, ..TxnRequest::default() }
+    }
+
+    fn keyspace() -> Keyspace {
+        let mut keys = Keyspace::new();
+        (0..100).for_each(|number| drop(keys.put(&put(number, 10 * number)).unwrap()));
+        keys
+    }
+
+    #[test]
+    fn cost_is_at_least_twice_the_encoded_response() {
+        let read = || Operation::Range(all());
+        let delete = DeleteRangeRequest { key: "k".into(), range_end: "l".into(), prev_kv: true };
+        let txn_writes = (200..260).map(|number| Operation::Put(put(number, 5000)));
+        for operations in [
+            vec![read(); 10],
+            vec![Operation::Txn(txn(vec![read(); 3])); 3],
+            vec![Operation::DeleteRange(delete)],
+            vec![Operation::Put(PutRequest { prev_kv: true, ..put(99, 0) })],
+            txn_writes.chain(vec![read(); 60]).collect::<Vec<_>>(),
+        ] {
+            let (mut keys, txn) = (keyspace(), txn(operations));
+            let cost = keys.as_image().txn_cost(&txn, usize::MAX);
+            let encoded = keys.txn(&txn).unwrap().response.encoded_len();
+            assert!((2 * encoded..4 * encoded).contains(&cost), "{cost} for {encoded}");
+        }
+    }
+
+    #[test]
+    fn counting_stops_at_the_limit() {
+        let cost = keyspace().as_image().txn_cost(&txn(vec![Operation::Range(all()); 100]), 5000);
+        assert!((5001..6000).contains(&cost), "{cost}");
+    }
+
+    #[test]
+    fn omitted_keys_cost_nothing() {
+        let cost = |request| keyspace().as_image().range_cost(&request, usize::MAX);
+        assert_eq!(cost(RangeRequest { count_only: true, ..all() }), 0);
+        assert_eq!(cost(RangeRequest { limit: 1, ..all() }), key_cost(5));
+        assert_eq!(cost(RangeRequest { min_create_revision: 101, ..all() }), key_cost(995));
+        assert_eq!(cost(RangeRequest { keys_only: true, ..all() }), 100 * key_cost(5));
+    }
+}

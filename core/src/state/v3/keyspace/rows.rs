@@ -1,0 +1,174 @@
+//! The records of the keyspace as etcd has them in its database.
+
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use core::fmt;
+use core::ops::{ControlFlow, Deref};
+
+use bytes::Bytes;
+use prost::Message as _;
+
+use super::KeyChange;
+use super::image::KeyspaceImage;
+use super::record::KeyRecord;
+use crate::proto::kv::KeyValue;
+use crate::state::span::KeySpan;
+use crate::state::tree::SubtreeStats;
+
+/// How many records [`KeyRows`] keeps together.
+const BATCH_RECORDS: usize = 4096;
+
+/// A record, as a key and a value.
+#[derive(Clone)]
+pub struct KeyRow {
+    key: RowKey,
+    pub(super) record: KeyRecord,
+}
+
+/// The revision of a change, `_`, and its place within the revision. `t` follows after a deletion.
+#[derive(Clone, Copy)]
+pub(super) struct RowKey([u8; 18]);
+
+impl Deref for RowKey {
+    type Target = [u8];
+
+    fn deref(&self) -> &[u8] {
+        self.0.strip_suffix(&[0]).unwrap_or(&self.0)
+    }
+}
+
+impl KeyRecord {
+    pub(super) fn row_key(&self) -> RowKey {
+        let mut key = [0; 18];
+        key[..8].copy_from_slice(&self.mod_revision.to_be_bytes());
+        key[8] = b'_';
+        key[9..17].copy_from_slice(&u64::from(self.sub).to_be_bytes());
+        if !self.is_live() {
+            key[17] = b't';
+        }
+        RowKey(key)
+    }
+
+    pub(super) fn row_value(&self) -> KeyValue {
+        if self.is_live() {
+            return self.to_kv();
+        }
+        KeyValue { key: Bytes::copy_from_slice(self.key()), ..KeyValue::default() }
+    }
+}
+
+impl KeyRow {
+    /// The key, which is in the order of the changes.
+    pub fn key(&self) -> &[u8] {
+        &self.key
+    }
+
+    /// The value. That of a deletion has only the name of the key.
+    pub fn value(&self) -> KeyValue {
+        self.record.row_value()
+    }
+
+    /// The name of the key, and the length of its value, which is not read.
+    pub(crate) fn key_and_value_len(&self) -> (&[u8], usize) {
+        (self.record.key(), self.record.value_len())
+    }
+
+    /// The length of the encoded [`value`](Self::value). A value on disk is not read for it.
+    pub(crate) fn encoded_len(&self) -> usize {
+        match self.record.value_len() {
+            0 => self.value().encoded_len(),
+            len => {
+                // The tag of the field, its length, and its content.
+                let value = 1 + prost::length_delimiter_len(len) + len;
+                self.record.to_kv_without_value().encoded_len() + value
+            }
+        }
+    }
+}
+
+/// The rows of a keyspace, in order.
+#[derive(Clone)]
+pub struct KeyRows {
+    image: KeyspaceImage,
+    /// The records from before the last compaction that still count, in reverse order. They are let go
+    /// batch by batch: to drop a million at once would take long. A clone shares the batches.
+    base: Vec<Arc<Vec<KeyRecord>>>,
+    /// The position in the history from which on changes are left.
+    next: u64,
+}
+
+impl KeyspaceImage {
+    /// The rows that etcd has after the same history. This sorts the keys that were not changed since
+    /// the last compaction.
+    pub fn rows(&self) -> KeyRows {
+        let state = self.state();
+        let base: Vec<_> = if state.compacted > 0 {
+            state.base_records(state.compacted).into_iter().cloned().collect()
+        } else {
+            Vec::new()
+        };
+        let next = state.history.position_of(state.compacted.saturating_add(1));
+        KeyRows::new(self, base, next)
+    }
+
+    /// All records after a revision that the image consists of, whether they are compacted or not.
+    pub(crate) fn rows_after(&self, revision: i64) -> KeyRows {
+        let state = self.state();
+        let mut base: Vec<KeyRecord> = Vec::new();
+        // Otherwise the history has them all.
+        if state.history.first().is_none_or(|first| first.revision() > revision) {
+            let mut keep = |record: &KeyRecord| {
+                let is_swept = state.history.get(record.position).is_none();
+                if is_swept && record.is_live() && record.mod_revision > revision {
+                    base.push(record.clone());
+                }
+            };
+            self.changes(i64::MIN).filter_map(KeyChange::before).for_each(&mut keep);
+            let is_new = |summary: SubtreeStats| summary.max_rev > revision;
+            let _ = state.keys.walk(KeySpan::ALL, false, is_new, &mut |record| {
+                keep(record);
+                ControlFlow::<()>::Continue(())
+            });
+            base.sort_unstable_by_key(KeyRecord::id);
+        }
+        let next = state.history.position_of(revision.saturating_add(1));
+        KeyRows::new(self, base, next)
+    }
+}
+
+impl KeyRows {
+    fn new(image: &KeyspaceImage, mut base: Vec<KeyRecord>, next: u64) -> Self {
+        base.reverse();
+        let mut base = base.into_iter();
+        let batch =
+            || (base.len() > 0).then(|| Arc::new(base.by_ref().take(BATCH_RECORDS).collect()));
+        Self { image: image.clone(), base: core::iter::from_fn(batch).collect(), next }
+    }
+
+    fn next_base(&mut self) -> Option<KeyRecord> {
+        let record = Arc::make_mut(self.base.last_mut()?).pop();
+        self.base.pop_if(|batch| batch.is_empty());
+        record
+    }
+}
+
+impl Iterator for KeyRows {
+    type Item = KeyRow;
+
+    fn next(&mut self) -> Option<KeyRow> {
+        let record = if let Some(record) = self.next_base() {
+            record
+        } else {
+            let change = self.image.state().history.get(self.next)?;
+            self.next += 1;
+            change.after().clone()
+        };
+        Some(KeyRow { key: record.row_key(), record })
+    }
+}
+
+impl fmt::Debug for KeyRows {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Rows").field("image", &self.image).finish_non_exhaustive()
+    }
+}

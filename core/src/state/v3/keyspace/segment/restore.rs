@@ -1,0 +1,171 @@
+//! Makes a keyspace of segments, and moves the values of a keyspace into them.
+
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+
+use super::{SegmentId, SegmentReader, SegmentRecord, live_records};
+use crate::state::tree::Tree;
+use crate::state::v3::keyspace::builder::{KeyspaceBuilder, RecordDraft, Revisions};
+use crate::state::v3::keyspace::encode::MAX_REVISION;
+use crate::state::v3::keyspace::image::KeyspaceState;
+use crate::state::v3::keyspace::record::{
+    KeyRecord, LONG_VALUE_LEN, Payload, RecordId, RecordMeta,
+};
+use crate::state::v3::keyspace::{DroppedRecord, KeyChange, Keyspace, KeyspaceImage, Lease};
+
+/// All that a keyspace has besides its records.
+#[derive(Clone, PartialEq, prost::Message)]
+pub(crate) struct Outline {
+    #[prost(sint64, tag = "1")]
+    revision: i64,
+    #[prost(sint64, tag = "2")]
+    compacted: i64,
+    #[prost(sint64, tag = "3")]
+    swept: i64,
+    /// The first record of the history. Each record before it is the only one of its key.
+    #[prost(sint64, tag = "4")]
+    history_revision: i64,
+    #[prost(uint32, tag = "5")]
+    history_sub: u32,
+    /// In ascending order.
+    #[prost(message, repeated, tag = "6")]
+    leases: Vec<Grant>,
+}
+
+#[derive(Clone, Copy, PartialEq, prost::Message)]
+struct Grant {
+    #[prost(sint64, tag = "1")]
+    id: i64,
+    #[prost(sint64, tag = "2")]
+    granted_ttl: i64,
+    #[prost(sint64, tag = "3")]
+    remaining_ttl: i64,
+}
+
+impl KeyspaceImage {
+    /// All but the records. It takes time in proportion to the number of leases.
+    pub(crate) fn outline(&self) -> Outline {
+        let KeyspaceState { revision, compacted, swept, history, .. } = self.state();
+        let no_history = RecordId { revision: i64::MAX, sub: 0 };
+        let first = history.first().map_or(no_history, |first| first.after().id());
+        let grant = |lease: &Lease| Grant {
+            id: lease.id(),
+            granted_ttl: lease.granted_ttl(),
+            remaining_ttl: self.remaining_ttl(lease),
+        };
+        Outline {
+            revision: *revision,
+            compacted: *compacted,
+            // Equal keyspaces get equal outlines, whichever way they were swept.
+            swept: if self.needs_sweep() { *swept } else { (*swept).max(compacted - 1) },
+            history_revision: first.revision,
+            history_sub: first.sub,
+            leases: self.leases().map(grant).collect(),
+        }
+    }
+
+    /// Has the long values that are in a verified segment read from there. This holds for all images
+    /// that share the records.
+    pub(crate) fn relocate(&self, id: SegmentId, segment: &Bytes) {
+        for item in SegmentReader::new(segment).into_iter().flatten() {
+            if item.value().len() >= LONG_VALUE_LEN
+                && let Some(record) = self.state().find(item.key, item.id)
+            {
+                record.relocate(id, segment, item.stored);
+            }
+        }
+    }
+}
+
+impl KeyspaceState {
+    /// A record of a key, unless it was swept.
+    fn find(&self, key: &[u8], id: RecordId) -> Option<&KeyRecord> {
+        let latest = self.keys.get(key)?;
+        let next = self.history.first_after(latest, id.revision);
+        let mut record = next.map_or(Some(latest), KeyChange::before)?;
+        // One transaction can change a key more than once.
+        while record.id() > id {
+            record = self.history.get(record.position)?.before()?;
+        }
+        (record.id() == id).then_some(record)
+    }
+}
+
+/// Makes a keyspace of its segments. Long values stay in them. Errors say what does not fit.
+pub(crate) struct SegmentLoader {
+    outline: Outline,
+    builder: KeyspaceBuilder,
+    last: RecordId,
+}
+
+impl SegmentLoader {
+    pub(crate) fn new(outline: Outline) -> Self {
+        Self { outline, builder: KeyspaceBuilder::new(), last: RecordId::default() }
+    }
+
+    /// Adds the records of the next verified segment, except the `dropped` ones, which are in order.
+    pub(crate) fn add(
+        &mut self,
+        id: SegmentId,
+        segment: &Bytes,
+        dropped: Vec<RecordId>,
+    ) -> Result<(), &'static str> {
+        let history =
+            RecordId { revision: self.outline.history_revision, sub: self.outline.history_sub };
+        for item in live_records(segment, dropped) {
+            if item.id <= self.last || item.id.revision > self.outline.revision {
+                return Err("a record is out of order");
+            }
+            self.last = item.id;
+            let draft = draft(segment, &item);
+            let record = if item.id >= history {
+                self.builder.add_change(draft)
+            } else if item.version > 0 && self.builder.latest(item.key).is_none() {
+                self.builder.add_base(draft)
+            } else {
+                return Err("a compacted record is not listed as dropped");
+            };
+            record.relocate(id, segment, item.stored);
+        }
+        Ok(())
+    }
+
+    /// The keyspace, and the records that a compaction had not swept yet. They are swept now.
+    pub(crate) fn finish(self) -> Result<(KeyspaceImage, Vec<DroppedRecord>), &'static str> {
+        let Outline { revision, compacted, swept, leases, .. } = self.outline;
+        if !(1..=MAX_REVISION.cast_signed()).contains(&revision)
+            || !(-1..=revision).contains(&compacted)
+        {
+            return Err("a revision is out of range");
+        }
+        if !leases.is_sorted_by(|one, next| one.id < next.id) {
+            return Err("the leases are out of order");
+        }
+        let mut attached = self.builder.keys_by_lease();
+        let lease = |Grant { id, granted_ttl, remaining_ttl }| {
+            let keys = Tree::from_sorted(attached.remove(&id).unwrap_or_default());
+            Lease::new(id, granted_ttl, remaining_ttl, keys)
+        };
+        let leases = leases.into_iter().map(lease).collect();
+        if !attached.is_empty() {
+            return Err("a key has an unknown lease");
+        }
+        let image = self.builder.finish(Revisions { last: revision, compacted, swept }, leases);
+        let (mut keys, mut dropped) = (Keyspace::from_image(image), Vec::new());
+        keys.sweep_before(compacted, usize::MAX, |record| dropped.push(record));
+        Ok((keys.image(), dropped))
+    }
+}
+
+fn draft<'a>(segment: &Bytes, item: &SegmentRecord<'a>) -> RecordDraft<'a> {
+    let meta = RecordMeta {
+        create_revision: item.create_revision,
+        mod_revision: item.id.revision,
+        version: item.version,
+        sub: item.id.sub,
+        ..RecordMeta::default()
+    };
+    let value = Payload::from_file(segment, item.value());
+    RecordDraft { meta, key: item.key, value, lease: item.lease }
+}

@@ -1,0 +1,182 @@
+//! Transactions.
+//!
+//! All conditions are judged first, those of nested transactions too, by the keys as they were
+//! before. That gives a plan. The plan is checked as a whole, then carried out; so a transaction
+//! never stops half-way. Transactions are nested at most as deep as their decoder allows.
+
+use alloc::vec::Vec;
+use core::cmp::Ordering;
+use core::ops::ControlFlow;
+
+use prost::Message as _;
+
+use super::image::KeyspaceState;
+use super::record::{KeyRecord, Payload};
+use super::write::WriteTxn;
+use super::{Keyspace, KeyspaceError, WriteResult};
+use crate::proto::ResponseHeader;
+use crate::proto::kv::{
+    Compare, CompareResult, CompareTarget, DeleteRangeRequest, OpResponse, Operand, Operation,
+    PutRequest, RangeRequest, RequestOp, ResponseOp, TxnRequest, TxnResponse,
+};
+use crate::state::span::KeySpan;
+
+impl Keyspace {
+    /// Carries out a transaction.
+    ///
+    /// # Errors
+    /// If one of its operations would fail. Then nothing is changed.
+    pub fn txn(&mut self, request: &TxnRequest) -> Result<WriteResult<TxnResponse>, KeyspaceError> {
+        let state = self.image.state();
+        let plan = TxnPlan::new(state, request);
+        plan.check_puts(state)?;
+        plan.check_ranges(state)?;
+        let mut writer = WriteTxn::new(self.image.state_mut(), request.encoded_len());
+        let response = plan.execute(&mut writer);
+        Ok(WriteResult { response, changes: writer.into_changes() })
+    }
+}
+
+/// The branches that are taken.
+struct TxnPlan<'a> {
+    succeeded: bool,
+    steps: Vec<TxnOp<'a>>,
+}
+
+enum TxnOp<'a> {
+    Range(&'a RangeRequest),
+    Put(&'a PutRequest),
+    DeleteRange(&'a DeleteRangeRequest),
+    Txn(TxnPlan<'a>),
+    /// An operation without a kind.
+    Empty,
+}
+
+impl<'a> TxnPlan<'a> {
+    fn new(state: &KeyspaceState, request: &'a TxnRequest) -> Self {
+        let succeeded = request.compare.iter().all(|compare| eval_compare(state, compare));
+        let branch = if succeeded { &request.success } else { &request.failure };
+        let step = |(at, operation): (usize, &'a RequestOp)| match &operation.request {
+            Some(Operation::Range(range)) => TxnOp::Range(range),
+            Some(Operation::Put(put)) => TxnOp::Put(put),
+            Some(Operation::DeleteRange(delete)) => TxnOp::DeleteRange(delete),
+            Some(Operation::Txn(nested)) if planted!(CompareAfterWrites) => {
+                let mut later = state.clone();
+                let earlier =
+                    TxnRequest { success: branch[..at].to_vec(), ..TxnRequest::default() };
+                let _ = TxnPlan::new(state, &earlier).execute(&mut WriteTxn::new(&mut later, 0));
+                TxnOp::Txn(Self::new(&later, nested))
+            }
+            Some(Operation::Txn(nested)) => TxnOp::Txn(Self::new(state, nested)),
+            None => TxnOp::Empty,
+        };
+        Self { succeeded, steps: branch.iter().enumerate().map(step).collect() }
+    }
+
+    /// Checks all writes.
+    fn check_puts(&self, state: &KeyspaceState) -> Result<(), KeyspaceError> {
+        self.steps.iter().try_for_each(|step| match step {
+            TxnOp::Txn(plan) => plan.check_puts(state),
+            TxnOp::Put(put) => {
+                state.check_existence(put)?;
+                state.check_lease(put)
+            }
+            _ => Ok(()),
+        })
+    }
+
+    /// Checks all reads.
+    fn check_ranges(&self, state: &KeyspaceState) -> Result<(), KeyspaceError> {
+        self.steps.iter().try_for_each(|step| match step {
+            TxnOp::Txn(plan) => plan.check_ranges(state),
+            TxnOp::Range(range) => check_range(state, range),
+            _ => Ok(()),
+        })
+    }
+
+    /// Carries out a plan that was checked.
+    fn execute(&self, writer: &mut WriteTxn<'_>) -> TxnResponse {
+        let responses = self.steps.iter().map(|step| ResponseOp { response: step.execute(writer) });
+        TxnResponse { header: None, succeeded: self.succeeded, responses: responses.collect() }
+    }
+}
+
+impl TxnOp<'_> {
+    fn execute(&self, writer: &mut WriteTxn<'_>) -> Option<OpResponse> {
+        let mut outcome = match self {
+            TxnOp::Range(range) => OpResponse::Range(writer.state.range(range).unwrap_or_default()),
+            TxnOp::Put(put) => OpResponse::Put(writer.put(put)),
+            TxnOp::DeleteRange(delete) => OpResponse::DeleteRange(writer.delete_range(delete)),
+            TxnOp::Txn(plan) => OpResponse::Txn(plan.execute(writer)),
+            TxnOp::Empty => return None,
+        };
+        let revision = writer.state.revision;
+        let header = Some(ResponseHeader { revision, ..ResponseHeader::default() });
+        match &mut outcome {
+            OpResponse::Range(response) => response.header = header,
+            OpResponse::Put(response) => response.header = header,
+            OpResponse::DeleteRange(response) => response.header = header,
+            // etcd leaves this one empty.
+            OpResponse::Txn(response) => response.header = Some(ResponseHeader::default()),
+        }
+        Some(outcome)
+    }
+}
+
+/// Only here, a negative revision counts as compacted.
+fn check_range(state: &KeyspaceState, request: &RangeRequest) -> Result<(), KeyspaceError> {
+    match request.revision {
+        0 => Ok(()),
+        revision if revision > state.revision => Err(KeyspaceError::FutureRevision),
+        revision if revision < state.compacted => Err(KeyspaceError::Compacted),
+        _ => Ok(()),
+    }
+}
+
+/// Whether a condition holds for all keys that it names. If there are none, it is judged by a key
+/// whose numbers are all zero; but then no condition on a value holds.
+fn eval_compare(state: &KeyspaceState, compare: &Compare) -> bool {
+    let span = KeySpan::new(&compare.key, &compare.range_end);
+    let (mut found, mut holds) = (false, true);
+    state.visit(span, i64::MAX, false, i64::MIN, |record| {
+        found = true;
+        holds = compare_record(compare, Some(record));
+        if holds { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+    });
+    if found {
+        return holds;
+    }
+    compare.target() != CompareTarget::Value && compare_record(compare, None)
+}
+
+fn compare_record(compare: &Compare, record: Option<&KeyRecord>) -> bool {
+    let kv = record.map(|record| **record).unwrap_or_default();
+    let value = || record.map_or(Payload::Inline(b""), KeyRecord::value);
+    let lease = || record.map_or(0, KeyRecord::lease);
+    let operand = compare.target_union.as_ref();
+    let ordering = match (CompareTarget::try_from(compare.target), operand) {
+        (Ok(CompareTarget::Version), Some(Operand::Version(version))) => kv.version.cmp(version),
+        (Ok(CompareTarget::Version), _) => kv.version.cmp(&0),
+        (Ok(CompareTarget::Create), Some(Operand::CreateRevision(revision))) => {
+            kv.create_revision.cmp(revision)
+        }
+        (Ok(CompareTarget::Create), _) => kv.create_revision.cmp(&0),
+        (Ok(CompareTarget::Mod), Some(Operand::ModRevision(revision))) => {
+            kv.mod_revision.cmp(revision)
+        }
+        (Ok(CompareTarget::Mod), _) => kv.mod_revision.cmp(&0),
+        (Ok(CompareTarget::Value), Some(Operand::Value(expected))) => value().cmp(expected),
+        (Ok(CompareTarget::Value), _) => value().cmp(b""),
+        (Ok(CompareTarget::Lease), Some(Operand::Lease(expected))) => lease().cmp(expected),
+        (Ok(CompareTarget::Lease), _) => lease().cmp(&0),
+        // As in etcd, targets and results that it does not know make no difference.
+        (Err(_), _) => Ordering::Equal,
+    };
+    match CompareResult::try_from(compare.result) {
+        Ok(CompareResult::Equal) => ordering.is_eq(),
+        Ok(CompareResult::Greater) => ordering.is_gt(),
+        Ok(CompareResult::Less) => ordering.is_lt(),
+        Ok(CompareResult::NotEqual) => ordering.is_ne(),
+        Err(_) => true,
+    }
+}

@@ -1,0 +1,78 @@
+use alloc::vec::Vec;
+
+use proptest::collection::vec as many;
+use proptest::prelude::*;
+
+use super::*;
+use crate::proto::kv::{CompactionRequest, PutRequest};
+use crate::state::v3::keyspace::Keyspace;
+
+fn any_key(min_len: usize) -> impl Strategy<Value = Bytes> {
+    let byte = prop_oneof![Just(0), Just(0x61), Just(0x62), Just(0xfe), Just(0xff)];
+    many(byte, min_len..4).prop_map(Bytes::from)
+}
+
+/// The end of a prefix, an end at random, or none.
+fn any_range() -> impl Strategy<Value = (Bytes, Bytes)> {
+    let prefix = any_key(0).prop_map(|key| {
+        let mut end = key.to_vec();
+        while end.pop_if(|last| *last == 0xff).is_some() {}
+        match end.last_mut() {
+            Some(last) => *last += 1,
+            None => end.push(0),
+        }
+        (key, end.into())
+    });
+    prop_oneof![prefix, (any_key(0), any_key(0)), any_key(0).prop_map(|key| (key, Bytes::new()))]
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { failure_persistence: None, ..Default::default() })]
+
+    #[test]
+    fn index_finds_exactly_the_matching_watches(
+        ranges in many((any_range(), any::<bool>()), 0..30),
+        keys in many(any_key(1), 20),
+    ) {
+        let mut index = RangeIndex::new();
+        for (id, ((key, end), _)) in ranges.iter().enumerate() {
+            index.add(id, key.clone(), end.clone());
+        }
+        let (ended, left): (Vec<_>, Vec<_>) =
+            ranges.iter().enumerate().partition(|(_, (_, ended))| *ended);
+        ended.iter().for_each(|(id, _)| index.remove(*id));
+        for key in &keys {
+            let mut found = Vec::new();
+            index.find(key, |id| found.push(id));
+            found.sort_unstable();
+            let matching = left.iter().filter(|(_, ((from, end), _))| KeySpan::new(from, end).contains(key));
+            prop_assert!(found.iter().copied().eq(matching.map(|(id, _)| *id)), "{:?}", key);
+        }
+        left.iter().for_each(|(id, _)| index.remove(*id));
+        prop_assert!(index.keys.is_empty() && index.prefixes.is_empty() && index.prefix_lengths.is_empty());
+    }
+}
+
+#[test]
+fn only_matching_streams_are_woken() {
+    let mut keys = Keyspace::new();
+    let mut interest = WatchIndex::new(keys.as_image());
+    for (stream, key, range_end) in [(1, "a", ""), (2, "b", ""), (3, "a", "b"), (4, "", "")] {
+        let (key, range_end) = (key.into(), range_end.into());
+        let request = WatchCreateRequest { key, range_end, ..Default::default() };
+        interest.add(stream, 0, &request);
+    }
+    let mut put = |key| {
+        let request = PutRequest { key, ..PutRequest::default() };
+        keys.put(&request).unwrap();
+        keys.image()
+    };
+    assert!(interest.changed(&put("x".into())).is_empty());
+    assert!(interest.changed(&put("a".into())).into_iter().eq([1, 3]));
+    interest.remove_stream(3);
+    put("a".into());
+    assert!(interest.changed(&put("b".into())).into_iter().eq([1, 2]));
+    keys.compact(&CompactionRequest { revision: 2, physical: false }).unwrap();
+    assert!(interest.changed(keys.as_image()).into_iter().eq([1, 2, 4]));
+    assert!(interest.changed(keys.as_image()).is_empty());
+}

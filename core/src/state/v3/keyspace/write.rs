@@ -1,0 +1,145 @@
+//! Writing and deleting keys.
+
+use alloc::vec::Vec;
+use core::ops::ControlFlow;
+
+use prost::Message as _;
+
+use super::image::KeyspaceState;
+use super::record::{KeyRecord, Payload, RecordMeta};
+use super::{KeyChange, Keyspace, KeyspaceError, WriteResult};
+use crate::proto::kv::{DeleteRangeRequest, DeleteRangeResponse, PutRequest, PutResponse};
+use crate::state::span::KeySpan;
+
+impl Keyspace {
+    /// Writes a key.
+    ///
+    /// # Errors
+    /// If the lease does not exist, or if the key does not exist and the request keeps its value or
+    /// lease. Then nothing is changed.
+    pub fn put(&mut self, request: &PutRequest) -> Result<WriteResult<PutResponse>, KeyspaceError> {
+        let state = self.image.state();
+        state.check_lease(request)?;
+        state.check_existence(request)?;
+        let mut writer = WriteTxn::new(self.image.state_mut(), request.encoded_len());
+        let response = writer.put(request);
+        Ok(WriteResult { response, changes: writer.into_changes() })
+    }
+
+    /// Deletes a key or a range of keys. If there are none, nothing is changed.
+    pub fn delete_range(
+        &mut self,
+        request: &DeleteRangeRequest,
+    ) -> WriteResult<DeleteRangeResponse> {
+        let mut writer = WriteTxn::new(self.image.state_mut(), 0);
+        writer.revision -= i64::from(planted!(DeleteWithoutRevision));
+        let response = writer.delete_range(request);
+        WriteResult { response, changes: writer.into_changes() }
+    }
+}
+
+impl KeyspaceState {
+    /// Checks that the lease of a write exists.
+    pub(super) fn check_lease(&self, request: &PutRequest) -> Result<(), KeyspaceError> {
+        let found = request.lease == 0 || self.lease(request.lease).is_some();
+        if found { Ok(()) } else { Err(KeyspaceError::LeaseNotFound) }
+    }
+
+    /// Checks that a key exists if a write keeps something of it.
+    pub(super) fn check_existence(&self, request: &PutRequest) -> Result<(), KeyspaceError> {
+        let needed = request.ignore_value || request.ignore_lease;
+        let found = !needed || self.keys.get(&request.key).is_some_and(|key| key.is_live());
+        if found { Ok(()) } else { Err(KeyspaceError::KeyNotFound) }
+    }
+}
+
+/// The writes of one request, which all get the same revision.
+pub(super) struct WriteTxn<'a> {
+    pub(super) state: &'a mut KeyspaceState,
+    /// The revision of the writes.
+    revision: i64,
+    /// The position of the first one in the history.
+    first: u64,
+    /// The length of the request.
+    request_len: usize,
+}
+
+impl<'a> WriteTxn<'a> {
+    /// `request_len` is the length of the request, of which keys and values are slices.
+    pub(super) fn new(state: &'a mut KeyspaceState, request_len: usize) -> Self {
+        let (revision, first) = (state.revision + 1, state.history.next_position());
+        Self { state, revision, first, request_len }
+    }
+
+    /// The changes so far.
+    pub(super) fn into_changes(self) -> Vec<KeyChange> {
+        self.state.history.since(self.revision).cloned().collect()
+    }
+
+    /// Writes a key. The request was checked.
+    pub(super) fn put(&mut self, request: &PutRequest) -> PutResponse {
+        let before = self.state.keys.get(&request.key).cloned();
+        let existing = before.as_ref().filter(|before| before.is_live());
+        let key = existing.map_or_else(|| Payload::key(&request.key), KeyRecord::key_payload);
+        let value = match existing {
+            Some(existing) if request.ignore_value => existing.value(),
+            _ => Payload::from_request(&request.value, self.request_len),
+        };
+        let old_lease = existing.filter(|_| request.ignore_lease).map(KeyRecord::lease);
+        let meta = RecordMeta {
+            create_revision: existing.map_or(self.revision, |existing| existing.create_revision),
+            version: existing.map_or(0, |existing| existing.version) + 1,
+            ..self.next_meta(before.as_ref())
+        };
+        let record = KeyRecord::new(meta, key, value, old_lease.unwrap_or(request.lease));
+        let prev_kv = existing.filter(|_| request.prev_kv).map(KeyRecord::to_kv);
+        self.add(record, before);
+        PutResponse { header: None, prev_kv }
+    }
+
+    /// Deletes the keys of a range.
+    pub(super) fn delete_range(&mut self, request: &DeleteRangeRequest) -> DeleteRangeResponse {
+        let span = KeySpan::new(&request.key, &request.range_end);
+        let mut found = Vec::new();
+        self.state.visit(span, i64::MAX, false, i64::MIN, |record| {
+            found.push(record.clone());
+            ControlFlow::Continue(())
+        });
+        let deleted = i64::try_from(found.len()).unwrap_or(i64::MAX);
+        let returned = found.iter().filter(|_| request.prev_kv);
+        let prev_kvs = returned.map(KeyRecord::to_kv).collect();
+        self.delete(found);
+        DeleteRangeResponse { header: None, deleted, prev_kvs }
+    }
+
+    /// Deletes keys, whose last records are given.
+    pub(super) fn delete(&mut self, records: Vec<KeyRecord>) {
+        for before in records {
+            let meta = self.next_meta(Some(&before));
+            let record = KeyRecord::new(meta, before.key_payload(), Payload::Inline(b""), 0);
+            self.add(record, Some(before));
+        }
+    }
+
+    /// The numbers of the next change, for a key that does not exist after it.
+    fn next_meta(&self, before: Option<&KeyRecord>) -> RecordMeta {
+        let position = self.state.history.next_position();
+        RecordMeta {
+            mod_revision: self.revision,
+            position,
+            sub: u32::try_from(position - self.first).unwrap_or(u32::MAX),
+            depth: before.map_or(0, |before| before.depth.saturating_add(1)),
+            ..RecordMeta::default()
+        }
+    }
+
+    /// Adds a change to the keys, the history and the leases.
+    fn add(&mut self, record: KeyRecord, before: Option<KeyRecord>) {
+        let state = &mut *self.state;
+        state.revision = self.revision;
+        state.size.add(&record);
+        state.attach(&record, before.as_ref().map_or(0, KeyRecord::lease));
+        state.keys.insert(record.clone());
+        state.history.push(record, before);
+    }
+}

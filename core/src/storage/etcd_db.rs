@@ -1,0 +1,227 @@
+//! The database of etcd 3.4, written from the state of a member.
+//!
+//! It is a file of [`bbolt`](crate::proto::bbolt). etcd can start from it, and takes it with snapshots.
+//!
+//! | bucket | key | value |
+//! |---|---|---|
+//! | `alarm` | the alarm, in protobuf | |
+//! | `auth` | `authEnabled` | 1 or 0, as a byte |
+//! | | `authRevision` | a number |
+//! | `authRoles`, `authUsers` | the name | the role or user, in protobuf |
+//! | `cluster` | `clusterVersion` | as text |
+//! | `key` | [the revision](keyspace::Row::key) | the key, in protobuf |
+//! | `lease` | the ID | the lease, in protobuf |
+//! | `members` | the ID, as text | the member, in JSON |
+//! | `members_removed` | the ID, as text | `removed` |
+//! | `meta_rows` | `consistent_index` | the index of the last applied entry |
+//! | | `finishedCompactRev`, `scheduledCompactRev` | the revision of the last compaction |
+//!
+//! Numbers have 8 bytes, the highest first.
+
+use alloc::string::ToString as _;
+use alloc::sync::Arc;
+use alloc::vec;
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+use prost::Message as _;
+
+use crate::proto::bbolt::write::{self, BucketSource};
+use crate::state::cluster::Cluster;
+use crate::state::cluster::json::encode_member;
+use crate::state::v3::alarms::Alarms;
+use crate::state::v3::auth;
+use crate::state::v3::keyspace::{self, Lease};
+
+/// The buckets, ordered by name.
+const BUCKETS: [&str; 10] = [
+    "alarm",
+    "auth",
+    "authRoles",
+    "authUsers",
+    "cluster",
+    "key",
+    "lease",
+    "members",
+    "members_removed",
+    "meta",
+];
+
+/// The database, laid out but not written.
+pub type DatabaseFile = write::FileLayout<BucketRows>;
+/// The bytes of the database.
+pub type DatabaseChunks = write::FileChunks<BucketRows>;
+
+/// What the database has.
+#[derive(Clone, Debug)]
+pub struct DatabaseContents {
+    /// The keys and leases.
+    pub keys: keyspace::KeyspaceImage,
+    /// The users and roles.
+    pub users: auth::UsersImage,
+    /// The alarms.
+    pub alarms: Arc<Alarms>,
+    /// The members.
+    pub cluster: Arc<Cluster>,
+    /// The index of the last applied entry.
+    pub index: u64,
+}
+
+impl DatabaseContents {
+    /// Lays the database out. This takes time in proportion to the number of keys and revisions.
+    pub fn lay_out(&self) -> DatabaseFile {
+        build_file(|bucket| self.rows(bucket))
+    }
+
+    fn rows(&self, bucket: &str) -> BucketRows {
+        let Self { keys, users, alarms, cluster, index } = self;
+        match bucket {
+            "alarm" => sorted_rows(alarms.iter().map(|alarm| (alarm.encode_to_vec(), Vec::new()))),
+            "auth" => sorted_rows([
+                (b"authEnabled".to_vec(), vec![u8::from(users.enabled())]),
+                (b"authRevision".to_vec(), users.revision().to_be_bytes().to_vec()),
+            ]),
+            "authRoles" => sorted_rows(users.role_records()),
+            "authUsers" => sorted_rows(users.user_records()),
+            "cluster" => {
+                let version = cluster.version.as_ref();
+                sorted_rows(
+                    version.map(|version| (b"clusterVersion".to_vec(), version.clone().into())),
+                )
+            }
+            "key" => BucketRows::Keys(keys.rows()),
+            "lease" => {
+                let mut leases: Vec<LeaseRow> =
+                    keys.leases().map(|lease| LeaseRow::of(lease, keys)).collect();
+                leases.sort_unstable_by_key(|lease| lease.key);
+                BucketRows::Leases(leases.into_iter())
+            }
+            "members" => {
+                let record = |member| encode_member(member).into_bytes();
+                sorted_rows(
+                    cluster.iter().map(|member| (member.id.to_string().into(), record(member))),
+                )
+            }
+            "members_removed" => sorted_rows(
+                cluster.removed.iter().map(|id| (id.to_string().into(), b"removed".to_vec())),
+            ),
+            _ => meta_rows(*index, keys.compacted()),
+        }
+    }
+}
+
+/// The smallest database that etcd takes with a snapshot of the entries up to `index`. Without the
+/// database or its index, a member of etcd crashes, or cannot be restarted.
+pub fn minimal(index: u64) -> Bytes {
+    let file =
+        build_file(|bucket| if bucket == "meta" { meta_rows(index, -1) } else { sorted_rows([]) });
+    file.write().collect::<Vec<_>>().concat().into()
+}
+
+fn build_file(rows: impl Fn(&str) -> BucketRows) -> DatabaseFile {
+    DatabaseFile::new(BUCKETS.map(|name| BucketSource { name, rows: rows(name) }).into())
+}
+
+fn meta_rows(index: u64, compacted: i64) -> BucketRows {
+    let mut rows = vec![(b"consistent_index".to_vec(), index.to_be_bytes().to_vec())];
+    if compacted >= 0 {
+        let revision = [&compacted.to_be_bytes()[..], b"_", &[0; 8]].concat();
+        rows.push((b"finishedCompactRev".to_vec(), revision.clone()));
+        rows.push((b"scheduledCompactRev".to_vec(), revision));
+    }
+    sorted_rows(rows)
+}
+
+fn sorted_rows(rows: impl IntoIterator<Item = (Vec<u8>, Vec<u8>)>) -> BucketRows {
+    let mut rows: Vec<_> = rows.into_iter().collect();
+    rows.sort_unstable();
+    BucketRows::Few(rows.into_iter())
+}
+
+/// The rows of a bucket.
+#[derive(Clone, Debug)]
+pub enum BucketRows {
+    /// Keys.
+    Keys(keyspace::KeyRows),
+    /// Leases.
+    Leases(vec::IntoIter<LeaseRow>),
+    /// Others, of which there are few.
+    Few(vec::IntoIter<(Vec<u8>, Vec<u8>)>),
+}
+
+impl Iterator for BucketRows {
+    type Item = DatabaseRow;
+
+    fn next(&mut self) -> Option<DatabaseRow> {
+        match self {
+            Self::Keys(rows) => rows.next().map(DatabaseRow::Key),
+            Self::Leases(rows) => rows.next().map(DatabaseRow::Lease),
+            Self::Few(rows) => rows.next().map(|(key, value)| DatabaseRow::Other(key, value)),
+        }
+    }
+}
+
+/// A row of any bucket.
+#[derive(Clone)]
+pub enum DatabaseRow {
+    /// A change of a key.
+    Key(keyspace::KeyRow),
+    /// A lease.
+    Lease(LeaseRow),
+    /// Another key with its value.
+    Other(Vec<u8>, Vec<u8>),
+}
+
+impl write::BucketRow for DatabaseRow {
+    fn key(&self) -> &[u8] {
+        match self {
+            Self::Key(row) => row.key(),
+            Self::Lease(lease) => &lease.key,
+            Self::Other(key, _) => key,
+        }
+    }
+
+    fn value_len(&self) -> usize {
+        match self {
+            Self::Key(row) => row.encoded_len(),
+            Self::Lease(lease) => lease.record.encoded_len(),
+            Self::Other(_, value) => value.len(),
+        }
+    }
+
+    fn write_value(&self, out: &mut Vec<u8>) {
+        match self {
+            Self::Key(row) => row.value().encode_raw(out),
+            Self::Lease(lease) => lease.record.encode_raw(out),
+            Self::Other(_, value) => out.extend_from_slice(value),
+        }
+    }
+}
+
+/// A lease. Its keys are not stored with it, because they name it.
+#[derive(Clone, Copy, Debug)]
+pub struct LeaseRow {
+    key: [u8; 8],
+    record: LeaseRecord,
+}
+
+/// A lease as etcd stores it: `leasepb.Lease`.
+#[derive(Clone, Copy, PartialEq, prost::Message)]
+pub(crate) struct LeaseRecord {
+    #[prost(int64, tag = "1")]
+    pub(crate) id: i64,
+    #[prost(int64, tag = "2")]
+    pub(crate) ttl: i64,
+    #[prost(int64, tag = "3")]
+    pub(crate) remaining_ttl: i64,
+}
+
+impl LeaseRow {
+    fn of(lease: &Lease, keys: &keyspace::KeyspaceImage) -> Self {
+        let (id, ttl, remaining_ttl) = (lease.id(), lease.granted_ttl(), keys.remaining_ttl(lease));
+        Self { key: id.to_be_bytes(), record: LeaseRecord { id, ttl, remaining_ttl } }
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,52 @@
+//! The members that a joining member was told about.
+//!
+//! They send it the log, and it must answer them. So this file keeps them until the log itself has
+//! them. Otherwise, a member that restarts before the first entry arrives would know nobody.
+
+use alloc::vec::Vec;
+
+use super::disk_state::JOIN_MEMBERS;
+use crate::base::disk::{AtomicWrite, DiskOps, SmallFile};
+use crate::base::error::Refusal;
+use crate::base::member::Member;
+use crate::state::cluster::json;
+
+const FILE: SmallFile = SmallFile { path: JOIN_MEMBERS, magic: b"QUORTOLD", version: 1 };
+
+/// Writes the file.
+pub(crate) fn write(members: &[Member], ops: &mut DiskOps) -> AtomicWrite {
+    FILE.write(json::encode_members(members).as_bytes(), ops)
+}
+
+/// Reads the file.
+///
+/// # Errors
+/// The file is damaged, or of a later release.
+pub(crate) fn decode(file: &[u8]) -> Result<Vec<Member>, Refusal> {
+    json::decode_members(FILE.decode(file)?).map_err(|_| FILE.damaged())
+}
+
+#[cfg(test)]
+mod tests {
+    use alloc::vec;
+
+    use super::*;
+    use crate::base::id::MemberId;
+    use crate::base::url::Url;
+
+    #[test]
+    fn member_list_round_trips() {
+        let member = |id, name: &str, learner| Member {
+            id: MemberId(id),
+            name: name.into(),
+            peer_urls: vec![Url::parse("http://h:1").unwrap()],
+            client_urls: vec!["http://h:2".into()],
+            learner,
+        };
+        let members = vec![member(1, "a", false), member(2, "", true)];
+        let file = FILE.encode(json::encode_members(&members).as_bytes());
+        assert_eq!(decode(&file), Ok(members));
+        assert!(decode(&file[1..]).is_err());
+        assert!(decode(&FILE.encode(b"{")).is_err());
+    }
+}

@@ -1,0 +1,179 @@
+//! Encodes a snapshot file piece by piece, so that it is never in memory as a whole.
+//!
+//! The heads of the file and of its sections hold lengths. So each head is written after its content,
+//! into a gap that was left for it.
+
+use alloc::boxed::Box;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use core::{fmt, mem};
+
+use bytes::Bytes;
+use crc32fast::Hasher;
+use serde::{Deserialize, Serialize};
+
+use crate::base::id::{LogId, LogOwner};
+use crate::raft::ConfState;
+use crate::storage::checkpoint::Catalog;
+use crate::storage::dump::{self, SectionEncoder, StateSnapshot};
+
+/// The pieces of a snapshot file that are still to be encoded.
+///
+/// It is serialized without its content: a replay takes each piece from the recording.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct SnapshotEncoder {
+    #[serde(skip)]
+    encoder: Option<Box<EncoderState>>,
+}
+
+/// A piece of a snapshot file.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct SnapshotChunk {
+    pub(super) writes: Vec<FileWrite>,
+    /// What follows, unless the file is complete.
+    pub(crate) rest: Option<SnapshotEncoder>,
+}
+
+/// Bytes for an offset of the file.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct FileWrite {
+    pub(super) at: u64,
+    #[serde(with = "crate::base::sparse")]
+    pub(super) bytes: Bytes,
+}
+
+#[derive(Clone)]
+struct EncoderState {
+    owner: LogOwner,
+    last: LogId,
+    conf: ConfState,
+    state: StateSnapshot,
+    version: u32,
+    section: SectionEncoder,
+    /// The sections before this one, with their heads.
+    data: RunningCrc,
+    /// The content of this section so far.
+    content: RunningCrc,
+}
+
+/// The length and the CRC of bytes that are no longer in memory.
+#[derive(Clone, Default)]
+struct RunningCrc {
+    len: u64,
+    crc: Hasher,
+}
+
+impl SnapshotEncoder {
+    /// All pieces of the file for a state as of the entry `last`. With a catalog, the v3 records are in
+    /// its segments.
+    pub(crate) fn new(
+        owner: LogOwner,
+        last: LogId,
+        conf: ConfState,
+        state: StateSnapshot,
+        catalog: Option<Arc<Catalog>>,
+    ) -> Self {
+        let section = SectionEncoder::first(catalog);
+        let version = dump::version(&section.header(&state, 0));
+        let (data, content) = Default::default();
+        let encoder = EncoderState { owner, last, conf, state, version, section, data, content };
+        Self { encoder: Some(Box::new(encoder)) }
+    }
+
+    /// Whether nothing of the snapshot was encoded yet: no piece, and no segment.
+    pub fn is_whole(&self) -> bool {
+        self.encoder.as_ref().is_some_and(|encoder| {
+            encoder.data.len + encoder.content.len == 0
+                && matches!(encoder.section, SectionEncoder::Store(_, None))
+        })
+    }
+
+    /// Encodes the next piece. It ends with the key that brings it to `limit` bytes, or with a section.
+    ///
+    /// # Panics
+    /// If these pieces were deserialized.
+    pub fn encode(self, limit: usize) -> SnapshotChunk {
+        let mut encoder = self.encoder.expect("a replay computes nothing");
+        let mut writes = Vec::new();
+        let complete = encoder.write(limit, &mut writes);
+        SnapshotChunk { writes, rest: (!complete).then_some(Self { encoder: Some(encoder) }) }
+    }
+}
+
+impl fmt::Debug for SnapshotEncoder {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Pieces").finish_non_exhaustive()
+    }
+}
+
+impl SnapshotChunk {
+    /// How many bytes it writes.
+    pub(crate) fn len(&self) -> u64 {
+        self.writes.iter().map(|write| write.bytes.len() as u64).sum()
+    }
+
+    /// The same piece with zeros as its content.
+    pub(crate) fn zeroed(&self) -> Self {
+        let zeros = |len| alloc::vec![0; len].into();
+        let zeroed =
+            |write: &FileWrite| FileWrite { at: write.at, bytes: zeros(write.bytes.len()) };
+        Self { writes: self.writes.iter().map(zeroed).collect(), rest: self.rest.clone() }
+    }
+}
+
+impl EncoderState {
+    /// Adds the writes of one piece. Returns true once the file is complete.
+    fn write(&mut self, limit: usize, writes: &mut Vec<FileWrite>) -> bool {
+        let mut write = |at, bytes: Vec<u8>| {
+            writes.extend((!bytes.is_empty()).then(|| FileWrite { at, bytes: bytes.into() }));
+        };
+        let section_at = self.header().len() as u64 + self.data.len;
+        let content_at = section_at + self.section.header(&self.state, 0).len() as u64;
+        // The last key goes beyond `limit`.
+        let capacity = limit.saturating_add(limit / 8).min(self.state.bytes() as usize);
+        let mut bytes = Vec::with_capacity(capacity);
+        let done = self.section.write(&self.state, None, limit, &mut bytes);
+        let at = content_at + self.content.len;
+        self.content.add(&bytes);
+        write(at, bytes);
+        if !done {
+            return false;
+        }
+
+        let header = self.section.header(&self.state, self.content.len);
+        self.data.add(&header);
+        self.data.append(&mem::take(&mut self.content));
+        write(section_at, header);
+        if let Some(next) = self.section.next(&self.state) {
+            self.section = next;
+            return false;
+        }
+
+        let (header, mut file) = (self.header(), RunningCrc::default());
+        file.add(&header);
+        file.append(&self.data);
+        write(0, header);
+        write(file.len, file.crc.finalize().to_le_bytes().into());
+        true
+    }
+
+    /// The head of a file that ends before the current section.
+    fn header(&self) -> Vec<u8> {
+        super::encode_header(self.owner, self.last, &self.conf, self.version, self.data.len)
+    }
+}
+
+impl RunningCrc {
+    fn add(&mut self, bytes: &[u8]) {
+        self.len += bytes.len() as u64;
+        self.crc.update(bytes);
+    }
+
+    fn append(&mut self, next: &Self) {
+        self.len += next.len;
+        self.crc.combine(&next.crc);
+    }
+}
+
+#[cfg(test)]
+mod tests;

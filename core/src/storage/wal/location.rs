@@ -1,0 +1,72 @@
+//! The location of the log, if it is not in the data directory (`-wal-dir`).
+//!
+//! Disk operations always call it [`DIR`](super::DIR), and the platform maps that to the real
+//! location. The data directory records the location. So a start that looks for the log elsewhere
+//! does not mistake the member for a new one.
+
+use alloc::format;
+use alloc::string::String;
+
+use super::name;
+use crate::base::disk::{AtomicWrite, DirEntry, DiskOps, SmallFile};
+use crate::base::error::Refusal;
+
+/// The path of the log within the data directory. It is spelled differently from
+/// [`DIR`](super::DIR), so the platform does not map it to another location.
+pub const IN_DATA_DIR: &str = "quorate/./wal";
+
+const FILE: SmallFile = SmallFile { path: "quorate/wal-dir", magic: b"QUORWDIR", version: 1 };
+
+/// The file that records the location.
+pub(crate) const LOCATION_FILE: &str = FILE.path;
+
+/// Records that the log is in `dir`.
+pub(crate) fn record(dir: &str, ops: &mut DiskOps) -> AtomicWrite {
+    FILE.write(dir.as_bytes(), ops)
+}
+
+/// Where the log was when the member last ran with `-wal-dir`.
+pub(crate) fn decode(file: &[u8]) -> Result<String, Refusal> {
+    let content = FILE.decode(file)?;
+    Ok(String::from_utf8_lossy(content).into_owned())
+}
+
+/// Whether a directory with this listing holds a log.
+pub(crate) fn has_wal(listing: &[DirEntry]) -> bool {
+    listing.iter().any(|entry| !entry.is_dir && name::parse(&entry.name, "wal").is_some())
+}
+
+/// The refusal if `-wal-dir` has no log, but the data directory has one.
+pub(crate) fn wal_in_data_dir(data_dir: &str, wal_dir: &str) -> Refusal {
+    Refusal::new(format!("there is no log in -wal-dir {wal_dir}: it is in {data_dir}/quorate/wal"))
+        .hint(format!("to move it: mkdir -p {wal_dir} && mv {data_dir}/quorate/wal/* {wal_dir}/"))
+        .hint("to leave it there, start without -wal-dir; nothing was changed")
+}
+
+/// The refusal if both directories hold a log.
+pub(crate) fn duplicate_wal(data_dir: &str, wal_dir: &str) -> Refusal {
+    Refusal::new(format!(
+        "there are two logs: one in -wal-dir {wal_dir}, one in {data_dir}/quorate/wal"
+    ))
+    .hint("find out which log was written last: it belongs to this member; move the other one away")
+    .hint("nothing was changed")
+}
+
+/// The refusal if there is no log where the flags say. `recorded` is its last known location.
+pub(crate) fn wal_not_found(data_dir: &str, wal_dir: Option<&str>, recorded: &str) -> Refusal {
+    let here = match wal_dir {
+        Some(dir) => format!("in -wal-dir {dir}"),
+        None => format!("in {data_dir}/quorate/wal"),
+    };
+    let refusal = if wal_dir == Some(recorded) {
+        Refusal::new(format!("the log of this member is missing: there is none {here}"))
+            .hint("if the log is on a separate disk, mount that disk")
+    } else {
+        Refusal::new(format!("there is no log {here}: it was in {recorded} before"))
+            .hint(format!("start with -wal-dir {recorded}, or move the files of the log first"))
+    };
+    refusal.hint(format!(
+        "if the log is lost, so is the member: move {data_dir} away and replace the member; \
+         nothing was changed"
+    ))
+}

@@ -1,0 +1,9 @@
+//! The logic of the commands other than the server: `backup`, `restore`, `import`, `explain`,
+//! `replay` and `ctl`.
+
+pub mod backup;
+pub mod client;
+pub mod explain;
+pub mod import;
+pub mod recording;
+pub mod timeline;

@@ -1,0 +1,78 @@
+//! Why a backup was not made, or cannot be restored.
+
+use alloc::format;
+use alloc::string::String;
+
+use super::{BackupError, BackupHeader};
+use crate::base::error::Refusal;
+use crate::base::id::ClusterId;
+
+const UNCHANGED_HINT: &str = "nothing was restored, and no directory was created";
+
+impl BackupError {
+    /// The refusal to restore `file`, which has this damage.
+    pub fn of(&self, file: &str) -> Refusal {
+        let refusal = Refusal::new(format!("{file} cannot be restored: {self}"));
+        let refusal = match self {
+            Self::Foreign => refusal.hint("use a file that 'quorate backup' has written"),
+            Self::Version(_) => refusal.hint("use the release of quorate that wrote it"),
+            Self::Checksum { .. } | Self::Short { .. } | Self::Long { .. } => {
+                refusal.hint("use another copy of this backup, or another backup")
+            }
+        };
+        refusal.hint(UNCHANGED_HINT)
+    }
+}
+
+/// The file cannot be read.
+pub fn unreadable(file: &str, cause: &str) -> Refusal {
+    Refusal::new(format!("cannot read {file}: {cause}")).hint(UNCHANGED_HINT)
+}
+
+/// The file for a new backup exists already.
+pub fn exists(file: &str) -> Refusal {
+    Refusal::new(format!("{file} already exists"))
+        .hint("a backup never overwrites a file; use -to with another name")
+}
+
+/// The file for a new backup cannot be written.
+pub fn unwritable(file: &str, cause: &str) -> Refusal {
+    Refusal::new(format!("cannot write {file}: {cause}"))
+        .hint("no backup was made; use -to with a file on a disk that has enough space")
+}
+
+/// A flag that names a file is missing.
+pub fn missing_flag(command: &str, flag: &str, what: &str) -> Refusal {
+    Refusal::new(format!("'quorate {command}' needs -{flag} FILE, {what}")).of_syntax()
+}
+
+/// The dump is invalid, although all checksums are right.
+pub(super) fn invalid_state(header: &BackupHeader, cause: &str) -> Refusal {
+    Refusal::new(format!("backup {} cannot be restored: {cause}", header.name()))
+        .hint("use another backup; the member that made this one may be faulty")
+        .hint(UNCHANGED_HINT)
+}
+
+/// The list does not come from -initial-cluster.
+pub(super) fn no_initial_cluster() -> Refusal {
+    Refusal::new("a restore needs the members of the new cluster in -initial-cluster")
+        .hint("restore every member from the same backup, with the same list and token")
+        .hint(UNCHANGED_HINT)
+}
+
+/// The new cluster would have the ID of the old one.
+pub(super) fn same_cluster(cluster: ClusterId) -> Refusal {
+    Refusal::new(format!("the new cluster would have the same ID as the old one, {cluster}"))
+        .hint("use another -initial-cluster-token on every member of the new cluster")
+        .hint(UNCHANGED_HINT)
+}
+
+/// No member gave a backup; `causes` has one line for each member.
+pub(super) fn all_members_failed(causes: impl IntoIterator<Item = String>) -> Refusal {
+    let refusal = Refusal::new("no member gave a backup");
+    let refusal = causes.into_iter().fold(refusal, Refusal::hint);
+    refusal.hint(
+        "give client URLs of running members with -endpoints; if the quorum is lost, use -local to \
+         back up what one of them has",
+    )
+}

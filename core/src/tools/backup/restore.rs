@@ -1,0 +1,166 @@
+//! Makes the content of a data directory from a backup.
+//!
+//! The store keeps its keys with their indexes and expiry, its events, and its users. The old
+//! cluster's members, removed members and nonce are dropped. The new members take their place,
+//! through the same changes with which any new cluster begins. All members that are restored from
+//! one backup with the same list and token get the same result, so they need not ask each other.
+
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+
+use super::{BackupHeader, RevisionBump, refusals};
+use crate::base::error::Refusal;
+use crate::base::id::LogOwner;
+use crate::config::{Config, MemberSource};
+use crate::raft::{ConfState, HardState, Snapshot};
+use crate::state::cluster::Cluster;
+use crate::state::cluster::list::{InitialCluster, ResolvedHosts};
+use crate::state::cluster::record::{MEMBERS_DIR, REMOVED_DIR};
+use crate::state::entry::conf_change::ConfChange;
+use crate::state::v2::store::{LeaderClock, Store, StoreImage};
+use crate::storage::directory::DataDirContent;
+use crate::storage::dump::StateSnapshot;
+
+/// The result of a restore.
+#[derive(Clone, Debug)]
+pub struct RestoredMember {
+    /// The content of the directory.
+    pub content: DataDirContent,
+    /// The index of its store.
+    pub store_index: u64,
+}
+
+/// Reads the dump of a backup. Long values stay in `dump`.
+///
+/// # Errors
+/// The dump is invalid.
+pub fn decode(header: &BackupHeader, dump: &Bytes) -> Result<StateSnapshot, Refusal> {
+    StateSnapshot::decode_shared(dump).map_err(|cause| refusals::invalid_state(header, &cause))
+}
+
+/// As [`restore_state`], but with all data in memory: the snapshot of the result is complete.
+///
+/// # Errors
+/// As for [`restore_state`].
+pub fn restore(
+    header: &BackupHeader,
+    dump: &[u8],
+    config: &Config,
+) -> Result<RestoredMember, Refusal> {
+    let state =
+        StateSnapshot::decode(dump).map_err(|cause| refusals::invalid_state(header, &cause))?;
+    let (mut restored, state) = restore_state(header, state, config)?;
+    if let Some(snapshot) = &mut restored.content.snapshot {
+        snapshot.data = state.encode();
+    }
+    Ok(restored)
+}
+
+/// Makes the data directory of the member that `config` describes: the one named by `-name` in
+/// `-initial-cluster`, with `-initial-cluster-token`. If `-initial-advertise-peer-urls` is given,
+/// it must match the list.
+///
+/// The snapshot of the result has no data. Its state is returned beside it, for
+/// [`Making::with_state`](crate::storage::directory::Making::with_state).
+///
+/// # Errors
+/// The list is invalid, or does not fit this member; or the dump is invalid.
+pub fn restore_state(
+    header: &BackupHeader,
+    state: StateSnapshot,
+    config: &Config,
+) -> Result<(RestoredMember, StateSnapshot), Refusal> {
+    restore_with(header, state, config, "")
+}
+
+/// As [`restore_state`], but raises the v3 revision.
+///
+/// # Errors
+/// As for [`restore_state`], or the revision would be too high.
+pub fn restore_bumped(
+    header: &BackupHeader,
+    state: StateSnapshot,
+    config: &Config,
+    bump: RevisionBump,
+) -> Result<(RestoredMember, StateSnapshot), Refusal> {
+    // Members with different revisions must not take each other for one cluster.
+    let is_default = bump == RevisionBump::default_for(header);
+    let variant = if is_default { String::new() } else { format!("\nbumped by {}", bump.0) };
+    restore_with(header, bump.apply(state)?, config, &variant)
+}
+
+/// Restores a state. `variant` becomes a part of the token.
+fn restore_with(
+    header: &BackupHeader,
+    state: StateSnapshot,
+    config: &Config,
+    variant: &str,
+) -> Result<(RestoredMember, StateSnapshot), Refusal> {
+    let bootstrap = config.bootstrap()?;
+    let MemberSource::New(list) = bootstrap.members else {
+        return Err(refusals::no_initial_cluster());
+    };
+    let list = InitialCluster::parse(&list)?;
+    let token = token(&bootstrap.token, header) + variant;
+    list.check(&config.name, &token)?;
+    if config.first_start.given("initial-advertise-peer-urls").is_some() {
+        list.advertised_matches(
+            &config.name,
+            &bootstrap.advertise_peer_urls,
+            &ResolvedHosts::new(),
+        )?;
+    }
+    let cluster = list.cluster_id(&token);
+    if cluster == header.cluster {
+        return Err(refusals::same_cluster(cluster));
+    }
+    let StateSnapshot { store: image, v3 } = state;
+    if image.index() != header.store_index {
+        return Err(refusals::invalid_state(header, "its store index does not match its header"));
+    }
+    let image = replace_members(image, &list, &token);
+    let members = list.members(&token);
+    if !Cluster::from_image(&image).members.keys().eq(members.iter().map(|member| &member.id)) {
+        return Err(refusals::invalid_state(header, "its members cannot be replaced"));
+    }
+    let member_id = list.member_id(&config.name, &token).unwrap_or_default();
+    let hard_state = HardState { term: header.last.term, vote: None, commit: header.last.index };
+    let voters = members.iter().map(|member| member.id).collect();
+    let conf = ConfState { voters, learners: Vec::new() };
+    let snapshot = Snapshot { last: header.last, conf, data: Bytes::new() };
+    let content = DataDirContent {
+        owner: LogOwner { member: member_id, cluster },
+        hard_state,
+        snapshot: Some(snapshot),
+        entries: Vec::new(),
+    };
+    Ok((RestoredMember { content, store_index: image.index() }, StateSnapshot { store: image, v3 }))
+}
+
+/// The token from which all IDs are made. The ID of the backup makes it unique.
+fn token(cluster_token: &str, header: &BackupHeader) -> String {
+    format!("{cluster_token}\nrestored from {}", header.name())
+}
+
+/// Replaces the members in a store.
+fn replace_members(image: StoreImage, list: &InitialCluster, token: &str) -> StoreImage {
+    let mut store = Store::from_image(image);
+    store.set_identity(Bytes::new());
+    store.set_leader_clock(LeaderClock::default());
+    for records in [MEMBERS_DIR, REMOVED_DIR] {
+        // A store without such records needs no deletion.
+        let _ = store.delete(records, true, true);
+    }
+    let mut cluster = Cluster::default();
+    for entry in list.bootstrap_entries(token) {
+        if let Ok(change) = ConfChange::decode(entry.data) {
+            // A change that contradicts the store is left out. The caller checks the members
+            // afterwards.
+            let _ = cluster.apply_change(&change, &mut store);
+        }
+    }
+    store.image()
+}

@@ -1,0 +1,261 @@
+//! Finds out what a start would do, without doing it.
+//!
+//! A [`Node`] starts here as always, so the same code decides. Its outputs are sorted: those that only
+//! read go to the driver, and all others are answered as if they had succeeded. Once the node has
+//! decided, the other members are asked who they are.
+//!
+//! ```text
+//!   Input ──▶ Node ──▶ reads ───────────────────▶ Outputs
+//!              ▲  └──▶ all else ──▶ Decision         ▲
+//!              └─ "done" ─┘             └──▶ Survey ─┘──▶ Findings
+//! ```
+//!
+//! The driver must open no port for [`Output::Listen`], and take no lock for [`Op::Lock`]. It only
+//! reports whether it could.
+
+mod findings;
+mod survey;
+#[cfg(test)]
+mod tests;
+mod text;
+
+use alloc::collections::{BTreeMap, VecDeque};
+use alloc::string::ToString as _;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use crate::base::disk::{DirEntry, Op, OpOutput, OpResult, Ticket};
+use crate::base::dns::DnsQuery;
+use crate::base::error::Refusal;
+use crate::base::id::{CallId, LogOwner};
+use crate::base::time::{Duration, Instant, Now};
+use crate::config::Config;
+use crate::interface::View;
+use crate::node::{Exit, Input, Node, Output, Timer};
+use crate::state::cluster::Cluster;
+use crate::storage::disk_state;
+use survey::Survey;
+
+pub use findings::{DnsLookup, Findings, PeerReport, StartDecision};
+
+/// How long a start may wait for others before it counts as waiting. They are asked several times
+/// until then.
+const WAIT_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// A start that changes nothing. It is driven like a [`Node`], and halts once it has its findings.
+#[derive(Debug)]
+pub struct Explainer {
+    node: Node,
+    findings: Findings,
+    /// When the start counts as waiting.
+    wait_until: Instant,
+    /// The reads, computations and checks of ports that are under way. A start that is only slow does not wait for others.
+    in_flight: usize,
+    listings: Listings,
+    lookups: BTreeMap<CallId, DnsQuery>,
+    view: Option<Arc<View>>,
+    survey: Option<Survey>,
+    is_done: bool,
+}
+
+/// The listings of the data directory.
+#[derive(Debug, Default)]
+struct Listings {
+    pending: BTreeMap<Ticket, Arc<str>>,
+    found: BTreeMap<Arc<str>, Vec<DirEntry>>,
+}
+
+impl Explainer {
+    /// A start with these settings. `seed` feeds the jitter of its pauses.
+    pub fn new(config: Config, seed: [u8; 32], now: Now) -> Self {
+        let findings = Findings::new(&config);
+        Self {
+            node: Node::new(config, seed, now),
+            findings,
+            wait_until: now.mono + WAIT_TIMEOUT,
+            in_flight: 0,
+            listings: Listings::default(),
+            lookups: BTreeMap::new(),
+            view: None,
+            survey: None,
+            is_done: false,
+        }
+    }
+
+    /// What was found out. It is complete after [`Output::Halt`].
+    pub const fn findings(&self) -> &Findings {
+        &self.findings
+    }
+
+    /// As [`Node::handle`].
+    pub fn handle(&mut self, now: Now, input: Input, out: &mut Vec<Output>) {
+        if self.is_done {
+            return;
+        }
+        if let Some(survey) = &mut self.survey {
+            survey.handle(input, &mut self.findings.peers);
+        } else {
+            self.observe(&input);
+            if matches!(input, Input::Disk(_) | Input::Computed { .. } | Input::Listening { .. }) {
+                self.in_flight = self.in_flight.saturating_sub(1);
+                self.wait_until = now.mono + WAIT_TIMEOUT;
+            }
+            let before = out.len();
+            self.step(now, input, out);
+            let is_work = |output: &&Output| {
+                matches!(output, Output::Disk(_) | Output::Compute { .. } | Output::Listen { .. })
+            };
+            self.in_flight += out[before..].iter().filter(is_work).count();
+            if self.findings.decision.is_none()
+                && self.in_flight == 0
+                && now.mono >= self.wait_until
+            {
+                self.findings.conclude(true);
+            }
+            if self.findings.decision.is_some() {
+                self.survey = Some(self.start_survey(now.mono, out));
+            }
+        }
+        if let Some(survey) = &self.survey
+            && survey.is_done(now.mono)
+        {
+            if survey.is_removed() {
+                self.findings.mark_removed();
+            }
+            self.is_done = true;
+            out.push(Output::Halt(Exit::Stopped { lines: Vec::new() }));
+        }
+    }
+
+    /// As [`Node::deadline`].
+    pub fn deadline(&self) -> Option<(Instant, Timer)> {
+        match &self.survey {
+            _ if self.is_done => None,
+            Some(survey) => Some((survey.deadline(), Timer::Ask)),
+            None => {
+                let timeout = (self.in_flight == 0).then_some((self.wait_until, Timer::Ask));
+                self.node.deadline().into_iter().chain(timeout).min_by_key(|(at, _)| *at)
+            }
+        }
+    }
+
+    /// Passes an input to the node, and then the answers to all that it only seems to do.
+    fn step(&mut self, now: Now, input: Input, out: &mut Vec<Output>) {
+        let mut inputs = VecDeque::from([input]);
+        while let Some(input) = inputs.pop_front() {
+            let mut outputs = Vec::new();
+            self.node.handle(now, input, &mut outputs);
+            inputs.extend(outputs.into_iter().filter_map(|output| self.intercept(output, out)));
+            let has_started = self.node.has_started() && self.findings.is_conclusive();
+            if has_started && self.findings.decision.is_none() {
+                self.findings.conclude(false);
+                // With this, it publishes the members that it knows.
+                inputs.push_back(Input::Wake);
+            }
+        }
+    }
+
+    /// Passes an output on if it only reads. Otherwise returns the answer that the node needs.
+    fn intercept(&mut self, output: Output, out: &mut Vec<Output>) -> Option<Input> {
+        if self.findings.decision.is_some() && !matches!(output, Output::Publish(_)) {
+            return None;
+        }
+        match output {
+            Output::Disk(op) => return self.intercept_op(op, out),
+            Output::Http { ref request, .. } if !request.method.is_safe() => {
+                self.findings.register();
+            }
+            Output::Dns { call, ref query } => {
+                self.lookups.insert(call, query.clone());
+                out.push(output);
+            }
+            Output::Http { .. } | Output::Compute { .. } | Output::Listen { .. } => {
+                out.push(output);
+            }
+            Output::Publish(view) => {
+                // The log names members by it.
+                out.push(Output::Publish(Arc::clone(&view)));
+                self.view = Some(view);
+            }
+            Output::Note(note) => {
+                self.findings.note(&note);
+                out.push(Output::Note(note));
+            }
+            Output::Halt(Exit::Refused(refusal) | Exit::Fault(refusal)) => {
+                self.findings.refuse(refusal);
+            }
+            Output::Halt(Exit::Stopped { lines }) => {
+                self.findings.refuse(Refusal::new(lines.join("; ")));
+            }
+            Output::Route(_) => self.findings.mark_proxy(),
+            Output::Send(_) | Output::Reply { .. } | Output::Peers(_) => {}
+        }
+        None
+    }
+
+    fn intercept_op(&mut self, op: Op, out: &mut Vec<Output>) -> Option<Input> {
+        let ticket = match op {
+            Op::List { ref path, ticket } => {
+                self.listings.pending.insert(ticket, path.clone());
+                out.push(Output::Disk(op));
+                return None;
+            }
+            Op::Read { .. } | Op::Lock { .. } => {
+                out.push(Output::Disk(op));
+                return None;
+            }
+            Op::Preallocate { ticket, .. }
+            | Op::Sync { ticket, .. }
+            | Op::SyncDir { ticket, .. } => ticket,
+            Op::MakeDir { .. }
+            | Op::Create { .. }
+            | Op::Open { .. }
+            | Op::Write { .. }
+            | Op::Truncate { .. }
+            | Op::Close { .. }
+            | Op::Rename { .. }
+            | Op::Remove { .. } => return None,
+        };
+        Some(Input::Disk(OpResult { ticket, result: Ok(OpOutput::Nothing) }))
+    }
+
+    /// Takes note of what the driver has found.
+    fn observe(&mut self, input: &Input) {
+        match input {
+            Input::Disk(OpResult { ticket, result: Ok(OpOutput::Entries(entries)) }) => {
+                let Some(path) = self.listings.pending.remove(ticket) else { return };
+                self.listings.found.insert(path, entries.clone());
+                let list = |path: &str| self.listings.found.get(path).map(Vec::as_slice);
+                if let (Some(root), Some(wal)) = (list(""), list(disk_state::WAL)) {
+                    self.findings.set_disk_state(&disk_state::classify(root, wal));
+                }
+            }
+            Input::Dns { call, answer } => {
+                if let Some(query) = self.lookups.remove(call) {
+                    self.findings.record_lookup(&query, answer);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// Begins to ask the other members who they are.
+    fn start_survey(&mut self, now: Instant, out: &mut Vec<Output>) -> Survey {
+        // A member that was restarted publishes who it is only after it has read more files.
+        let view = self.view.as_ref();
+        let published = view
+            .and_then(|view| Some(LogOwner { member: view.member?, cluster: view.cluster_id? }));
+        let owner = self.node.owner().or(published);
+        if let Some(LogOwner { member, cluster }) = owner {
+            self.findings.set_identity(member.to_string(), cluster.to_string());
+        }
+        let known = self.node.inspect().map(|inspection| inspection.cluster);
+        let cluster = known.or_else(|| view.map(|view| &*view.cluster));
+        let local = owner.map(|owner| owner.member);
+        let others = cluster.into_iter().flat_map(Cluster::iter);
+        let others = others.filter(|member| Some(member.id) != local);
+        let (survey, peers) = Survey::begin(others, owner, now, out);
+        self.findings.peers = peers;
+        survey
+    }
+}

@@ -1,0 +1,134 @@
+//! Asks the other members who they are.
+
+use alloc::collections::BTreeMap;
+use alloc::format;
+use alloc::string::{String, ToString as _};
+use alloc::vec::Vec;
+
+use super::PeerReport;
+use crate::base::http::{Call, CallResponse};
+use crate::base::id::{CallId, LogOwner};
+use crate::base::member::{Member, display_name};
+use crate::base::time::{Duration, Instant};
+use crate::base::tls::TlsRole;
+use crate::interface::{Input, Output};
+use crate::node::boot::versions;
+use crate::peer::members::{STATE_FORMING, STATE_HEADER};
+use crate::state::cluster::identity::Introduction;
+use crate::state::cluster::json;
+
+/// How long a member has to answer.
+const TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The node counts its calls from 1, and makes far fewer.
+const FIRST_CALL: u64 = 1 << 32;
+
+/// What is asked.
+#[derive(Clone, Copy, Debug)]
+enum SurveyQuery {
+    Members,
+    Version,
+}
+
+/// The questions that are on their way, each with the place of the peer.
+#[derive(Debug)]
+pub(super) struct Survey {
+    calls: BTreeMap<CallId, (usize, SurveyQuery)>,
+    deadline: Instant,
+    /// The member that would start, and its cluster.
+    local: Option<LogOwner>,
+    /// How many members of that cluster list it, and how many do not.
+    listed: (usize, usize),
+}
+
+impl Survey {
+    /// Asks these members. They have not answered yet.
+    pub(super) fn begin<'a>(
+        members: impl Iterator<Item = &'a Member>,
+        local: Option<LogOwner>,
+        now: Instant,
+        out: &mut Vec<Output>,
+    ) -> (Self, Vec<PeerReport>) {
+        let mut calls = BTreeMap::new();
+        let mut peers = Vec::new();
+        for member in members {
+            let Some(url) = member.peer_urls.first() else { continue };
+            for (path, query) in
+                [("/members", SurveyQuery::Members), ("/version", SurveyQuery::Version)]
+            {
+                let call = CallId(FIRST_CALL + calls.len() as u64);
+                let request = Call::get(format!("{url}{path}"), TlsRole::Peer, TIMEOUT);
+                calls.insert(call, (peers.len(), query));
+                out.push(Output::Http { call, request });
+            }
+            peers.push(PeerReport {
+                name: display_name(&member.name, member.id),
+                url: url.to_string(),
+                ..PeerReport::default()
+            });
+        }
+        // The driver ends each call in time. Only names may take longer.
+        (Self { calls, deadline: now + TIMEOUT * 2, local, listed: (0, 0) }, peers)
+    }
+
+    /// When the answers that are missing no longer matter.
+    pub(super) const fn deadline(&self) -> Instant {
+        self.deadline
+    }
+
+    pub(super) fn is_done(&self, now: Instant) -> bool {
+        self.calls.is_empty() || now >= self.deadline
+    }
+
+    /// Whether the cluster has removed the member that would start. Some members may not have heard of
+    /// the last changes, so most of those that answer must agree.
+    pub(super) const fn is_removed(&self) -> bool {
+        self.listed.1 > self.listed.0
+    }
+
+    /// Takes an answer into account, if the input is one.
+    pub(super) fn handle(&mut self, input: Input, peers: &mut [PeerReport]) {
+        let Input::Http { call, result } = input else { return };
+        let Some((index, query)) = self.calls.remove(&call) else { return };
+        let Some(peer) = peers.get_mut(index) else { return };
+        let parsed = result.and_then(|response| match query {
+            SurveyQuery::Members => {
+                parse_members(peer, &response).map(|listed| self.count_listing(&response, &listed))
+            }
+            SurveyQuery::Version => parse_version(peer, &response),
+        });
+        if let Err(cause) = parsed {
+            peer.problem = cause;
+        }
+    }
+}
+
+impl Survey {
+    fn count_listing(&mut self, response: &CallResponse, members: &[Member]) {
+        let Some(local) = self.local else { return };
+        if response.header("x-etcd-cluster-id") == Some(&local.cluster.to_string()) {
+            let listed = members.iter().any(|member| member.id == local.member);
+            self.listed.0 += usize::from(listed);
+            self.listed.1 += usize::from(!listed);
+        }
+    }
+}
+
+fn parse_members(peer: &mut PeerReport, response: &CallResponse) -> Result<Vec<Member>, String> {
+    if response.status != 200 {
+        return Err(format!("it answered with {}", response.outline()));
+    }
+    peer.cluster = response.header("x-etcd-cluster-id").unwrap_or_default().into();
+    let members = json::decode_members(&response.body).map_err(|error| error.to_string())?;
+    peer.members = members.iter().map(|member| display_name(&member.name, member.id)).collect();
+    peer.is_forming = response.header(STATE_HEADER) == Some(STATE_FORMING);
+    peer.is_quorate =
+        Introduction::read(|name| response.header(name)).incarnation.is_some() || peer.is_forming;
+    Ok(members)
+}
+
+fn parse_version(peer: &mut PeerReport, response: &CallResponse) -> Result<(), String> {
+    let version = versions::server_version(response)?;
+    peer.version = version.map_or_else(String::new, |version| version.to_string());
+    Ok(())
+}

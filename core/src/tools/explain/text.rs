@@ -1,0 +1,83 @@
+//! The findings as text for people.
+
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use super::{DnsLookup, Findings, PeerReport, StartDecision};
+
+impl Findings {
+    /// The findings, by lines. The first one has the decision.
+    pub fn lines(&self) -> Vec<String> {
+        let mut lines = Vec::from([self.headline()]);
+        lines.extend((!self.reason.is_empty()).then(|| format!("  because {}", self.reason)));
+        lines.extend(self.hints.iter().map(|hint| format!("  hint: {hint}")));
+        if !self.member.is_empty() {
+            lines.push(format!("member {} of cluster {}", self.member, self.cluster));
+        }
+        if !self.data.is_empty() {
+            lines.push(format!("data directory {}: {}", self.data_dir, self.data));
+        }
+        section("DNS", self.lookups.iter().map(DnsLookup::line), &mut lines);
+        section(
+            "registered with the discovery service",
+            self.registered.iter().cloned(),
+            &mut lines,
+        );
+        section("other members", self.peers.iter().flat_map(PeerReport::lines), &mut lines);
+        lines
+    }
+
+    fn headline(&self) -> String {
+        let name = if self.name.is_empty() { "this member" } else { &self.name };
+        let action = match self.decision {
+            Some(StartDecision::Restart) => "go on as the member that it was",
+            Some(StartDecision::Form) => "form a new cluster",
+            Some(StartDecision::Join) => "join a running cluster",
+            Some(StartDecision::Register) => "register with the discovery service",
+            Some(StartDecision::Proxy) => "run as a proxy",
+            Some(StartDecision::Force) => "become a cluster of its own",
+            Some(StartDecision::Wait) | None => "wait",
+            Some(StartDecision::Refuse) => {
+                return format!("{name} would refuse to start: {}", self.refusal);
+            }
+        };
+        format!("{name} would {action}")
+    }
+}
+
+fn section(heading: &str, content: impl Iterator<Item = String>, lines: &mut Vec<String>) {
+    let content: Vec<String> = content.map(|line| format!("  {line}")).collect();
+    if !content.is_empty() {
+        lines.push(format!("{heading}:"));
+        lines.extend(content);
+    }
+}
+
+impl DnsLookup {
+    fn line(&self) -> String {
+        let found =
+            if self.problem.is_empty() { self.records.join(", ") } else { self.problem.clone() };
+        format!("{}: {found}", self.name)
+    }
+}
+
+impl PeerReport {
+    fn lines(&self) -> Vec<String> {
+        let Self { name, url, problem, version, cluster, members, certificate, .. } = self;
+        let mut lines = Vec::from([format!("{name} at {url}")]);
+        if !problem.is_empty() {
+            lines.push(format!("  {problem}"));
+        }
+        if !cluster.is_empty() {
+            let program = if self.is_quorate { "Quorate" } else { "etcd" };
+            let state = if self.is_forming { "waits to form" } else { "runs in" };
+            lines.push(format!("  {program} {version}, {state} cluster {cluster}"));
+            lines.push(format!("  knows {}", members.join(", ")));
+        }
+        if !certificate.is_empty() {
+            lines.push(format!("  certificate: {certificate}"));
+        }
+        lines
+    }
+}

@@ -1,0 +1,71 @@
+//! Why a data directory of etcd is not imported. In all these cases nothing was written.
+
+use alloc::format;
+use alloc::string::String;
+
+use crate::base::error::Refusal;
+
+const UNCHANGED_HINT: &str = "nothing was imported, and etcd's directory was not changed";
+
+fn refusal(message: String) -> Refusal {
+    Refusal::new(message).hint(UNCHANGED_HINT)
+}
+
+pub(super) fn no_log() -> Refusal {
+    refusal("the directory has no etcd log".into()).hint(
+        "give the data directory of a member of etcd 2.0 to 3.4, which has member/wal or wal in \
+         it; let etcd 2 upgrade a directory of 0.4 first",
+    )
+    .hint("if the member used --wal-dir, give that directory with -from-wal-dir")
+}
+
+pub(super) fn missing_segment(before: &str, after: &str) -> Refusal {
+    refusal(format!("a segment of etcd's log is missing between {before} and {after}"))
+        .hint("import another member, or an intact copy of this one")
+}
+
+pub(super) fn damaged(file: &str, at: usize, cause: &str) -> Refusal {
+    refusal(format!("etcd's log is damaged: {file} at offset {at}: {cause}"))
+        .hint("a crash does not cause this; import another member, or an intact copy of this one")
+}
+
+pub(super) fn no_owner() -> Refusal {
+    refusal("etcd's log does not name its member".into())
+        .hint("the member was interrupted during its first start: there is nothing to import")
+}
+
+pub(super) fn missing_entries(base: u64, first: u64, unreadable: &[String]) -> Refusal {
+    let refusal = refusal(format!(
+        "etcd's log begins with entry {first}, but the newest usable snapshot ends with entry \
+         {base}"
+    ));
+    let refusal =
+        unreadable.iter().fold(refusal, |refusal, name| refusal.hint(format!("{name} is damaged")));
+    refusal.hint("import another member, or an intact copy of this one")
+}
+
+pub(super) fn truncated_log(commit: u64, last: u64) -> Refusal {
+    refusal(format!("etcd's log ends with entry {last}, but entry {commit} was committed"))
+        .hint("the end of the log is lost; import another member, or an intact copy of this one")
+}
+
+pub(super) fn unsupported_entry(index: u64, cause: &str) -> Refusal {
+    refusal(format!("entry {index} of etcd's log cannot be applied: {cause}"))
+        .hint("only data of etcd 2.0 to 3.4 can be imported")
+        .hint("if it is a request of the v3 API, the file 'db' must be beside the snapshots")
+}
+
+pub(super) fn damaged_database(file: &str, cause: &str) -> Refusal {
+    refusal(format!("etcd's database {file} is damaged: {cause}"))
+        .hint("it has the keys of the v3 API; a crash does not cause this")
+        .hint("import another member, or an intact copy of this one")
+}
+
+pub(super) fn database_mismatch(database: u64, snapshot: u64, last: u64) -> Refusal {
+    refusal(format!(
+        "etcd's database ends with entry {database}, but its log has only the entries after \
+         {snapshot}, up to {last}"
+    ))
+    .hint("they are of different times, or the end of the log is lost")
+    .hint("import another member, or start etcd once on this directory and stop it again")
+}

@@ -1,0 +1,26 @@
+//! A snapshot file of etcd: a checksum, and Raft's snapshot with the dump of the v2 store.
+
+use bytes::Bytes;
+use prost::Message as _;
+
+use super::crc32c::update_crc;
+use crate::peer::state::decode_snapshot;
+use crate::raft::Snapshot;
+use crate::state::v2::store::StoreImage;
+
+/// `snappb.Snapshot`
+#[derive(Clone, PartialEq, prost::Message)]
+struct SnapshotFile {
+    #[prost(uint32, required, tag = "1")]
+    crc: u32,
+    #[prost(bytes = "bytes", optional, tag = "2")]
+    data: Option<Bytes>,
+}
+
+/// The snapshot in a file, if it is sound.
+pub(super) fn read(file: &Bytes) -> Option<Snapshot> {
+    let SnapshotFile { crc, data } = SnapshotFile::decode(file.clone()).ok()?;
+    let data = data.filter(|data| update_crc(0, data) == crc)?;
+    let snapshot = decode_snapshot(data).ok()?;
+    StoreImage::decode(&snapshot.data).is_ok().then_some(snapshot)
+}

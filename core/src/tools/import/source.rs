@@ -1,0 +1,261 @@
+//! Reads a data directory of etcd: which files, in which order, and what they contain together.
+
+use alloc::collections::VecDeque;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+
+use super::log::EtcdLog;
+use super::{ImportedMember, refusals, snap, v3};
+use crate::base::disk::DirEntry;
+use crate::base::error::Refusal;
+use crate::base::id::{LogId, MemberId};
+use crate::raft::{Entry, EntryKind, Snapshot};
+use crate::state::entry::conf_change::ConfChange;
+use crate::state::entry::request::EntryRequest;
+use crate::storage::dump::StateSnapshot;
+use crate::storage::etcd::{self, EtcdDatabaseState};
+
+/// Where a release keeps its files, relative to the data directory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct EtcdLayout {
+    /// The segments of the log.
+    pub wal: &'static str,
+    /// The snapshots.
+    pub snap: &'static str,
+}
+
+/// The layouts, newest first. Since 2.0.1 the files are below `member`, before that at the top.
+pub const LAYOUTS: [EtcdLayout; 2] = [
+    EtcdLayout { wal: "member/wal", snap: "member/snap" },
+    EtcdLayout { wal: "wal", snap: "snap" },
+];
+
+/// The database of the v3 API, among the snapshots.
+const DATABASE_FILE: &str = "db";
+
+/// What follows the index of a snapshot in the name of a database that came with it from the leader.
+const SNAP_DB_SUFFIX: &str = ".snap.db";
+
+/// The folder of a file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum EtcdSubdir {
+    /// The segments.
+    Wal,
+    /// The snapshots.
+    Snap,
+}
+
+/// A file to read.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct EtcdFile {
+    /// Its folder.
+    pub folder: EtcdSubdir,
+    /// Its name in the folder.
+    pub name: String,
+    /// Its length in bytes, from the listing.
+    pub len: u64,
+}
+
+/// A data directory that is being read. It names the next file, and takes its content.
+#[derive(Debug)]
+pub struct EtcdDirReader {
+    segments: VecDeque<EtcdFile>,
+    snapshots: VecDeque<(LogId, EtcdFile)>,
+    log: EtcdLog,
+    snapshot: Option<Snapshot>,
+    unreadable: Vec<String>,
+    databases: Vec<EtcdFile>,
+    database: Option<EtcdDatabaseState>,
+}
+
+impl EtcdDirReader {
+    /// A data directory with these listings of segments and snapshots.
+    ///
+    /// # Errors
+    /// There is no segment, or one is missing.
+    pub fn new(wal: &[DirEntry], snap: &[DirEntry]) -> Result<Self, Refusal> {
+        let mut numbered: Vec<((u64, u64), EtcdFile)> =
+            files(wal, EtcdSubdir::Wal, ".wal").collect();
+        numbered.sort_by_key(|(number, _)| *number);
+        if numbered.is_empty() {
+            return Err(refusals::no_log());
+        }
+        for pair in numbered.windows(2) {
+            if pair[0].0.0.checked_add(1) != Some(pair[1].0.0) {
+                return Err(refusals::missing_segment(&pair[0].1.name, &pair[1].1.name));
+            }
+        }
+        let mut snapshots: Vec<(LogId, EtcdFile)> = files(snap, EtcdSubdir::Snap, ".snap")
+            .map(|((term, index), file)| (LogId { term, index }, file))
+            .collect();
+        let is_database = |entry: &&DirEntry| {
+            !entry.is_dir && (entry.name == DATABASE_FILE || entry.name.ends_with(SNAP_DB_SUFFIX))
+        };
+        let databases = snap.iter().filter(is_database).map(|entry| EtcdFile {
+            folder: EtcdSubdir::Snap,
+            name: entry.name.clone(),
+            len: entry.len,
+        });
+        snapshots.sort_by_key(|(id, _)| core::cmp::Reverse((id.index, id.term)));
+        Ok(Self {
+            segments: numbered.into_iter().map(|(_, file)| file).collect(),
+            snapshots: snapshots.into(),
+            log: EtcdLog::default(),
+            snapshot: None,
+            unreadable: Vec::new(),
+            databases: databases.collect(),
+            database: None,
+        })
+    }
+
+    /// The greatest number of bytes to read.
+    pub fn len(&self) -> u64 {
+        let snapshots = self.snapshots.iter().map(|(_, file)| file);
+        let all = self.segments.iter().chain(snapshots).chain(&self.databases);
+        all.map(|file| file.len).sum()
+    }
+
+    /// Whether there is nothing left to read.
+    pub fn is_empty(&self) -> bool {
+        self.next_file().is_none()
+    }
+
+    /// The next file to read.
+    pub fn next_file(&self) -> Option<&EtcdFile> {
+        let database = || self.databases.get(self.next_database()?);
+        self.segments.front().or_else(|| self.next_snapshot()).or_else(database)
+    }
+
+    fn next_snapshot(&self) -> Option<&EtcdFile> {
+        let mut snapshots = self.snapshots.iter().filter(|_| self.snapshot.is_none());
+        snapshots.find(|(id, _)| self.is_committed_snapshot(*id)).map(|(_, file)| file)
+    }
+
+    /// The next database to read, by its place. If etcd was interrupted while it took a snapshot from
+    /// the leader, the database of that snapshot does not have its final name yet.
+    fn next_database(&self) -> Option<usize> {
+        let base = self.snapshot.as_ref().map_or(0, |snapshot| snapshot.last.index);
+        let name = match &self.database {
+            None => DATABASE_FILE.into(),
+            Some(found) if found.index < base => alloc::format!("{base:016x}{SNAP_DB_SUFFIX}"),
+            Some(_) => return None,
+        };
+        self.databases.iter().position(|file| file.name == name)
+    }
+
+    /// Takes the content of [`next_file`](Self::next_file).
+    ///
+    /// # Errors
+    /// The log is damaged. Instead of a damaged snapshot, an older one is read.
+    pub fn feed(&mut self, bytes: &Bytes) -> Result<(), Refusal> {
+        if let Some(segment) = self.segments.pop_front() {
+            return self.log.read_segment(&segment.name, bytes, self.segments.is_empty());
+        }
+        if self.next_snapshot().is_none() {
+            if let Some(position) = self.next_database() {
+                let file = self.databases.remove(position);
+                let found = etcd::read(bytes);
+                let found =
+                    found.map_err(|cause| refusals::damaged_database(&file.name, &cause))?;
+                self.database = Some(found);
+            }
+            return Ok(());
+        }
+        while let Some((id, file)) = self.snapshots.pop_front() {
+            if !self.is_committed_snapshot(id) {
+                continue;
+            }
+            match snap::read(bytes) {
+                Some(snapshot) if snapshot.last == id => self.snapshot = Some(snapshot),
+                _ => self.unreadable.push(file.name),
+            }
+            break;
+        }
+        Ok(())
+    }
+
+    /// Whether the log mentions a snapshot, and all of its entries were committed.
+    fn is_committed_snapshot(&self, id: LogId) -> bool {
+        self.log.snapshots.contains(&id) && id.index <= self.log.hard_state.commit
+    }
+
+    /// As [`finish_with_state`](Self::finish_with_state), but with all data in memory: the snapshot of
+    /// the result is complete.
+    ///
+    /// # Errors
+    /// As for [`finish_with_state`](Self::finish_with_state).
+    pub fn finish(self) -> Result<ImportedMember, Refusal> {
+        let (mut imported, state) = self.finish_with_state()?;
+        if let (Some(snapshot), Some(state)) = (&mut imported.snapshot, state) {
+            snapshot.data = state.encode();
+        }
+        Ok(imported)
+    }
+
+    /// Returns the member. If it has v3 data, its snapshot has no data, and the state is returned beside
+    /// it, for [`Making::with_state`](crate::storage::directory::Making::with_state). Long values stay
+    /// in the database that was fed.
+    ///
+    /// # Errors
+    /// Log, snapshots and database do not fit together, or have something that Quorate cannot carry
+    /// out.
+    pub fn finish_with_state(self) -> Result<(ImportedMember, Option<StateSnapshot>), Refusal> {
+        let Self { log, mut snapshot, unreadable, database, .. } = self;
+        let EtcdLog { owner, mut hard_state, mut entries, torn_tail: cut, .. } = log;
+        let owner = owner.ok_or_else(refusals::no_owner)?;
+        let base = snapshot.as_ref().map(|snapshot| snapshot.last).unwrap_or_default();
+        entries.retain(|entry| entry.index > base.index);
+        if let Some(first) = entries.first().filter(|first| first.index != base.index + 1) {
+            return Err(refusals::missing_entries(base.index, first.index, &unreadable));
+        }
+        let last = entries.last().map_or(base.index, |entry| entry.index);
+        if hard_state.commit > last {
+            return Err(refusals::truncated_log(hard_state.commit, last));
+        }
+        let is_used = |found: &EtcdDatabaseState| found.is_used() || entries.iter().any(v3::is_v3);
+        let database = database.filter(is_used);
+        entries.iter().try_for_each(|entry| check_entry(entry, database.is_some()))?;
+        let (mut state, mut data) = (None, None);
+        if let Some(found) = database {
+            let (joined, joined_state, joined_data) =
+                v3::merge_snapshot(owner.cluster, snapshot.as_ref(), &mut entries, found)?;
+            // What the database has was committed, even if the log does not say so yet.
+            hard_state.commit = hard_state.commit.max(joined.last.index);
+            (snapshot, state, data) = (Some(joined), Some(joined_state), Some(joined_data));
+        }
+        Ok((ImportedMember { owner, hard_state, snapshot, entries, cut, v3: data }, state))
+    }
+}
+
+fn check_entry(entry: &Entry, has_database: bool) -> Result<(), Refusal> {
+    let read = match entry.kind {
+        EntryKind::Normal if entry.data.is_empty() => return Ok(()),
+        EntryKind::Normal => match EntryRequest::decode(&entry.data) {
+            Ok(EntryRequest::V3(_)) if !has_database => Err("its v3 database is missing".into()),
+            Ok(_) => Ok(()),
+            Err(error) => Err(alloc::format!("{error}")),
+        },
+        EntryKind::ConfChange => match ConfChange::decode(entry.data.clone()) {
+            Ok(change) if change.node == MemberId(0) => Err("it names no member".into()),
+            Ok(_) => Ok(()),
+            Err(error) => Err(alloc::format!("{error}")),
+        },
+    };
+    read.map_err(|cause| refusals::unsupported_entry(entry.index, &cause))
+}
+
+/// The files of one kind, with the two numbers from their names.
+fn files<'a>(
+    listing: &'a [DirEntry],
+    folder: EtcdSubdir,
+    extension: &'static str,
+) -> impl Iterator<Item = ((u64, u64), EtcdFile)> + 'a {
+    listing.iter().filter(|entry| !entry.is_dir).filter_map(move |entry| {
+        let (first, second) = entry.name.strip_suffix(extension)?.split_once('-')?;
+        let number = |hex: &str| u64::from_str_radix(hex, 16).ok().filter(|_| hex.len() == 16);
+        let file = EtcdFile { folder, name: entry.name.clone(), len: entry.len };
+        Some(((number(first)?, number(second)?), file))
+    })
+}

@@ -1,0 +1,158 @@
+//! The data of the v3 API, which etcd keeps in a database beside the log.
+//!
+//! The database is usually newer than the snapshot of the v2 store. So the v2 store is brought forward
+//! by the log, up to the last entry that the database has, and both together make a new snapshot. The
+//! rest of the log stays, and the member applies it when it starts.
+
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+use prost::Message as _;
+
+use super::refusals;
+use crate::base::error::Refusal;
+use crate::base::id::ClusterId;
+use crate::raft::{Conf, Entry, EntryKind, Snapshot};
+use crate::state::cluster::Cluster;
+use crate::state::cluster::record::WriteEffect;
+use crate::state::entry::command::ClockUpdate;
+use crate::state::entry::conf_change::ConfChange;
+use crate::state::entry::request::EntryRequest;
+use crate::state::v2::auth;
+use crate::state::v2::store::{Command, Store, StoreImage, Verb};
+use crate::state::v3::auth::password;
+use crate::storage::dump::StateSnapshot;
+use crate::storage::etcd::EtcdDatabaseState;
+
+/// What was imported for the v3 API.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct V3ImportSummary {
+    /// The revision of the keys. The rest of the log may raise it.
+    pub revision: i64,
+    /// How many keys exist.
+    pub keys: usize,
+    /// How many leases exist.
+    pub leases: usize,
+    /// How many leases had to be made up, because keys name them.
+    pub missing_leases: usize,
+}
+
+/// Whether an entry is a request of the v3 API.
+pub(super) fn is_v3(entry: &Entry) -> bool {
+    entry.kind == EntryKind::Normal
+        && !entry.data.is_empty()
+        && matches!(EntryRequest::decode(&entry.data), Ok(EntryRequest::V3(_)))
+}
+
+/// Makes a snapshot of the database and of the v2 store at the same entry. Removes the entries up to
+/// there from the log. The snapshot has no data: its state is returned beside it.
+///
+/// # Errors
+/// The database does not fit the log.
+pub(super) fn merge_snapshot(
+    cluster: ClusterId,
+    before: Option<&Snapshot>,
+    entries: &mut Vec<Entry>,
+    database: EtcdDatabaseState,
+) -> Result<(Snapshot, StateSnapshot, V3ImportSummary), Refusal> {
+    let base = before.map(|snapshot| snapshot.last).unwrap_or_default();
+    // No snapshot ends before the first entry, which is always a change of the members.
+    let until = database.index.max(1);
+    let last = match entries.iter().find(|entry| entry.index == until) {
+        Some(entry) => entry.id(),
+        None if until == base.index => base,
+        None => {
+            let last = entries.last().map_or(base, Entry::id);
+            return Err(refusals::database_mismatch(database.index, base.index, last.index));
+        }
+    };
+    let keys = &database.v3.keys;
+    let data = V3ImportSummary {
+        revision: keys.revision(),
+        keys: keys.len(),
+        leases: keys.leases().count(),
+        missing_leases: database.missing_leases,
+    };
+    let rest = entries.partition_point(|entry| entry.index <= until);
+    let mut state =
+        V2Replay::new(before).map_err(|cause| refusals::unsupported_entry(base.index, &cause))?;
+    entries.drain(..rest).for_each(|entry| state.apply(&entry));
+    entries.iter_mut().for_each(|entry| hash_password(cluster, entry));
+    let snapshot = Snapshot { last, conf: (&state.conf).into(), data: Bytes::new() };
+    Ok((snapshot, StateSnapshot { store: state.store.image(), v3: Some(database.v3) }, data))
+}
+
+/// The state of the v2 API while the log is applied to it.
+struct V2Replay {
+    store: Store,
+    cluster: Cluster,
+    conf: Conf,
+}
+
+impl V2Replay {
+    fn new(before: Option<&Snapshot>) -> Result<Self, String> {
+        let store = match before {
+            Some(snapshot) => Store::from_image(StoreImage::decode(&snapshot.data)?),
+            None => Store::new(),
+        };
+        let cluster = Cluster::from_image(store.as_image());
+        let conf = before.map(|snapshot| Conf::from(&snapshot.conf)).unwrap_or_default();
+        Ok(Self { store, cluster, conf })
+    }
+
+    /// Applies an entry as a running member does. Requests of the v3 API are in the database.
+    fn apply(&mut self, entry: &Entry) {
+        match entry.kind {
+            EntryKind::Normal if entry.data.is_empty() => {}
+            EntryKind::Normal => {
+                if let Ok(EntryRequest::V2(command)) = EntryRequest::decode(&entry.data) {
+                    self.apply_command(&command);
+                }
+            }
+            EntryKind::ConfChange => {
+                let change = ConfChange::decode(entry.data.clone()).ok();
+                // A refused change has no effect, here as when it is applied.
+                let applied =
+                    change.map(|change| self.cluster.apply_change(&change, &mut self.store));
+                if let Some(Ok(applied)) = applied {
+                    applied.raft.into_iter().for_each(|change| self.conf.apply(change));
+                }
+            }
+        }
+    }
+
+    fn apply_command(&mut self, command: &Command) {
+        if let Some(ClockUpdate::Time(time)) = command.clock_news() {
+            let clock = self.store.as_image().leader_clock();
+            self.store.set_leader_clock(crate::state::v2::store::LeaderClock { time, ..clock });
+        }
+        let meaning = match command.verb {
+            Verb::Put => self.cluster.meaning(&command.path),
+            _ => WriteEffect::None,
+        };
+        if meaning != WriteEffect::Stale {
+            self.store.apply(command);
+        }
+    }
+}
+
+/// etcd 3.4 writes new passwords to the log, and each member hashes them with a salt of its own. Here,
+/// the log has the hash. All imported members must have the same one, so the salt comes from the place
+/// of the entry. It is still the only one of its kind.
+pub(super) fn hash_password(cluster: ClusterId, entry: &mut Entry) {
+    if !is_v3(entry) {
+        return;
+    }
+    let Ok(EntryRequest::V3(mut request)) = EntryRequest::decode(&entry.data) else { return };
+    let Some(proposal) =
+        request.proposal.as_mut().filter(|proposal| password::lacks_hash(proposal))
+    else {
+        return;
+    };
+    if let Some(text) = password::take(proposal) {
+        let salt = u128::from(cluster.0) << 64 | u128::from(entry.index);
+        password::set_hash(proposal, &auth::password::hash(&text, salt.to_be_bytes()));
+        entry.data = Bytes::from(request.encode_to_vec());
+    }
+}

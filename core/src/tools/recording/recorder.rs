@@ -1,0 +1,151 @@
+//! Writes a recording.
+//!
+//! The loop of a member only writes down its inputs. All that takes long is left to another thread: it
+//! gets [pieces](Piece), and turns them into the content of a file.
+
+use alloc::boxed::Box;
+use alloc::vec::Vec;
+
+use super::event::{EventRef, is_checkpoint, is_chunk, redacted};
+use super::frame::{self, FrameKind};
+use super::{RecordingHeader, Redactor, digest};
+use crate::base::digest::Digest;
+use crate::base::disk::{OpOutput, OpResult};
+use crate::base::time::Now;
+use crate::interface::{Input, Output, TaskResult};
+use crate::node::MemberCopy;
+use crate::raft::{Body, Message};
+
+/// Writes down what happens to a member.
+#[derive(Debug)]
+pub struct Recorder {
+    redactor: Redactor,
+    events: Vec<u8>,
+    now: Now,
+    digest: Digest,
+    chunks: Vec<RecordingChunk>,
+}
+
+/// A part of a recording that is not in its final form yet.
+#[derive(Debug)]
+pub enum RecordingChunk {
+    /// The beginning of a file.
+    Start(Box<(RecordingHeader, MemberCopy)>),
+    /// Events.
+    Events(Vec<u8>),
+    /// An input that is large, or takes long to write.
+    Large(Box<Input>),
+}
+
+impl Recorder {
+    /// Begins with a copy of the member, which must be taken at the end of a turn.
+    pub fn begin(head: RecordingHeader, copy: MemberCopy, redactor: Redactor) -> Self {
+        let (now, digest) = (Now::default(), Digest::default());
+        let chunks = Vec::from([RecordingChunk::Start(Box::new((head, copy)))]);
+        Self { redactor, events: Vec::new(), now, digest, chunks }
+    }
+
+    /// Writes down an input, before the member handles it.
+    pub fn input(&mut self, now: Now, input: &Input) {
+        if self.now != now {
+            self.now = now;
+            EventRef::Time(now).write(&mut self.events);
+        }
+        if is_large(input) {
+            self.flush_events();
+            self.chunks.push(RecordingChunk::Large(Box::new(input.clone())));
+        } else {
+            let redacted = redacted(input, &self.redactor);
+            EventRef::Input(redacted.as_ref().unwrap_or(input)).write(&mut self.events);
+        }
+    }
+
+    /// Takes note of what the member did then.
+    pub fn outputs(&mut self, outputs: &[Output]) {
+        outputs.iter().for_each(|output| digest::add(&mut self.digest, output));
+    }
+
+    /// Ends a turn.
+    pub fn turn(&mut self) {
+        EventRef::Turn(self.digest.value() as u32).write(&mut self.events);
+    }
+
+    /// How many bytes of events wait to be taken.
+    pub fn waiting(&self) -> usize {
+        self.events.len()
+    }
+
+    /// Takes all that was written since the last time.
+    pub fn take(&mut self) -> Vec<RecordingChunk> {
+        self.flush_events();
+        core::mem::take(&mut self.chunks)
+    }
+
+    fn flush_events(&mut self) {
+        if !self.events.is_empty() {
+            let buffer = Vec::with_capacity(self.events.len());
+            self.chunks.push(RecordingChunk::Events(core::mem::replace(&mut self.events, buffer)));
+        }
+    }
+}
+
+fn is_large(input: &Input) -> bool {
+    match input {
+        Input::Peer { message: Message { body: Body::Snapshot(_), .. }, .. } => true,
+        Input::Computed { result, .. } => matches!(
+            result,
+            TaskResult::Encoded(_)
+                | TaskResult::Piece(_)
+                | TaskResult::Decoded(_)
+                | TaskResult::Checkpoint(_)
+        ),
+        Input::Disk(OpResult { result: Ok(OpOutput::Bytes(file)), .. }) => is_checkpoint(file),
+        Input::Http { result: Ok(response), .. } => is_chunk(response),
+        _ => false,
+    }
+}
+
+impl RecordingChunk {
+    /// About how many bytes it takes in memory, besides what it shares with the member.
+    pub fn len(&self) -> usize {
+        match self {
+            Self::Events(events) => events.len(),
+            Self::Large(input) => match &**input {
+                Input::Http { result: Ok(response), .. } => response.body.len(),
+                _ => 0,
+            },
+            Self::Start(_) => 0,
+        }
+    }
+
+    /// Whether it takes no memory of its own.
+    pub fn is_empty(&self) -> bool {
+        self.len() == 0
+    }
+
+    /// Adds the piece to the content of a file. This can take long.
+    pub fn write(self, redactor: &Redactor, out: &mut Vec<u8>) {
+        let mut events = match self {
+            Self::Start(start) => {
+                let (head, mut copy) = *start;
+                frame::write_magic(out);
+                let head = postcard::to_allocvec(&head).expect("a head has only text and numbers");
+                frame::push(out, FrameKind::Head, &head);
+                frame::push(out, FrameKind::State, &copy.state().encode_redacted(redactor));
+                copy.redact(redactor);
+                let mut member = copy.encode();
+                redactor.scrub(&mut member);
+                return frame::push(out, FrameKind::Member, &member);
+            }
+            Self::Events(events) => events,
+            Self::Large(input) => {
+                let mut events = Vec::new();
+                EventRef::Input(redacted(&input, redactor).as_ref().unwrap_or(&input))
+                    .write(&mut events);
+                events
+            }
+        };
+        redactor.scrub(&mut events);
+        frame::push(out, FrameKind::Events, &events);
+    }
+}

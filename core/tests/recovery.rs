@@ -1,0 +1,104 @@
+//! A start finds all data again, though a snapshot is damaged, or another process has just written
+//! the data.
+
+#[path = "support/disk.rs"]
+mod disk;
+#[path = "support/member.rs"]
+mod member;
+
+use std::sync::Arc;
+
+use quorate_core::base::disk::Op;
+use quorate_core::base::error::Refusal;
+use quorate_core::base::id::ClientId;
+use quorate_core::interface::{Exit, Input, Output, Request};
+use quorate_core::state::v2::store::{Command, Verb};
+
+use disk::Disk;
+use member::Member;
+
+/// The machine of a member that is a cluster alone.
+#[derive(Clone)]
+struct Machine {
+    disk: Disk,
+    /// The wall clock, in seconds.
+    time: i64,
+}
+
+impl Machine {
+    fn new(time: i64) -> Self {
+        Self { disk: Disk::default(), time }
+    }
+
+    /// Starts the member, has it create `writes` keys, and kills it. Returns how many keys there
+    /// are. If there is `disk_after_lock` disk, that is what the process finds once it holds the lock.
+    fn run(&mut self, writes: u64, mut disk_after_lock: Option<Disk>) -> Result<usize, Refusal> {
+        self.time += 60;
+        let mut now = member::clocks(0, self.time * 1_000_000_000);
+        let disk = core::mem::take(&mut self.disk);
+        let mut member = Member::start(disk, now, |config| {
+            // There are several segments between two snapshots.
+            (config.wal_segment_bytes, config.snapshot_count) = (1 << 14, 50);
+            config.snapshot_catch_up_entries = 1;
+        });
+        let (mut requests, mut responses) = (0, 0);
+        loop {
+            let outputs = member.wake(now, |disk, op| {
+                if matches!(op, Op::Lock { .. })
+                    && let Some(found) = disk_after_lock.take()
+                {
+                    *disk = found;
+                }
+                disk.execute(op)
+            });
+            for output in outputs {
+                match output {
+                    Output::Halt(Exit::Refused(refusal)) => return Err(refusal),
+                    Output::Halt(exit) => panic!("{exit:?}"),
+                    _ => responses += 1,
+                }
+            }
+            match member.view.as_ref().filter(|_| member.inputs.is_empty()) {
+                Some(view) if view.ready && responses == writes => {
+                    let keys = view.store.read("/1", false).expect("it always exists");
+                    self.disk = member.disk;
+                    return Ok(keys.node.nodes.len());
+                }
+                Some(view) if view.ready && responses == requests => {
+                    requests += 1;
+                    let value = vec![b'x'; 500].into();
+                    let request = Command { value, ..Command::new(Verb::Post, "/1") };
+                    let (id, request) = (ClientId(requests), Request::Keys(request));
+                    member.inputs.push(Input::Client { id, request });
+                }
+                _ => now.mono = member.deadline().map_or(now.mono, |due| now.mono.max(due)),
+            }
+        }
+    }
+}
+
+#[test]
+fn corrupt_snapshot_loses_no_key() {
+    let mut machine = Machine::new(1_600_000_000);
+    assert_eq!(machine.run(300, None), Ok(300));
+    let snapshots = machine.disk.files.keys().filter(|path| path.ends_with(".snap"));
+    let snapshots: Vec<Arc<str>> = snapshots.cloned().collect();
+    assert!(snapshots.len() > 1, "{snapshots:?}");
+    assert!(!machine.disk.files.keys().any(|path| path.ends_with("0001.wal")), "the log is cut");
+    for path in snapshots {
+        let mut damaged = machine.clone();
+        let file = damaged.disk.files.get_mut(&path).expect("it is there");
+        let middle = file.len() / 2;
+        file[middle] ^= 1;
+        assert_eq!(damaged.run(0, None), Ok(300), "{path}");
+    }
+}
+
+/// Two processes are started at once. The second gets the lock when the first has ended.
+#[test]
+fn data_written_by_other_process_before_lock_is_kept() {
+    let mut first = Machine::new(1_600_000_000);
+    assert_eq!(first.run(30, None), Ok(30));
+    let mut second = Machine::new(first.time);
+    assert_eq!(second.run(0, Some(first.disk)), Ok(30));
+}

@@ -1,0 +1,104 @@
+//! What the user sees.
+//!
+//! Keys, values and names come from others. If they could send control characters to a terminal,
+//! they could rewrite what it shows, or worse. So a terminal gets those as `\x1b`. A pipe or a file
+//! gets every byte as it is, because programs read them.
+
+use std::borrow::Cow;
+use std::fmt::Write as _;
+use std::io::{IsTerminal as _, Write, stderr, stdout};
+
+/// The standard output and the standard error.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Console {
+    out_is_terminal: bool,
+    err_is_terminal: bool,
+}
+
+impl Console {
+    pub(crate) fn new() -> Self {
+        Self { out_is_terminal: stdout().is_terminal(), err_is_terminal: stderr().is_terminal() }
+    }
+
+    /// Prints text and a line feed. The reader may have closed the pipe, which is no error here.
+    pub(crate) fn println(self, text: impl AsRef<[u8]>) {
+        self.print(text);
+        self.print("\n");
+    }
+
+    /// Prints text as it is.
+    pub(crate) fn print(self, text: impl AsRef<[u8]>) {
+        let text = text.as_ref();
+        let escaped = if self.out_is_terminal { escape_controls(text) } else { Cow::from(text) };
+        let mut out = stdout().lock();
+        let _ = out.write_all(&escaped).and_then(|()| out.flush());
+    }
+
+    /// Sends a command to the terminal itself. Other outputs do not get it.
+    pub(crate) fn send_escape(self, sequence: &str) {
+        if self.out_is_terminal {
+            let _ = stdout().write_all(sequence.as_bytes());
+        }
+    }
+
+    /// Prints text to the standard error, as it is.
+    pub(crate) fn eprint(self, text: impl AsRef<[u8]>) {
+        let text = text.as_ref();
+        let escaped = if self.err_is_terminal { escape_controls(text) } else { Cow::from(text) };
+        let _ = stderr().lock().write_all(&escaped);
+    }
+}
+
+/// Replaces what a terminal would not just show. Line feeds and tabs stay.
+pub(crate) fn escape_controls(text: &[u8]) -> Cow<'_, [u8]> {
+    let plain = |byte: &u8| matches!(byte, b' '..=b'~' | b'\n' | b'\t');
+    if text.iter().all(plain) {
+        return Cow::from(text);
+    }
+    let mut escaped = String::with_capacity(text.len() + 8);
+    for chunk in text.utf8_chunks() {
+        for c in chunk.valid().chars() {
+            match c {
+                '\n' | '\t' => escaped.push(c),
+                c if c.is_ascii_control() => {
+                    let _ = write!(escaped, "\\x{:02x}", u32::from(c));
+                }
+                c if c.is_control() || is_format_control(c) => {
+                    let _ = write!(escaped, "\\u{{{:x}}}", u32::from(c));
+                }
+                c => escaped.push(c),
+            }
+        }
+        for byte in chunk.invalid() {
+            let _ = write!(escaped, "\\x{byte:02x}");
+        }
+    }
+    Cow::from(escaped.into_bytes())
+}
+
+/// Whether a character is invisible and changes the order or the lines of others.
+const fn is_format_control(c: char) -> bool {
+    matches!(
+        c,
+        '\u{200b}'..='\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2060}'..='\u{2069}' | '\u{feff}'
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn control_characters_are_escaped_for_a_terminal() {
+        for (text, escaped) in [
+            (&b"plain\ttext\n"[..], "plain\ttext\n"),
+            ("grüße 😀".as_bytes(), "grüße 😀"),
+            (b"\x1b]0;title\x07\x1b[2J", "\\x1b]0;title\\x07\\x1b[2J"),
+            (b"a\rb\x7f\x00", "a\\x0db\\x7f\\x00"),
+            ("\u{9b}2J \u{202e}gpj".as_bytes(), "\\u{9b}2J \\u{202e}gpj"),
+            (b"a\xffb", "a\\xffb"),
+        ] {
+            assert_eq!(String::from_utf8_lossy(&escape_controls(text)), escaped);
+        }
+    }
+}

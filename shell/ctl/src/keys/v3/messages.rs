@@ -1,0 +1,76 @@
+//! What the JSON gateway of the v3 API answers.
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use serde::Deserialize;
+use serde_json::Value;
+
+use crate::keys::{ByteString, Node};
+
+/// A key in an answer. The gateway writes 64-bit numbers as text, and leaves out zeros.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
+pub(super) struct KeyValue {
+    pub(super) key: String,
+    pub(super) value: String,
+    pub(super) create_revision: JsonInt,
+    pub(super) mod_revision: JsonInt,
+    pub(super) lease: JsonInt,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct JsonInt(pub(super) i64);
+
+impl<'de> Deserialize<'de> for JsonInt {
+    fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let value = Value::deserialize(deserializer)?;
+        let number = value.as_i64().or_else(|| value.as_str()?.parse().ok());
+        number.map(Self).ok_or_else(|| serde::de::Error::custom("not a number"))
+    }
+}
+
+/// Everything that one of the calls may answer.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
+pub(super) struct GatewayResponse {
+    pub(super) header: ResponseHeader,
+    pub(super) kvs: Vec<KeyValue>,
+    pub(super) prev_kv: Option<KeyValue>,
+    pub(super) prev_kvs: Vec<KeyValue>,
+    pub(super) succeeded: bool,
+    pub(super) responses: Vec<ResponseOp>,
+    #[serde(rename = "ID")]
+    pub(super) id: JsonInt,
+    #[serde(rename = "TTL")]
+    pub(super) ttl: JsonInt,
+    pub(super) token: String,
+}
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
+pub(super) struct ResponseHeader {
+    pub(super) revision: JsonInt,
+}
+
+/// The answer to one operation of a transaction.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
+pub(super) struct ResponseOp {
+    pub(super) response_range: Box<Option<GatewayResponse>>,
+    pub(super) response_put: Box<Option<GatewayResponse>>,
+    pub(super) response_delete_range: Box<Option<GatewayResponse>>,
+}
+
+impl KeyValue {
+    /// The key as the v2 API would show it.
+    pub(super) fn to_node(&self) -> Node {
+        let bytes = |text: &str| ByteString(STANDARD.decode(text).unwrap_or_default());
+        Node {
+            key: bytes(&self.key),
+            value: bytes(&self.value),
+            created_index: self.create_revision.0.cast_unsigned(),
+            modified_index: self.mod_revision.0.cast_unsigned(),
+            ..Node::default()
+        }
+    }
+}

@@ -1,0 +1,39 @@
+//! Raises the limit of open files, and divides it among the members of this process.
+
+use quorate_core::Config;
+use quorate_core::config::ClientLimits;
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use tracing::{info, warn};
+
+/// Raises the soft limit of open files as far as the members need it, and divides it among them.
+///
+/// Services start with a soft limit of 1024, for the sake of programs that use `select`. Any
+/// program may raise it up to the hard limit.
+pub(crate) fn distribute<'a>(configs: impl IntoIterator<Item = &'a mut Config>) {
+    let mut configs: Vec<&mut Config> = configs.into_iter().collect();
+    let wanted = configs.iter().map(|config| config.limits.descriptors()).sum();
+    let limit = raise_limit(wanted);
+    let members = configs.len() as u64;
+    for config in &mut configs {
+        let before: ClientLimits = config.limits;
+        config.limits.share(limit / members);
+        info!("{}", config.limits.describe(limit, &before));
+    }
+}
+
+/// Returns the limit that applies from now on.
+fn raise_limit(wanted: u64) -> u64 {
+    let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
+    let soft = current.unwrap_or(u64::MAX);
+    let target = wanted.min(maximum.unwrap_or(u64::MAX));
+    if soft >= target {
+        return soft;
+    }
+    match setrlimit(Resource::Nofile, Rlimit { current: Some(target), maximum }) {
+        Ok(()) => target,
+        Err(error) => {
+            warn!("cannot raise the limit of open files from {soft} to {target}: {error}");
+            soft
+        }
+    }
+}

@@ -1,0 +1,91 @@
+//! Memory-mapped files, and the failures that come with them.
+//!
+//! The kernel can reclaim the pages of a mapped file, so a store can be larger than the memory. This is
+//! the only module with unsafe code.
+#![allow(unsafe_code)]
+
+use std::fs::File;
+use std::sync::{LazyLock, mpsc};
+use std::{io, panic, process, thread};
+
+use bytes::Bytes;
+use memmap2::{Mmap, MmapOptions};
+use quorate_core::state::v3::keyspace::DAMAGED_VALUE;
+
+use crate::EXIT_FAULT;
+
+const CORRUPTION_HINT: &str =
+    "  hint: check the disk, then start again: a start verifies every file\n";
+
+/// The content of a file that nobody changes any more. The file may be closed, renamed or removed.
+///
+/// # Errors
+/// The file system cannot map files, or the address space is used up.
+pub(crate) fn map(file: &File) -> io::Result<Bytes> {
+    // The mapping is private, because some network file systems refuse shared ones.
+    // SAFETY: a slice requires that the mapped bytes do not change. Segments and snapshots are written
+    // under a temporary name and never again, and the lock of the data directory keeps other members
+    // out. Files to restore or import are documented to be at rest. If a foreign program writes to one
+    // anyway, the readers see other bytes, which they treat as untrusted: they check bounds and
+    // checksums. If it truncates one, `exit_on_corruption` ends the process.
+    let mapping = unsafe { MmapOptions::new().map_copy_read_only(file) }?;
+    Ok(Bytes::from_owner(MappedFile(Some(mapping))))
+}
+
+/// Has the process exit with a message if a mapped page cannot be read, or has a damaged value.
+pub(crate) fn exit_on_corruption() {
+    let default_hook = panic::take_hook();
+    panic::set_hook(Box::new(move |panic| match panic.payload_as_str() {
+        Some(message) if message.starts_with(DAMAGED_VALUE) => {
+            write_stderr(&format!("quorate: {message}\n{CORRUPTION_HINT}"));
+            process::exit(EXIT_FAULT.into());
+        }
+        _ => default_hook(panic),
+    }));
+    let on_sigbus = || {
+        write_stderr(
+            "quorate: cannot read a mapped file: an I/O error, or the file was truncated\n",
+        );
+        write_stderr(CORRUPTION_HINT);
+        signal_exit();
+    };
+    // SAFETY: the handler calls only `write` and `_exit`, which are async-signal-safe.
+    // Without the handler, the signal ends the process too, only without a message.
+    let _ = unsafe { signal_hook_registry::register(libc::SIGBUS, on_sigbus) };
+}
+
+/// Writes to standard error without a lock or an allocation.
+fn write_stderr(text: &str) {
+    let _ = rustix::io::write(rustix::stdio::stderr(), text.as_bytes());
+}
+
+fn signal_exit() {
+    // SAFETY: `_exit` has no preconditions.
+    unsafe { libc::_exit(EXIT_FAULT.into()) }
+}
+
+/// Drops a value on a background thread. To unmap or close the last reference to a removed file frees
+/// its blocks, which takes too long for the loop and for the disk thread.
+pub(crate) fn drop_in_background(value: impl Send + 'static) {
+    static QUEUE: LazyLock<mpsc::Sender<Box<dyn Send>>> = LazyLock::new(|| {
+        let (queue, values) = mpsc::channel();
+        // Without a thread, the receiver is gone, and each value is dropped where it is sent.
+        let _ = thread::Builder::new().spawn(move || values.into_iter().for_each(drop));
+        queue
+    });
+    let _ = QUEUE.send(Box::new(value));
+}
+
+struct MappedFile(Option<Mmap>);
+
+impl AsRef<[u8]> for MappedFile {
+    fn as_ref(&self) -> &[u8] {
+        self.0.as_deref().unwrap_or_default()
+    }
+}
+
+impl Drop for MappedFile {
+    fn drop(&mut self) {
+        drop_in_background(self.0.take());
+    }
+}

@@ -1,0 +1,45 @@
+//! Notices certificates that are revoked while a connection is open.
+//!
+//! Connections between members last for months. So after the files were read again, each connection
+//! is checked once before its next use.
+
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use quorate_core::base::tls::{HandshakeError, TlsRole};
+use rustls::pki_types::CertificateDer;
+
+use super::TlsManager;
+use super::context::TlsContext;
+
+/// The role of a connection, and which reading of the files it was last checked with.
+#[derive(Debug)]
+pub(super) struct RevocationCheck {
+    tls: Arc<TlsManager>,
+    role: TlsRole,
+    generation: u64,
+}
+
+impl RevocationCheck {
+    /// Must be called before the handshake, so that no reading of the files in between is missed.
+    pub(super) fn new(tls: &Arc<TlsManager>, role: TlsRole) -> Self {
+        Self { tls: Arc::clone(tls), role, generation: tls.generation.load(Ordering::Acquire) }
+    }
+
+    /// Fails if one of the other end's certificates, `presented`, was revoked.
+    pub(super) fn check(&mut self, presented: &[CertificateDer<'_>]) -> io::Result<()> {
+        let current = self.tls.generation.load(Ordering::Acquire);
+        if current == self.generation {
+            return Ok(());
+        }
+        let revoked = |context: &TlsContext| context.has_revoked(presented);
+        if self.tls.with_context(self.role, revoked).unwrap_or_default() {
+            let failure =
+                HandshakeError::Theirs("it was revoked while the connection was open".to_owned());
+            return Err(io::Error::new(io::ErrorKind::PermissionDenied, failure.to_string()));
+        }
+        self.generation = current;
+        Ok(())
+    }
+}

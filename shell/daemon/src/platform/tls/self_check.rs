@@ -1,0 +1,76 @@
+//! Checks this member's own certificate as others will check it. So a flaw is known at the start,
+//! and not only when the cluster fails to form.
+
+use std::net::IpAddr;
+
+use quorate_core::base::tls::TlsRole;
+use quorate_core::config::{Exposure, Security};
+use rustls::pki_types::{CertificateDer, UnixTime};
+use tracing::warn;
+
+use super::certificate::CertInfo;
+use super::key_usage::KeyPurpose;
+use super::rejection::{CertChain, CertRejection, san_command};
+use super::trust_store::TrustStore;
+use super::verifier::ChainVerifier;
+
+/// Warns if others will refuse the certificates in `file`. `verifier` verifies with the authorities
+/// that this member trusts.
+pub(super) fn warn_of_certificate(
+    file: &str,
+    role: TlsRole,
+    chain: &[CertificateDer<'static>],
+    verifier: Option<&ChainVerifier>,
+) {
+    let Some((leaf, intermediates)) = chain.split_first() else { return };
+    for defect in find_defects(role, CertChain { leaf, intermediates }, verifier) {
+        warn!("the certificate in {file} will be refused: {defect}");
+    }
+}
+
+/// Warns of flags that do less than they seem to.
+pub(super) fn warn_of_flags(security: &Security, exposure: &Exposure) {
+    for suite in security.suites.refused() {
+        warn!("-cipher-suites: {suite} stays off, because it is no longer secure");
+    }
+    for prefix in exposure.optional_certificates() {
+        warn!(
+            "-{prefix}trusted-ca-file alone lets in everyone, with or without a certificate. \
+                 To require a certificate, as etcd 3 does, set -{prefix}client-cert-auth"
+        );
+    }
+}
+
+fn find_defects(
+    role: TlsRole,
+    chain: CertChain<'_>,
+    verifier: Option<&ChainVerifier>,
+) -> Vec<String> {
+    let now = UnixTime::now();
+    let Some(info) = CertInfo::parse(chain.leaf) else { return Vec::new() };
+    // Members present it as servers and as clients, and usually trust the same authorities.
+    let mut defects: Vec<String> = match verifier.filter(|_| role == TlsRole::Peer) {
+        Some(verifier) => {
+            let verify = |purpose| verifier.verify(chain, purpose, now).err();
+            let rejection = [KeyPurpose::Server, KeyPurpose::Client].into_iter().find_map(verify);
+            rejection.map(|rejection| rejection.message).into_iter().collect()
+        }
+        None => {
+            let purpose = KeyPurpose::Server;
+            let checked = info.check_time(now).and_then(|()| purpose.check(&info.purposes));
+            let reject =
+                |defect| CertRejection::new(&defect, chain, purpose, &TrustStore::default());
+            checked.map_err(reject).err().map(|rejection| rejection.message).into_iter().collect()
+        }
+    };
+    if info.names.dns_names.is_empty() && info.names.addresses.is_empty() {
+        let host = info.names.common_name.as_deref().unwrap_or("NAME");
+        let kind = if host.parse::<IpAddr>().is_ok() { "IP" } else { "DNS" };
+        let command = san_command(&format!("{kind}:{host}"));
+        defects.push(format!(
+            "it has no subjectAltName, and most clients ignore the common name: create it with \
+             {command}"
+        ));
+    }
+    defects
+}

@@ -1,0 +1,69 @@
+//! The trusted certificate authorities.
+
+use rustls::DistinguishedName;
+use rustls::pki_types::{CertificateDer, TrustAnchor, UnixTime};
+use webpki::{Error, anchor_from_trusted_cert};
+
+use super::certificate::CertInfo;
+
+/// The authorities in a file, or those of the system.
+#[derive(Debug, Default)]
+pub(super) struct TrustStore {
+    /// The trust anchors that verify signatures, in the order of `known`.
+    pub(super) anchors: Vec<TrustAnchor<'static>>,
+    cas: Vec<TrustedCa>,
+    /// Their names, which help a client with several certificates to choose one.
+    pub(super) subjects: Vec<DistinguishedName>,
+}
+
+#[derive(Debug)]
+struct TrustedCa {
+    certificate: CertificateDer<'static>,
+    info: Option<CertInfo>,
+}
+
+impl TrustStore {
+    /// Adds an authority. Returns false if the certificate cannot be parsed.
+    pub(super) fn add(&mut self, certificate: CertificateDer<'static>) -> bool {
+        let Ok(anchor) = anchor_from_trusted_cert(&certificate).map(|anchor| anchor.to_owned())
+        else {
+            return false;
+        };
+        let info = CertInfo::parse(&certificate);
+        self.subjects.push(DistinguishedName::in_sequence(&anchor.subject));
+        self.anchors.push(anchor);
+        self.cas.push(TrustedCa { certificate, info });
+        true
+    }
+
+    /// Whether this certificate itself is in the list. Then no other needs to vouch for it.
+    pub(super) fn contains(&self, certificate: &CertificateDer<'_>) -> bool {
+        self.cas.iter().any(|ca| ca.certificate == *certificate)
+    }
+
+    pub(super) const fn is_empty(&self) -> bool {
+        self.cas.is_empty()
+    }
+
+    /// Checks that a listed authority may sign certificates and is valid now. webpki checks only
+    /// intermediate authorities, but a certificate that was listed for itself must not vouch for
+    /// others.
+    ///
+    /// # Errors
+    /// The reason why it may not sign.
+    pub(super) fn check(&self, anchor: &TrustAnchor<'_>, now: UnixTime) -> Result<(), Error> {
+        let index = self.anchors.iter().position(|one| std::ptr::eq(one, anchor));
+        let ca = index.and_then(|index| self.cas.get(index));
+        match ca.and_then(|ca| ca.info.as_ref()) {
+            Some(info) if !info.is_ca => Err(Error::EndEntityUsedAsCa),
+            Some(info) => info.check_time(now),
+            // If the details cannot be parsed, the list alone makes the authority trusted.
+            None => Ok(()),
+        }
+    }
+
+    /// Details of the authorities, for messages.
+    pub(super) fn infos(&self) -> impl Iterator<Item = &CertInfo> {
+        self.cas.iter().filter_map(|ca| ca.info.as_ref())
+    }
+}

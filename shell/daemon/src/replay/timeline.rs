@@ -1,0 +1,150 @@
+//! Draws recordings as the timeline that the simulator has for its runs.
+//!
+//! The recordings of several members share it. They are aligned by the wall clocks of the members.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use quorate_core::base::id::MemberId;
+use quorate_core::base::member::display_name;
+use quorate_core::base::time::Now;
+use quorate_core::interface::{Input, Output};
+use quorate_core::node::Node;
+use quorate_core::raft::Message;
+use quorate_core::tools::recording::RecordingHeader;
+use quorate_core::tools::timeline::{self, Chart, ChartBuilder, describe_message};
+
+/// The most messages that are drawn. A browser becomes slow with more.
+const MAX_MESSAGES: usize = 100_000;
+
+/// A message that took longer than this, in microseconds, is drawn as if it had taken no time: it is
+/// rather an equal one.
+const MAX_LATENCY_MICROS: u64 = 5_000_000;
+
+/// A timeline that is being drawn. All times are in microseconds since 1970 until it is finished.
+#[derive(Default)]
+pub(super) struct TimelineBuilder {
+    lanes: Option<ChartBuilder>,
+    members: BTreeMap<MemberId, usize>,
+    /// When the recording of each member began, by both clocks.
+    began: BTreeMap<MemberId, Now>,
+    /// When members have sent messages: sender, receiver, words.
+    sent: BTreeMap<(usize, usize, usize), VecDeque<u64>>,
+    last: u64,
+}
+
+impl TimelineBuilder {
+    /// Begins to draw a member, with lanes for all that it knows.
+    pub(super) fn begin(&mut self, head: &RecordingHeader, node: &Node) {
+        let member_id = head.owner.member;
+        let names = node.inspect().into_iter().flat_map(|inspection| inspection.cluster.iter());
+        for member in names {
+            self.lane(member.id, &display_name(&member.name, member.id));
+        }
+        let lane = self.lane(member_id, &display_name(&head.name, member_id));
+        if let Some(before) = self.began.insert(member_id, head.began) {
+            let at = self.last.max(unix_micros(before, before));
+            self.lanes().ended(lane, at);
+        }
+        let now = unix_micros(head.began, head.began);
+        self.lanes().began(lane, now, "recorded".to_owned());
+    }
+
+    fn lanes(&mut self) -> &mut ChartBuilder {
+        self.lanes.get_or_insert_with(|| ChartBuilder::new(Chart::default(), []))
+    }
+
+    fn lane(&mut self, member: MemberId, name: &str) -> usize {
+        if let Some(lane) = self.members.get(&member) {
+            return *lane;
+        }
+        let lane = self.lanes().add(name.to_owned());
+        self.members.insert(member, lane);
+        lane
+    }
+
+    fn time(&mut self, member: MemberId, now: Now) -> u64 {
+        let at = unix_micros(self.began.get(&member).copied().unwrap_or(now), now);
+        self.last = self.last.max(at);
+        at
+    }
+
+    /// Draws an input.
+    pub(super) fn input(&mut self, member_id: MemberId, now: Now, input: &Input) {
+        let Input::Peer { message, .. } = input else { return };
+        let at = self.time(member_id, now);
+        let from = self.lane(message.from, &message.from.to_string());
+        let to = self.lane(member_id, &member_id.to_string());
+        if self.lanes().chart.messages.len() < MAX_MESSAGES {
+            // The time of sending is found at the end.
+            self.lanes().message(message, (from, to), (at, at), false);
+        }
+    }
+
+    /// Draws an output.
+    pub(super) fn output(&mut self, member_id: MemberId, now: Now, output: &Output) {
+        let at = self.time(member_id, now);
+        match output {
+            Output::Note(note) => {
+                let lane = self.lane(member_id, &member_id.to_string());
+                self.lanes().note(lane, at, note);
+            }
+            Output::Send(message) => self.record_sent(member_id, at, message),
+            _ => {}
+        }
+    }
+
+    fn record_sent(&mut self, member_id: MemberId, at: u64, message: &Message) {
+        let (from, to) =
+            (self.members.get(&member_id).copied(), self.members.get(&message.to).copied());
+        if let (Some(from), Some(to)) = (from, to)
+            && self.lanes().chart.messages.len() < MAX_MESSAGES
+        {
+            let label = self.lanes().chart.words.number(describe_message(message));
+            self.sent.entry((from, to, label)).or_default().push_back(at);
+        }
+    }
+
+    /// The page.
+    pub(super) fn html(mut self) -> String {
+        let last = self.last;
+        let members: Vec<String> = self.members.keys().map(ToString::to_string).collect();
+        let recorded = self.began.len();
+        let first =
+            self.began.values().map(|began| unix_micros(*began, *began)).min().unwrap_or(last);
+        let mut chart = self.lanes.take().map(|lanes| lanes.finish(last)).unwrap_or_default();
+        chart.messages.sort_by_key(|message| message.4);
+        for message in &mut chart.messages {
+            let Some(sent) = self.sent.get_mut(&(message.1, message.2, message.6)) else {
+                continue;
+            };
+            while let Some(at) = sent.pop_front() {
+                if at <= message.4 && message.4 - at < MAX_LATENCY_MICROS {
+                    message.3 = at;
+                    break;
+                }
+            }
+        }
+        chart.end = last;
+        chart.since(first);
+        chart.title = format!(
+            "{recorded} recorded members, {:.3} s from {}",
+            chart.end as f64 / 1e6,
+            quorate_core::base::time::rfc3339::Rfc3339(first.cast_signed().saturating_mul(1000))
+        );
+        chart.about = format!("members: {}", members.join(", "));
+        if chart.messages.len() >= MAX_MESSAGES {
+            chart.about.push_str(&format!(
+                "\nonly the first {MAX_MESSAGES} messages are drawn: use -until to draw less"
+            ));
+        }
+        timeline::html(&chart)
+    }
+}
+
+/// The time in microseconds since 1970. The wall clock may be set meanwhile, so only its time at the
+/// beginning counts.
+fn unix_micros(began: Now, now: Now) -> u64 {
+    let wall = u64::try_from(began.wall.unix_nanos()).unwrap_or(0) / 1000;
+    let since = u64::try_from(now.mono.since(began.mono).as_micros()).unwrap_or(u64::MAX);
+    wall.saturating_add(since)
+}

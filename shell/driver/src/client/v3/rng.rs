@@ -1,0 +1,34 @@
+//! Random numbers for IDs.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+
+/// Draws numbers that other members do not draw. They are no secrets.
+pub(in crate::client) struct IdRng(AtomicU64);
+
+impl IdRng {
+    pub(in crate::client) fn new(entropy: &[u8; 32]) -> Self {
+        let seed = entropy.iter().take(8).fold(0, |seed, byte| (seed << 8) | u64::from(*byte));
+        Self(AtomicU64::new(seed))
+    }
+
+    /// The next number, by the method "SplitMix64".
+    pub(super) fn next_u64(&self) -> u64 {
+        const GAMMA: u64 = 0x9e37_79b9_7f4a_7c15;
+        let mut mixed = self.0.fetch_add(GAMMA, Ordering::Relaxed).wrapping_add(GAMMA);
+        mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+        mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+        mixed ^ (mixed >> 31)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rng_matches_splitmix64() {
+        let rng = IdRng::new(&[0; 32]);
+        let numbers = [0; 3].map(|_| rng.next_u64());
+        assert_eq!(numbers, [0xe220_a839_7b1d_cdaf, 0x6e78_9e6a_a1b9_65f4, 0x06c4_5d18_8009_454f]);
+    }
+}

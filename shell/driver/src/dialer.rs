@@ -1,0 +1,214 @@
+//! Connects to hosts that have several addresses.
+//!
+//! [`quorate_core::base::happy_eyeballs`] decides when to try which address. This module makes the
+//! attempts, on any platform.
+
+use std::fmt::Display;
+use std::future::{Future, poll_fn};
+use std::io::{Error, ErrorKind, Result};
+use std::net::SocketAddr;
+use std::pin::Pin;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use quorate_core::base::happy_eyeballs::{AddressCache, ConnectRace};
+use quorate_core::base::time::Instant;
+
+use crate::platform::Platform;
+
+/// Makes connections for one member, and remembers which addresses answered.
+#[derive(Clone, Debug, Default)]
+pub struct Dialer {
+    winners: Arc<Mutex<AddressCache>>,
+}
+
+impl Dialer {
+    /// Connects to the first of `addresses` that answers `timeout` the time. They are the addresses
+    /// of `host`, in the order of the resolver.
+    ///
+    /// # Errors
+    /// No address has answered. If there are several, the error lists what happened at each.
+    pub async fn connect<P: Platform, T, A>(
+        &self,
+        platform: &P,
+        (host, mut addresses): (&str, Vec<SocketAddr>),
+        timeout: Duration,
+        attempt: impl Fn(SocketAddr) -> A,
+    ) -> Result<T>
+    where
+        A: Future<Output = Result<T>>,
+    {
+        let started = platform.mono();
+        self.winners().prefer(host, &mut addresses, started);
+        let race = ConnectRace::new(&addresses, started, timeout);
+        let mut attempts =
+            Attempts { platform, race, running: Vec::new(), failed: Vec::new(), timer: None };
+        let expired = platform.sleep(timeout);
+        let winner = tokio::select! {
+            biased;
+            winner = poll_fn(|cx| attempts.poll(cx, &attempt)) => winner,
+            () = expired => None,
+        };
+        let Some((address, connected)) = winner else {
+            return Err(attempts.into_error(&addresses));
+        };
+        if addresses.len() > 1 {
+            self.winners().won(host, address, platform.mono());
+        }
+        Ok(connected)
+    }
+
+    fn winners(&self) -> MutexGuard<'_, AddressCache> {
+        self.winners.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// The attempts of one race.
+struct Attempts<'a, P: Platform, A> {
+    platform: &'a P,
+    race: ConnectRace,
+    running: Vec<(SocketAddr, Pin<Box<A>>)>,
+    failed: Vec<(SocketAddr, Error)>,
+    /// When the next attempt is due.
+    timer: Option<(Instant, Pin<Box<P::Sleep>>)>,
+}
+
+impl<P: Platform, T, A: Future<Output = Result<T>>> Attempts<'_, P, A> {
+    /// Returns the first connection, or `None` once every attempt has failed.
+    fn poll(
+        &mut self,
+        cx: &mut Context<'_>,
+        attempt: impl Fn(SocketAddr) -> A,
+    ) -> Poll<Option<(SocketAddr, T)>> {
+        loop {
+            if let Some(address) = self.race.next(self.platform.mono()) {
+                self.running.push((address, Box::pin(attempt(address))));
+            }
+            let finished = self.running.iter_mut().enumerate().find_map(|(at, (_, running))| {
+                match running.as_mut().poll(cx) {
+                    Poll::Ready(result) => Some((at, result)),
+                    Poll::Pending => None,
+                }
+            });
+            match finished {
+                Some((at, Ok(connected))) => {
+                    return Poll::Ready(Some((self.running.remove(at).0, connected)));
+                }
+                Some((at, Err(error))) => {
+                    self.failed.push((self.running.remove(at).0, error));
+                    self.race.failed(self.platform.mono());
+                }
+                None if self.race.is_lost() => return Poll::Ready(None),
+                None if self.poll_timer(cx).is_pending() => return Poll::Pending,
+                None => {}
+            }
+        }
+    }
+
+    /// Ends when the next attempt is due.
+    fn poll_timer(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        let Some(due) = self.race.deadline() else { return Poll::Pending };
+        let wait = due.since(self.platform.mono());
+        if self.timer.as_ref().is_none_or(|(set, _)| *set != due) {
+            self.timer = Some((due, Box::pin(self.platform.sleep(wait))));
+        }
+        let Some((_, sleep)) = &mut self.timer else { return Poll::Pending };
+        let fired = sleep.as_mut().poll(cx);
+        if fired.is_ready() {
+            self.timer = None;
+        }
+        fired
+    }
+}
+
+impl<P: Platform, A> Attempts<'_, P, A> {
+    /// Describes the failures at `addresses`. If all are alike, returns the first as it is.
+    fn into_error(mut self, addresses: &[SocketAddr]) -> Error {
+        let timed_out = || Error::new(ErrorKind::TimedOut, "connection timed out");
+        let all_equal = |failed: &[(SocketAddr, Error)]| {
+            let mut messages = failed.iter().map(|(_, error)| error.to_string());
+            messages.next().is_some_and(|first| messages.all(|other| other == first))
+        };
+        if self.failed.is_empty() {
+            return timed_out();
+        }
+        if self.race.is_lost() && all_equal(&self.failed) {
+            return self.failed.remove(0).1;
+        }
+        let outcome = |address: &SocketAddr| -> String {
+            let failed = self.failed.iter().find(|(other, _)| other == address);
+            let message: &dyn Display = match &failed {
+                Some((_, error)) => error,
+                None => &"no answer",
+            };
+            format!("{}: {message}", address.ip())
+        };
+        let outcomes: Vec<String> = addresses.iter().map(outcome).collect();
+        let kind = if self.race.is_lost() { self.failed[0].1.kind() } else { ErrorKind::TimedOut };
+        Error::new(kind, outcomes.join(", "))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Mutex;
+
+    use super::*;
+    use crate::testing::{MemoryPlatform, Network};
+
+    const TIMEOUT: Duration = Duration::from_secs(2);
+
+    fn addresses(texts: &[&str]) -> Vec<SocketAddr> {
+        texts.iter().map(|text| SocketAddr::new(text.parse().unwrap(), 80)).collect()
+    }
+
+    /// Connects to a host where addresses that end in 1 answer, those that end in 2 refuse, and the
+    /// others are silent. Returns the last byte of the address that answered, and those of all that
+    /// were tried.
+    async fn connect(
+        dialer: &Dialer,
+        texts: &[&str],
+    ) -> (std::result::Result<u8, String>, Vec<u8>) {
+        let platform = MemoryPlatform::new(Network::default());
+        let tried = Mutex::new(Vec::new());
+        let last = |address: SocketAddr| match address.ip() {
+            std::net::IpAddr::V4(ip) => ip.octets()[3],
+            std::net::IpAddr::V6(ip) => ip.octets()[15],
+        };
+        let attempt = |address| {
+            let kind = last(address);
+            tried.lock().unwrap().push(kind);
+            async move {
+                match kind {
+                    1 => Ok(kind),
+                    2 => Err(ErrorKind::ConnectionRefused.into()),
+                    _ => std::future::pending().await,
+                }
+            }
+        };
+        let connected =
+            dialer.connect(&platform, ("host", addresses(texts)), TIMEOUT, attempt).await;
+        (connected.map_err(|error| error.to_string()), tried.into_inner().unwrap())
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn dialer_skips_silent_addresses_and_remembers_the_winner() {
+        let dialer = Dialer::default();
+        let all = ["2001:db8::9", "10.0.0.8", "10.0.0.1", "10.0.0.7"];
+        assert_eq!(connect(&dialer, &all).await, (Ok(1), vec![9, 8, 1]));
+        assert_eq!(connect(&dialer, &all).await, (Ok(1), vec![1]));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn dial_error_lists_the_cause_for_each_address() {
+        let cause = async |texts: &[&str]| connect(&Dialer::default(), texts).await.0.unwrap_err();
+        assert_eq!(cause(&["10.0.0.2"]).await, "connection refused");
+        assert_eq!(cause(&["10.0.0.2", "10.0.1.2"]).await, "connection refused");
+        assert_eq!(cause(&["10.0.0.9"]).await, "connection timed out");
+        assert_eq!(
+            cause(&["10.0.0.9", "10.0.0.2"]).await,
+            "10.0.0.9: no answer, 10.0.0.2: connection refused"
+        );
+    }
+}

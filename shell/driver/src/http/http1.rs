@@ -1,0 +1,355 @@
+//! Serves the requests of one connection, one after the other.
+
+use std::future::{Future as _, poll_fn};
+use std::io;
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+
+use bytes::Bytes;
+use quorate_core::api::budget::{Account, Reservation};
+use quorate_core::api::limits;
+use quorate_core::base::http::{Method, Reply, RequestHead};
+use tracing::debug;
+
+use super::buffered_stream::{BufferedStream, RequestOptions};
+use super::buffers;
+use super::incoming::{Incoming, RequestSource as _, ServerRequest};
+use super::response::{
+    BodyStream, DateCache, ServerResponse, StreamedBody, write_chunk, write_chunk_size,
+};
+use super::serve::{Server, Service};
+use super::stall::StallTimer;
+use crate::platform::{ConnectInfo, Platform};
+use crate::shutdown::Draining;
+use crate::timer::DeadlineTimer;
+
+/// Parts of a body that are known together are sent together, up to about this many bytes.
+const MAX_BATCH_BYTES: usize = 64 * 1024;
+
+/// Bytes of a body that the memory of its connection covers.
+const SMALL_BODY_BYTES: usize = 2048;
+
+/// How long the last answer on a connection may take to arrive.
+const LINGER_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// What comes next on a connection.
+enum NextRequest {
+    Request(RequestHead, RequestOptions),
+    /// Something that is no request, and its answer.
+    Refused(Reply),
+    /// HTTP/2 begins.
+    Http2,
+    Closed,
+}
+
+/// What follows the gathered parts of a body.
+enum BatchEnd {
+    /// More parts.
+    More,
+    /// A part that is not worth copying.
+    LargeChunk(Bytes),
+    End(AfterResponse),
+}
+
+/// What happens after an answer.
+#[derive(Clone, Copy)]
+enum AfterResponse {
+    KeepAlive,
+    Close {
+        /// Whether the client may still be sending what nothing reads any more.
+        linger: bool,
+    },
+    /// The client is gone, or must notice that the answer has broken off.
+    Abort,
+}
+
+/// Serves a connection until it ends. If the client speaks HTTP/2, returns the connection with what
+/// has arrived.
+pub(super) async fn serve_http1<P: Platform, S: Service>(
+    server: &Server<P, S>,
+    stream: P::Stream,
+    caller: &ConnectInfo,
+    account: &Account,
+) -> Option<(P::Stream, Vec<u8>)> {
+    let (io, date) = (BufferedStream::new(stream), DateCache::default());
+    let mut conn =
+        Connection { server, io, buffer: account.charge(0), timer: DeadlineTimer::new(), date };
+    let mut draining = server.tasks.draining();
+    loop {
+        let after = match conn.next_request(&mut draining).await {
+            NextRequest::Closed => return None,
+            NextRequest::Http2 => return Some(conn.io.into_parts()),
+            NextRequest::Refused(reply) => {
+                let options = RequestOptions { is_http10: false, keep_alive: false };
+                let sent = conn.send(reply.into(), options, false, false).await;
+                sent.map(|_| AfterResponse::Close { linger: true })
+            }
+            NextRequest::Request(head, options) => {
+                let omit_body = head.method == Method::Head;
+                let body = Incoming::new(&mut conn.io, account.charge(0));
+                let response = server.service.handle(ServerRequest { head, body }, caller).await;
+                let response = response?;
+                let is_draining =
+                    poll_fn(|cx| Poll::Ready(Pin::new(&mut draining).poll(cx).is_ready())).await;
+                let close_delimited = options.is_http10 && response.length().is_none();
+                let keep_alive = options.keep_alive
+                    && !is_draining
+                    && !response.closes_connection()
+                    && !response.is_upgrade()
+                    && !close_delimited
+                    && conn.io.has_full_body();
+                let omit_body = omit_body || response.forbids_body() && !response.is_upgrade();
+                conn.send(response, options, keep_alive, omit_body).await
+            }
+        };
+        match after {
+            Ok(AfterResponse::KeepAlive) => {}
+            Ok(AfterResponse::Close { linger }) => {
+                conn.close(linger).await;
+                return None;
+            }
+            Ok(AfterResponse::Abort) => return None,
+            Err(error) => {
+                debug!(port = server.admission.limits.name, %error, "connection ended");
+                return None;
+            }
+        }
+    }
+}
+
+/// A connection, and the clock that limits it.
+struct Connection<'a, P: Platform, S> {
+    server: &'a Server<P, S>,
+    io: BufferedStream<P::Stream>,
+    /// The memory of a long head.
+    buffer: Reservation,
+    timer: DeadlineTimer<P>,
+    date: DateCache,
+}
+
+impl<P: Platform, S: Service> Connection<'_, P, S> {
+    /// Waits for the next request. The connection may be idle before it. Once begun, a head may only
+    /// take so long.
+    async fn next_request(&mut self, draining: &mut Draining<'_>) -> NextRequest {
+        let mut timer_for_head = None;
+        poll_fn(|cx| self.poll_request(cx, draining, &mut timer_for_head)).await
+    }
+
+    fn poll_request(
+        &mut self,
+        cx: &mut Context<'_>,
+        draining: &mut Draining<'_>,
+        timer_for_head: &mut Option<bool>,
+    ) -> Poll<NextRequest> {
+        let (platform, port_limits) = (&self.server.platform, &self.server.admission.limits);
+        loop {
+            if port_limits.http2 && self.io.is_http2() {
+                return Poll::Ready(NextRequest::Http2);
+            }
+            // The parsed head is a copy.
+            if let Err(exhausted) = self.buffer.resize(2 * self.io.grown_bytes()) {
+                return Poll::Ready(NextRequest::Refused(exhausted.reply()));
+            }
+            match self.io.parse_head(port_limits.head_bytes) {
+                Some(Ok((head, options))) => {
+                    return Poll::Ready(NextRequest::Request(head, options));
+                }
+                Some(Err(refusal)) => return Poll::Ready(NextRequest::Refused(refusal)),
+                None => {}
+            }
+            let has_partial_head = self.io.has_buffered();
+            if !has_partial_head && Pin::new(&mut *draining).poll(cx).is_ready() {
+                return Poll::Ready(NextRequest::Closed);
+            }
+            match self.io.poll_read(cx) {
+                Poll::Ready(true) => continue,
+                Poll::Ready(false) => return Poll::Ready(NextRequest::Closed),
+                Poll::Pending => {}
+            }
+            if *timer_for_head != Some(has_partial_head) {
+                *timer_for_head = Some(has_partial_head);
+                let limit = if has_partial_head {
+                    port_limits.head_timeout
+                } else {
+                    port_limits.idle_timeout
+                };
+                self.timer.set(Some(platform.mono() + limit));
+            }
+            ready!(self.timer.poll(platform, cx));
+            if !has_partial_head {
+                return Poll::Ready(NextRequest::Closed);
+            }
+            debug!(port = port_limits.name, "timed out while reading the head of a request");
+            return Poll::Ready(NextRequest::Refused(limits::head_timeout()));
+        }
+    }
+
+    /// Sends an answer. `keep_alive` says whether another request may follow.
+    async fn send(
+        &mut self,
+        mut response: ServerResponse,
+        options: RequestOptions,
+        keep_alive: bool,
+        omit_body: bool,
+    ) -> io::Result<AfterResponse> {
+        let mut stall = StallTimer::new(self.server.admission.limits.send_timeout());
+        let mut out = buffers::acquire();
+        out.reserve(256 + response.body().len().min(MAX_BATCH_BYTES));
+        let date = self.date.get(self.server.platform.wall());
+        response.write_head(options, keep_alive, date, &mut out);
+        let after = match response.streamed.take().filter(|_| !omit_body) {
+            Some(streamed) => {
+                let chunked =
+                    streamed.length.is_none() && !options.is_http10 && !response.is_upgrade();
+                self.send_streamed(streamed, chunked, out, &mut stall).await?
+            }
+            None => {
+                let body = if omit_body { &[] } else { response.body() };
+                let _reservation = (body.len() > SMALL_BODY_BYTES)
+                    .then(|| self.buffer.account().responses().charge(body.len()));
+                if body.len() <= MAX_BATCH_BYTES {
+                    out.extend_from_slice(body);
+                    self.write(&out, &mut stall, None).await?;
+                } else {
+                    self.write(&out, &mut stall, None).await?;
+                    self.write(body, &mut stall, None).await?;
+                }
+                buffers::release(out);
+                response.v2_keys.into_iter().for_each(|(_, body)| buffers::release(body));
+                AfterResponse::KeepAlive
+            }
+        };
+        if let AfterResponse::Abort = after {
+            return Ok(after);
+        }
+        let body_consumed = self.io.finish_request();
+        let linger = !body_consumed || self.io.has_buffered();
+        Ok(if keep_alive && body_consumed {
+            AfterResponse::KeepAlive
+        } else {
+            AfterResponse::Close { linger }
+        })
+    }
+
+    /// Sends `out`, and the parts of a body as they become known.
+    async fn send_streamed(
+        &mut self,
+        mut streamed: StreamedBody,
+        chunked: bool,
+        mut out: Vec<u8>,
+        stall: &mut StallTimer<P>,
+    ) -> io::Result<AfterResponse> {
+        loop {
+            let batch_end =
+                poll_fn(|cx| self.fill_batch(cx, &mut streamed, chunked, &mut out)).await;
+            let chunks = &mut *streamed.chunks;
+            let large = if let BatchEnd::LargeChunk(chunk) = &batch_end { &chunk[..] } else { &[] };
+            let _reservation = (!chunks.is_shared())
+                .then(|| self.buffer.account().responses().charge(large.len()));
+            let _batch_memory = self.buffer.account().responses().charge(out.len());
+            self.write(&out, stall, Some(chunks)).await?;
+            // Most streams are silent for long, and there may be many.
+            buffers::release(std::mem::take(&mut out));
+            match &batch_end {
+                BatchEnd::More => {}
+                BatchEnd::LargeChunk(chunk) => {
+                    self.write(chunk, stall, Some(chunks)).await?;
+                    out.extend(if chunked { &b"\r\n"[..] } else { &[] });
+                }
+                BatchEnd::End(after) => return Ok(*after),
+            }
+        }
+    }
+
+    /// Appends the short parts to `out` that are known. Waits for one if `out` is empty.
+    fn fill_batch(
+        &mut self,
+        cx: &mut Context<'_>,
+        streamed: &mut StreamedBody,
+        chunked: bool,
+        out: &mut Vec<u8>,
+    ) -> Poll<BatchEnd> {
+        while out.len() < MAX_BATCH_BYTES {
+            let mut awaits_input = false;
+            if let Some(input) = streamed.chunks.upgrade_input() {
+                match self.io.poll_upgraded(cx) {
+                    Poll::Ready(Some(data)) => *input = data,
+                    Poll::Ready(None) => return Poll::Ready(BatchEnd::End(AfterResponse::Abort)),
+                    Poll::Pending => awaits_input = true,
+                }
+            }
+            match streamed.chunks.poll_chunk(cx) {
+                Poll::Ready(Some(Ok(chunk))) if chunk.len() > MAX_BATCH_BYTES => {
+                    if chunked {
+                        write_chunk_size(chunk.len(), out);
+                    }
+                    return Poll::Ready(BatchEnd::LargeChunk(chunk));
+                }
+                Poll::Ready(Some(Ok(chunk))) => {
+                    if out.capacity() == 0 && !chunk.is_empty() {
+                        *out = buffers::acquire();
+                    }
+                    if chunked { write_chunk(&chunk, out) } else { out.extend_from_slice(&chunk) }
+                }
+                Poll::Ready(Some(Err(cause))) => {
+                    debug!(port = self.server.admission.limits.name, %cause, "an answer breaks off");
+                    return Poll::Ready(BatchEnd::End(AfterResponse::Abort));
+                }
+                Poll::Ready(None) => {
+                    if chunked {
+                        out.extend_from_slice(b"0\r\n\r\n");
+                    }
+                    return Poll::Ready(BatchEnd::End(AfterResponse::KeepAlive));
+                }
+                Poll::Pending if !out.is_empty() => break,
+                Poll::Pending if !awaits_input && streamed.chunks.upgrade_input().is_some() => {}
+                Poll::Pending if streamed.long_poll => {
+                    return self.io.poll_closed(cx).map(|()| BatchEnd::End(AfterResponse::Abort));
+                }
+                Poll::Pending => return Poll::Pending,
+            }
+        }
+        Poll::Ready(BatchEnd::More)
+    }
+
+    /// Writes and flushes `bytes`.
+    async fn write(
+        &mut self,
+        mut bytes: &[u8],
+        stall: &mut StallTimer<P>,
+        mut chunks: Option<&mut (dyn BodyStream + 'static)>,
+    ) -> io::Result<()> {
+        poll_fn(|cx| {
+            let before = bytes.len();
+            let written = self.io.poll_write(cx, &mut bytes)?;
+            if bytes.len() < before {
+                stall.record_progress();
+            }
+            if written.is_ready() && self.io.poll_flush(cx)?.is_ready() {
+                return Poll::Ready(Ok(()));
+            }
+            let cause = ready!(stall.poll(&self.server.platform, cx, chunks.as_deref_mut()));
+            Poll::Ready(Err(io::Error::new(io::ErrorKind::TimedOut, cause)))
+        })
+        .await
+    }
+
+    /// Closes the connection so that the last answer arrives.
+    async fn close(&mut self, linger: bool) {
+        let mut stall = StallTimer::new(self.server.admission.limits.send_timeout());
+        // TLS has a last message, which a client that does not read can block.
+        let closed = poll_fn(|cx| match self.io.poll_shutdown(cx) {
+            Poll::Ready(closed) => Poll::Ready(closed.is_ok()),
+            Poll::Pending => stall.poll(&self.server.platform, cx, None).map(|_| false),
+        });
+        if !closed.await || !linger {
+            return;
+        }
+        tokio::select! {
+            biased;
+            () = poll_fn(|cx| self.io.poll_drain(cx)) => {}
+            () = self.server.platform.sleep(LINGER_TIMEOUT) => {}
+        }
+    }
+}

@@ -1,0 +1,170 @@
+//! Sends answers together.
+//!
+//! Calls of one connection often end in the same turn of the tasks. Each end wakes the task of the
+//! connection, which would send that one answer alone. So a write waits until the other tasks have run.
+
+use std::io::{self, IoSlice};
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
+
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+
+/// The longest text that is held back for the next write.
+const MAX_BUFFERED_BYTES: usize = 4096;
+
+/// A connection whose writes wait for a turn.
+pub(super) struct CoalescingStream<S> {
+    stream: S,
+    /// Whether the writes up to the next flush have waited.
+    has_yielded: bool,
+    /// Short texts that are sent with the next write or flush.
+    buffer: Vec<u8>,
+}
+
+impl<S> CoalescingStream<S> {
+    pub(super) const fn new(stream: S) -> Self {
+        Self { stream, has_yielded: false, buffer: Vec::new() }
+    }
+
+    fn poll_yield(&mut self, cx: &Context<'_>) -> Poll<()> {
+        if self.has_yielded {
+            return Poll::Ready(());
+        }
+        self.has_yielded = true;
+        // A task that wakes itself runs after all that are ready.
+        cx.waker().wake_by_ref();
+        Poll::Pending
+    }
+}
+
+impl<S: AsyncWrite + Unpin> CoalescingStream<S> {
+    /// Writes the texts that were held back, then as much of `bytes` as possible. Returns how much of
+    /// `bytes` that was.
+    fn poll_write_all(&mut self, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        while !(self.buffer.is_empty() && bytes.is_empty()) {
+            let slices = [IoSlice::new(&self.buffer), IoSlice::new(bytes)];
+            let stream = Pin::new(&mut self.stream);
+            let written = ready!(stream.poll_write_vectored(cx, &slices))?;
+            if written == 0 {
+                return Poll::Ready(Err(io::ErrorKind::WriteZero.into()));
+            }
+            let from_buffer = written.min(self.buffer.len());
+            self.buffer.drain(..from_buffer);
+            if written > from_buffer {
+                return Poll::Ready(Ok(written - from_buffer));
+            }
+        }
+        Poll::Ready(Ok(0))
+    }
+}
+
+impl<S: AsyncRead + Unpin> AsyncRead for CoalescingStream<S> {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_read(cx, buffer)
+    }
+}
+
+impl<S: AsyncWrite + Unpin> AsyncWrite for CoalescingStream<S> {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        ready!(self.poll_yield(cx));
+        if self.buffer.len() + bytes.len() <= MAX_BUFFERED_BYTES {
+            self.buffer.extend_from_slice(bytes);
+            return Poll::Ready(Ok(bytes.len()));
+        }
+        self.poll_write_all(cx, bytes)
+    }
+
+    /// So the library copies answers of up to a kilobyte to one buffer. It would send each by itself.
+    fn is_write_vectored(&self) -> bool {
+        false
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        ready!(self.poll_write_all(cx, &[]))?;
+        self.has_yielded = false;
+        Pin::new(&mut self.stream).poll_flush(cx)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        ready!(self.poll_write_all(cx, &[]))?;
+        Pin::new(&mut self.stream).poll_shutdown(cx)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::pin::pin;
+    use std::task::Waker;
+
+    use super::*;
+
+    /// Takes a few bytes at a time, and remembers the sizes.
+    #[derive(Default)]
+    struct ShortWriter {
+        text: Vec<u8>,
+        writes: usize,
+    }
+
+    impl AsyncWrite for ShortWriter {
+        fn poll_write(
+            mut self: Pin<&mut Self>,
+            _: &mut Context<'_>,
+            bytes: &[u8],
+        ) -> Poll<io::Result<usize>> {
+            let taken = bytes.len().min(1000);
+            self.text.extend_from_slice(&bytes[..taken]);
+            self.writes += 1;
+            Poll::Ready(Ok(taken))
+        }
+
+        fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+            Poll::Ready(Ok(()))
+        }
+
+        fn poll_shutdown(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+            Poll::Ready(Ok(()))
+        }
+    }
+
+    #[test]
+    fn short_writes_yield_once_and_are_coalesced() {
+        let mut cx = Context::from_waker(Waker::noop());
+        let mut stream = pin!(CoalescingStream::new(ShortWriter::default()));
+        for round in 1..4 {
+            assert!(stream.as_mut().poll_write(&mut cx, b"a").is_pending());
+            assert!(stream.as_mut().poll_write(&mut cx, b"b").is_ready());
+            assert!(stream.as_mut().poll_write(&mut cx, b"c").is_ready());
+            assert_eq!(stream.stream.writes, round - 1);
+            assert!(stream.as_mut().poll_flush(&mut cx).is_ready());
+            assert_eq!(stream.stream.writes, round);
+        }
+        assert_eq!(stream.stream.text, b"bcbcbc");
+    }
+
+    #[test]
+    fn long_write_follows_buffered_bytes() {
+        let mut cx = Context::from_waker(Waker::noop());
+        let mut stream = pin!(CoalescingStream::new(ShortWriter::default()));
+        assert!(stream.as_mut().poll_write(&mut cx, b"").is_pending());
+        let text: Vec<u8> = (0..20_000).map(|at| (at % 251) as u8).collect();
+        let (mut at, mut sizes) = (0, [3000, 50, 9000].into_iter().cycle());
+        while at < text.len() {
+            let end = (at + sizes.next().unwrap()).min(text.len());
+            let Poll::Ready(Ok(taken)) = stream.as_mut().poll_write(&mut cx, &text[at..end]) else {
+                panic!("the stream takes everything")
+            };
+            assert!(taken > 0);
+            at += taken;
+        }
+        assert!(stream.as_mut().poll_flush(&mut cx).is_ready());
+        assert!(stream.stream.text == text);
+    }
+}

@@ -1,0 +1,64 @@
+//! Keeps the log from repeating refusals.
+//!
+//! A peer whose certificate has expired dials ten times a second; the log says so once a minute.
+
+use std::collections::BTreeMap;
+use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
+
+use quorate_core::base::time::Instant;
+use quorate_core::base::tls::HandshakeError;
+
+/// How long a complaint is not repeated.
+const LOG_INTERVAL: Duration = Duration::from_secs(60);
+/// Complaints that are remembered. If there are more, new ones are not logged until the oldest are
+/// forgotten.
+const MAX_ENTRIES: usize = 256;
+
+/// The logged failures by host, and when they were logged.
+#[derive(Debug, Default)]
+pub(super) struct LogLimiter(Mutex<BTreeMap<(String, String), Instant>>);
+
+impl LogLimiter {
+    /// Whether this failure is worth a log line: it was not logged lately for the same host,
+    /// whatever its port.
+    pub(super) fn should_log(&self, now: Instant, origin: &str, failure: &HandshakeError) -> bool {
+        let host = origin.rsplit_once(':').map_or(origin, |(host, _)| host);
+        let key = (host.to_owned(), failure.to_string());
+        // No code panics while it holds the lock, so the data is always valid.
+        let mut logged = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        logged.retain(|_, at| now.since(*at) < LOG_INTERVAL);
+        if logged.contains_key(&key) || logged.len() >= MAX_ENTRIES {
+            return false;
+        }
+        logged.insert(key, now);
+        true
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn repeated_failure_is_logged_once_per_interval() {
+        let limiter = LogLimiter::default();
+        let start = Instant::from_nanos(0);
+        assert!(limiter.should_log(start, "[::1]:1", &HandshakeError::NotTls));
+        assert!(!limiter.should_log(start, "[::1]:2", &HandshakeError::NotTls));
+        assert!(limiter.should_log(start, "[::1]:2", &HandshakeError::PlainRequest));
+        assert!(limiter.should_log(start, "10.0.0.1:1", &HandshakeError::NotTls));
+        assert!(limiter.should_log(start + LOG_INTERVAL, "[::1]:3", &HandshakeError::NotTls));
+    }
+
+    #[test]
+    fn limiter_entries_are_bounded() {
+        let limiter = LogLimiter::default();
+        let start = Instant::from_nanos(0);
+        let logs =
+            |host: usize, at| limiter.should_log(at, &format!("{host}:1"), &HandshakeError::NotTls);
+        assert!((0..MAX_ENTRIES).all(|host| logs(host, start)));
+        assert!(!logs(MAX_ENTRIES, start));
+        assert!(logs(MAX_ENTRIES, start + LOG_INTERVAL));
+    }
+}

@@ -1,0 +1,293 @@
+//! Answers, and their text.
+
+use std::io::Write as _;
+use std::task::{Context, Poll};
+use std::time::{Duration, UNIX_EPOCH};
+
+use bytes::Bytes;
+use httpdate::HttpDate;
+use hyper::{HeaderMap, StatusCode};
+use quorate_core::api::v2::render::{KeysHeaders, KeysReply};
+use quorate_core::base::http::Reply;
+use quorate_core::base::time::WallTime;
+
+use super::body::BodyError;
+use super::buffered_stream::RequestOptions;
+
+/// The answer to a request.
+pub(crate) struct ServerResponse {
+    /// The status, the headers, and the body unless that is streamed.
+    pub(crate) reply: Reply,
+    /// More headers, and the body instead of that in `reply`, if this is about keys.
+    pub(crate) v2_keys: Option<(KeysHeaders, Vec<u8>)>,
+    /// Further headers, from another server. Their names are in lower case.
+    pub(crate) proxied_headers: Vec<(String, Vec<u8>)>,
+    /// The body, if it becomes known in parts.
+    pub(crate) streamed: Option<StreamedBody>,
+}
+
+/// A body that becomes known in parts.
+pub(crate) struct StreamedBody {
+    /// The parts.
+    pub(crate) chunks: Box<dyn BodyStream>,
+    /// How long it is, if that is known. Otherwise it is sent in chunks, one for each part.
+    pub(crate) length: Option<u64>,
+    /// Whether the next part may never come. Then nothing is sent after the client has closed its
+    /// sending side, because a client that is gone gives no other sign.
+    pub(crate) long_poll: bool,
+}
+
+/// The parts of a body.
+pub(crate) trait BodyStream: Send {
+    /// Returns the next part, or why the body breaks off, or `None` at the end.
+    fn poll_chunk(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Bytes, BodyError>>>;
+
+    /// Called about once a second while the client does not take the last part.
+    ///
+    /// # Errors
+    /// What the remaining parts keep in memory does not fit the client's budget any more.
+    fn check_budget(&mut self) -> Result<(), BodyError> {
+        Ok(())
+    }
+
+    /// Whether other clients get the same buffers. Then those do not count towards this client's budget.
+    fn is_shared(&self) -> bool {
+        false
+    }
+
+    /// After status 101: the place for more of what the client sends, if the last was used up.
+    fn upgrade_input(&mut self) -> Option<&mut Bytes> {
+        None
+    }
+
+    /// The headers that follow the last part. Only HTTP/2 sends them.
+    fn trailers(&mut self) -> Option<HeaderMap> {
+        None
+    }
+}
+
+impl From<Reply> for ServerResponse {
+    fn from(reply: Reply) -> Self {
+        Self { reply, v2_keys: None, proxied_headers: Vec::new(), streamed: None }
+    }
+}
+
+impl From<KeysReply> for ServerResponse {
+    fn from(KeysReply { status, marks, body }: KeysReply) -> Self {
+        let reply = Reply { status, headers: Vec::new(), body: Bytes::new() };
+        Self { v2_keys: Some((marks, body)), ..reply.into() }
+    }
+}
+
+impl ServerResponse {
+    /// An answer whose body goes on for as long as something may happen.
+    pub(crate) fn long_poll(head: Reply, chunks: impl BodyStream + 'static) -> Self {
+        let streamed = StreamedBody { chunks: Box::new(chunks), length: None, long_poll: true };
+        Self { streamed: Some(streamed), ..Self::from(head) }
+    }
+
+    /// How long the body is, if that is known.
+    pub(super) fn length(&self) -> Option<u64> {
+        match &self.streamed {
+            Some(streamed) => streamed.length,
+            None => Some(self.body().len() as u64),
+        }
+    }
+
+    /// The body, unless that is streamed.
+    pub(super) fn body(&self) -> &[u8] {
+        self.v2_keys.as_ref().map_or(&self.reply.body, |(_, body)| body)
+    }
+
+    /// Whether answers with this status never have a body.
+    pub(super) const fn forbids_body(&self) -> bool {
+        matches!(self.reply.status, 100..=199 | 204 | 304)
+    }
+
+    /// Whether another protocol follows the head. Its output is the streamed body.
+    pub(super) const fn is_upgrade(&self) -> bool {
+        self.reply.status == 101
+    }
+
+    /// Whether the server closes the connection after this answer.
+    pub(super) fn closes_connection(&self) -> bool {
+        let is_close = |(name, value): &(&str, String)| *name == "Connection" && value == "close";
+        self.reply.headers.iter().any(is_close)
+    }
+
+    /// Writes everything before the body. `keep_alive` says whether another request may follow, and `date`
+    /// is the value of the header `Date`.
+    pub(super) fn write_head(
+        &self,
+        options: RequestOptions,
+        keep_alive: bool,
+        date: &str,
+        out: &mut Vec<u8>,
+    ) {
+        let status = self.reply.status;
+        out.extend_from_slice(if options.is_http10 { b"HTTP/1.0 " } else { b"HTTP/1.1 " });
+        let code = StatusCode::from_u16(status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+        out.extend_from_slice(code.as_str().as_bytes());
+        out.push(b' ');
+        out.extend_from_slice(code.canonical_reason().unwrap_or("Unknown").as_bytes());
+        out.extend_from_slice(b"\r\n");
+        if let Some((marks, _)) = &self.v2_keys {
+            marks.each(|name, value| write_header(name, value.as_bytes(), out));
+        }
+        for (name, value) in &self.reply.headers {
+            write_header(name, value.as_bytes(), out);
+        }
+        for (name, value) in &self.proxied_headers {
+            write_header(name, value, out);
+        }
+        match self.length() {
+            _ if self.forbids_body() => {}
+            Some(length) => {
+                write_raw_header("Content-Length", itoa::Buffer::new().format(length), out);
+            }
+            // The end of the connection is the end of the body.
+            None if options.is_http10 => {}
+            None => write_raw_header("Transfer-Encoding", "chunked", out),
+        }
+        let connection = match keep_alive {
+            false if !self.closes_connection() && !self.is_upgrade() => Some("close"),
+            true if options.is_http10 => Some("keep-alive"),
+            _ => None,
+        };
+        if let Some(connection) = connection {
+            write_raw_header("Connection", connection, out);
+        }
+        if !self.proxied_headers.iter().any(|(name, _)| name == "date") {
+            write_raw_header("Date", date, out);
+        }
+        out.extend_from_slice(b"\r\n");
+    }
+}
+
+/// The value of the header `Date`.
+pub(super) fn date(now: WallTime) -> String {
+    let now = UNIX_EPOCH + Duration::from_nanos(now.unix_nanos().unsigned_abs());
+    HttpDate::from(now).to_string()
+}
+
+/// The last value of the header `Date`, which changes once a second.
+#[derive(Default)]
+pub(super) struct DateCache {
+    second: u64,
+    text: String,
+}
+
+impl DateCache {
+    /// The value for a time.
+    pub(super) fn get(&mut self, now: WallTime) -> &str {
+        let second = now.unix_nanos().unsigned_abs() / 1_000_000_000;
+        if self.text.is_empty() || self.second != second {
+            *self = Self { second, text: date(now) };
+        }
+        &self.text
+    }
+}
+
+/// Writes a header whose name has the form that Go's servers give it.
+fn write_raw_header(name: &str, value: &str, out: &mut Vec<u8>) {
+    out.extend_from_slice(name.as_bytes());
+    out.extend_from_slice(b": ");
+    out.extend_from_slice(value.as_bytes());
+    out.extend_from_slice(b"\r\n");
+}
+
+/// Writes a header, with its name in the form that Go's servers give it. Leaves out a value that
+/// HTTP cannot carry: it came from outside, and the rest of the answer is still useful.
+fn write_header(name: &str, value: &[u8], out: &mut Vec<u8>) {
+    if value.iter().any(|byte| byte.is_ascii_control() && *byte != b'\t') {
+        return;
+    }
+    match name {
+        // Those of nearly every answer need no thought.
+        "Content-Type" | "X-Etcd-Index" | "X-Raft-Index" | "X-Raft-Term" => {
+            out.extend_from_slice(name.as_bytes());
+        }
+        "X-Etcd-Cluster-ID" => out.extend_from_slice(b"X-Etcd-Cluster-Id"),
+        _ => {
+            let mut at_word_start = true;
+            out.extend(name.bytes().map(|byte| {
+                let first = std::mem::replace(&mut at_word_start, byte == b'-');
+                if first { byte.to_ascii_uppercase() } else { byte.to_ascii_lowercase() }
+            }));
+        }
+    }
+    out.extend_from_slice(b": ");
+    out.extend_from_slice(value);
+    out.extend_from_slice(b"\r\n");
+}
+
+/// Writes what comes before a chunk of `len` bytes.
+pub(super) fn write_chunk_size(len: usize, out: &mut Vec<u8>) {
+    write!(out, "{len:x}\r\n").expect("writing to a vector cannot fail");
+}
+
+/// Writes a part of a body that is sent in chunks.
+pub(super) fn write_chunk(chunk: &[u8], out: &mut Vec<u8>) {
+    // An empty chunk would end the body.
+    if !chunk.is_empty() {
+        write_chunk_size(chunk.len(), out);
+        out.extend_from_slice(chunk);
+        out.extend_from_slice(b"\r\n");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const OPTIONS: RequestOptions = RequestOptions { is_http10: false, keep_alive: true };
+
+    fn head(response: &ServerResponse, options: RequestOptions, keep_alive: bool) -> String {
+        let mut out = Vec::new();
+        let now = WallTime::from_unix_nanos(784_111_777 * 1_000_000_000);
+        response.write_head(options, keep_alive, DateCache::default().get(now), &mut out);
+        String::from_utf8(out).unwrap()
+    }
+
+    fn reply(status: u16, headers: &[(&'static str, &str)]) -> ServerResponse {
+        let headers = headers.iter().map(|(name, value)| (*name, (*value).to_owned())).collect();
+        Reply { status, headers, body: Bytes::from_static(b"abc") }.into()
+    }
+
+    #[test]
+    fn response_head_matches_go_format() {
+        let response = reply(201, &[("X-Etcd-Cluster-ID", "1f"), ("Bad", "a\nb: c")]);
+        assert_eq!(
+            head(&response, OPTIONS, true),
+            "HTTP/1.1 201 Created\r\nX-Etcd-Cluster-Id: 1f\r\nContent-Length: 3\r\n\
+             Date: Sun, 06 Nov 1994 08:49:37 GMT\r\n\r\n"
+        );
+    }
+
+    #[test]
+    fn cached_date_follows_the_clock() {
+        let mut last = DateCache::default();
+        for millis in [0_i64, 999, 1000, 1000, 90_000, 5000] {
+            let now = WallTime::from_unix_nanos(millis * 1_000_000);
+            assert_eq!(last.get(now), date(now));
+        }
+    }
+
+    #[test]
+    fn connection_header_reflects_keep_alive() {
+        let http10 = RequestOptions { is_http10: true, ..OPTIONS };
+        let (plain, closing) = (reply(200, &[]), reply(413, &[("Connection", "close")]));
+        for (response, options, keep_alive, expected) in [
+            (&plain, OPTIONS, true, None),
+            (&plain, OPTIONS, false, Some("close")),
+            (&plain, http10, true, Some("keep-alive")),
+            (&plain, http10, false, Some("close")),
+            (&closing, OPTIONS, false, Some("close")),
+        ] {
+            let head = head(response, options, keep_alive);
+            let values: Vec<_> =
+                head.lines().filter_map(|line| line.strip_prefix("Connection: ")).collect();
+            assert_eq!(values, Vec::from_iter(expected), "{head}");
+        }
+    }
+}

@@ -1,0 +1,158 @@
+//! Calls of gRPC, under the names of its library for Prometheus.
+
+use std::mem;
+use std::sync::{Arc, OnceLock};
+
+use prometheus::{
+    DEFAULT_BUCKETS, Histogram, HistogramOpts, HistogramVec, IntCounter, IntCounterVec,
+};
+use quorate_core::api::v3::method::Streaming;
+use quorate_core::api::v3::{GrpcCode, RpcMethod, Status};
+use quorate_core::base::time::Instant;
+
+use super::NodeMetrics;
+use super::registry::MetricFactory;
+
+const METHOD_LABELS: [&str; 3] = ["grpc_type", "grpc_service", "grpc_method"];
+
+pub(crate) struct GrpcMetrics {
+    handled: IntCounterVec,
+    seconds: HistogramVec,
+    received_bytes: IntCounter,
+    sent_bytes: IntCounter,
+    /// In the order of [`RpcMethod::ALL`].
+    methods: Vec<MethodMetrics>,
+}
+
+/// The counts of one method. Finding them by their labels takes longer than counting.
+struct MethodMetrics {
+    started: IntCounter,
+    succeeded: IntCounter,
+    received: IntCounter,
+    sent: IntCounter,
+    /// Once there was a call.
+    seconds: OnceLock<Histogram>,
+}
+
+/// The labels of a method.
+fn labels(method: RpcMethod) -> [&'static str; 3] {
+    let kind = match method.streams() {
+        Streaming::None => "unary",
+        Streaming::Answers => "server_stream",
+        Streaming::Both => "bidi_stream",
+    };
+    let (service, name) = method.path()[1..].split_once('/').unwrap_or_default();
+    [kind, service, name]
+}
+
+impl GrpcMetrics {
+    pub(super) fn new(factory: &MetricFactory<'_>) -> Self {
+        let counters = |name: &str, help: &str| factory.counters(name, help, &METHOD_LABELS);
+        let started = counters("grpc_server_started_total", "Calls that clients have begun.");
+        let received =
+            counters("grpc_server_msg_received_total", "Messages received from clients.");
+        let sent = counters("grpc_server_msg_sent_total", "Messages sent to clients.");
+        let [kind, service, name] = METHOD_LABELS;
+        let handled = factory.counters(
+            "grpc_server_handled_total",
+            "Calls that have ended, by their outcome.",
+            &[kind, service, name, "grpc_code"],
+        );
+        let seconds = HistogramOpts::new(
+            "grpc_server_handling_seconds",
+            "Time from the beginning of a call to its end.",
+        );
+        let seconds = HistogramVec::new(seconds.buckets(DEFAULT_BUCKETS.to_vec()), &METHOD_LABELS);
+        let counts = |method: &RpcMethod| {
+            let labels = labels(*method);
+            let [kind, service, name] = labels;
+            MethodMetrics {
+                started: started.with_label_values(&labels),
+                succeeded: handled.with_label_values(&[kind, service, name, "OK"]),
+                received: received.with_label_values(&labels),
+                sent: sent.with_label_values(&labels),
+                seconds: OnceLock::new(),
+            }
+        };
+        let calls = Self {
+            methods: RpcMethod::ALL.iter().map(counts).collect(),
+            handled,
+            seconds: factory.register(seconds),
+            received_bytes: factory.counter(
+                "etcd_network_client_grpc_received_bytes_total",
+                "Bytes of messages received from clients over gRPC.",
+            ),
+            sent_bytes: factory.counter(
+                "etcd_network_client_grpc_sent_bytes_total",
+                "Bytes of messages sent to clients over gRPC.",
+            ),
+        };
+        // The name must be there before the first call.
+        calls.latency(RpcMethod::Range);
+        calls
+    }
+
+    fn latency(&self, method: RpcMethod) -> &Histogram {
+        let lookup = || self.seconds.with_label_values(&labels(method));
+        self.method_metrics(method).seconds.get_or_init(lookup)
+    }
+
+    fn method_metrics(&self, method: RpcMethod) -> &MethodMetrics {
+        &self.methods[method as usize]
+    }
+
+    /// Counts a message from a client.
+    pub(crate) fn record_received(&self, method: RpcMethod, bytes: usize) {
+        self.method_metrics(method).received.inc();
+        self.received_bytes.inc_by(bytes as u64);
+    }
+}
+
+/// A call that has not ended. If it is dropped, its client has given it up.
+pub(crate) struct CallTracker {
+    metrics: Arc<NodeMetrics>,
+    method: RpcMethod,
+    started: Instant,
+    is_finished: bool,
+}
+
+impl CallTracker {
+    pub(crate) fn start(metrics: Arc<NodeMetrics>, method: RpcMethod, now: Instant) -> Self {
+        metrics.registry.grpc.method_metrics(method).started.inc();
+        Self { metrics, method, started: now, is_finished: false }
+    }
+
+    /// Counts bytes of messages to the client, and how many messages begin in them.
+    pub(crate) fn record_sent(&self, messages: u64, bytes: usize) {
+        let calls = &self.metrics.registry.grpc;
+        calls.method_metrics(self.method).sent.inc_by(messages);
+        calls.sent_bytes.inc_by(bytes as u64);
+    }
+
+    pub(crate) fn finish(&mut self, now: Instant, outcome: &Result<(), Status>) {
+        if mem::replace(&mut self.is_finished, true) {
+            return;
+        }
+        let calls = &self.metrics.registry.grpc;
+        let counts = calls.method_metrics(self.method);
+        calls.latency(self.method).observe(now.since(self.started).as_secs_f64());
+        match outcome {
+            Ok(()) => counts.succeeded.inc(),
+            Err(status) => self.record_code(status.code),
+        }
+    }
+
+    fn record_code(&self, code: GrpcCode) {
+        let [kind, service, name] = labels(self.method);
+        let handled = &self.metrics.registry.grpc.handled;
+        handled.with_label_values(&[kind, service, name, code.name()]).inc();
+    }
+}
+
+impl Drop for CallTracker {
+    fn drop(&mut self) {
+        if !self.is_finished {
+            self.record_code(GrpcCode::Canceled);
+        }
+    }
+}

@@ -1,0 +1,111 @@
+//! The keys of the v3 API, under etcd's names for those in its database.
+
+use prometheus::{IntCounter, IntGauge};
+use quorate_core::interface::View;
+use quorate_core::proto::maintenance::AlarmType;
+
+use super::registry::MetricFactory;
+
+/// Counts that the connections keep.
+pub(crate) struct MvccCounters {
+    /// Ranges of keys that clients have read.
+    pub(crate) ranges: IntCounter,
+    /// Streams with watches.
+    pub(crate) watch_streams: IntGauge,
+    pub(crate) watches: IntGauge,
+    /// Events that were sent.
+    pub(crate) events: IntCounter,
+}
+
+impl MvccCounters {
+    pub(super) fn new(factory: &MetricFactory<'_>) -> Self {
+        let gauge = |name: &str, help: &str| factory.gauge(&format!("{DEBUG_PREFIX}{name}"), help);
+        Self {
+            ranges: factory
+                .counter("etcd_mvcc_range_total", "Ranges of keys that clients have read."),
+            watch_streams: gauge("watch_stream_total", "Open streams with watches."),
+            watches: gauge("watcher_total", "Open watches."),
+            events: factory.counter(
+                &format!("{DEBUG_PREFIX}events_total"),
+                "Events that were sent to watches.",
+            ),
+        }
+    }
+}
+
+const DEBUG_PREFIX: &str = "etcd_debugging_mvcc_";
+
+/// Values that are copied from the view.
+pub(super) struct MvccGauges {
+    /// The two names that etcd has for the size, and the one for the part in use.
+    bytes: [IntGauge; 3],
+    quota: IntGauge,
+    is_full: IntGauge,
+    keys: IntGauge,
+    revision: IntGauge,
+    compacted: IntGauge,
+    ranges: IntCounter,
+    puts: [IntCounter; 2],
+    deletions: [IntCounter; 2],
+    txns: [IntCounter; 2],
+    grants: IntCounter,
+    revocations: IntCounter,
+}
+
+impl MvccGauges {
+    pub(super) fn new(factory: &MetricFactory<'_>) -> Self {
+        let gauge = |name: &str, help: &str| factory.gauge(&format!("{DEBUG_PREFIX}{name}"), help);
+        let both = |name: &str, help: &str| {
+            let prefixes = ["etcd_mvcc_", DEBUG_PREFIX];
+            prefixes.map(|prefix| factory.counter(&format!("{prefix}{name}"), help))
+        };
+        let size = "Bytes that the keys of both APIs take.";
+        Self {
+            bytes: [
+                "etcd_mvcc_db_total_size_in_bytes",
+                "etcd_mvcc_db_total_size_in_use_in_bytes",
+                "etcd_debugging_mvcc_db_total_size_in_bytes",
+            ]
+            .map(|name| factory.gauge(name, size)),
+            quota: factory.gauge(
+                "etcd_server_quota_backend_bytes",
+                "Bytes that the keys may take; 0 for no limit.",
+            ),
+            is_full: factory.gauge("quorate_alarm_nospace", "1 while the alarm NOSPACE is raised."),
+            keys: gauge("keys_total", "Keys of the v3 API."),
+            revision: gauge("current_revision", "The revision of the last change."),
+            compacted: gauge("compact_revision", "The revision of the last compaction."),
+            ranges: factory.counter(
+                &format!("{DEBUG_PREFIX}range_total"),
+                "Ranges of keys that clients have read.",
+            ),
+            puts: both("put_total", "Keys that were written."),
+            deletions: both("delete_total", "Keys that were deleted."),
+            txns: both("txn_total", "Transactions that were carried out."),
+            grants: factory
+                .counter("etcd_debugging_lease_granted_total", "Leases that were granted."),
+            revocations: factory
+                .counter("etcd_debugging_lease_revoked_total", "Leases that have ended."),
+        }
+    }
+
+    pub(super) fn update(&self, view: &View, quota: Option<u64>, counts: &MvccCounters) {
+        let set = |counter: &IntCounter, count: u64| {
+            counter.reset();
+            counter.inc_by(count);
+        };
+        self.bytes.iter().for_each(|gauge| gauge.set(view.bytes().cast_signed()));
+        self.quota.set(quota.map_or(0, |bytes| i64::try_from(bytes).unwrap_or(i64::MAX)));
+        self.is_full.set(view.alarms.has(AlarmType::Nospace).into());
+        self.keys.set(i64::try_from(view.keys.len()).unwrap_or(i64::MAX));
+        self.revision.set(view.keys.revision());
+        self.compacted.set(view.keys.compacted());
+        set(&self.ranges, counts.ranges.get());
+        let tally = view.tally;
+        self.puts.iter().for_each(|counter| set(counter, tally.puts));
+        self.deletions.iter().for_each(|counter| set(counter, tally.deletions));
+        self.txns.iter().for_each(|counter| set(counter, tally.txns));
+        set(&self.grants, tally.grants);
+        set(&self.revocations, tally.revocations);
+    }
+}

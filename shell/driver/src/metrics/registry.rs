@@ -1,0 +1,373 @@
+//! The metrics, under etcd's names if etcd has them, and else with the prefix `quorate_`.
+
+use std::sync::{Mutex, OnceLock};
+
+use prometheus::core::Collector;
+use prometheus::{
+    Histogram, HistogramOpts, HistogramVec, IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Opts,
+    Registry, TextEncoder, exponential_buckets,
+};
+use quorate_core::base::http::Method;
+use quorate_core::base::id::MemberId;
+use quorate_core::base::note::Note;
+use quorate_core::interface::View;
+
+use super::budget::BudgetMetrics;
+use super::grpc::GrpcMetrics;
+use super::keys::{MvccCounters, MvccGauges};
+use super::latency::FileKind;
+use super::process::ProcessMetrics;
+use super::store::StoreMetrics;
+use super::{ScrapeInput, lock};
+
+/// All metrics of one node.
+pub(crate) struct MetricsRegistry {
+    registry: Registry,
+    /// Requests on their way through the log.
+    pub(crate) pending: IntGauge,
+    failed: IntCounter,
+    http_received: IntCounterVec,
+    http_failed: IntCounterVec,
+    http_duration: HistogramVec,
+    /// The counter and the histogram of each method, once there was a request with it. Finding them
+    /// by their labels takes longer than counting.
+    http_by_method: [OnceLock<(IntCounter, Histogram)>; 7],
+    pub(crate) watch_requests: IntCounter,
+    healthy: IntCounter,
+    unhealthy: IntCounter,
+    pub(crate) grpc: GrpcMetrics,
+    pub(crate) keys: MvccCounters,
+    fsync: Histogram,
+    /// etcd writes keys to its database after the log. Here the log is all that a write waits for.
+    commit: Histogram,
+    snapshot_fsync: Histogram,
+    wal_bytes: IntGauge,
+    peer_sent: IntCounterVec,
+    peer_received: IntCounterVec,
+    peer_failed: IntCounterVec,
+    peer_round_trip: HistogramVec,
+    elections: IntCounter,
+    snapshots: IntCounterVec,
+    disk_full: IntGauge,
+    refused_peers: IntCounter,
+    refused_peer_requests: IntCounter,
+    /// Values that are copied from elsewhere when the metrics are requested, by one request at a
+    /// time.
+    scraped: Mutex<ScrapedMetrics>,
+}
+
+struct ScrapedMetrics {
+    has_leader: IntGauge,
+    is_leader: IntGauge,
+    is_learner: IntGauge,
+    leader_changes: IntCounter,
+    committed: IntGauge,
+    applied: IntGauge,
+    id: IntGaugeVec,
+    server_version: IntGaugeVec,
+    cluster_version: IntGaugeVec,
+    watchers: IntGauge,
+    store: StoreMetrics,
+    keys: MvccGauges,
+    budget: BudgetMetrics,
+    process: ProcessMetrics,
+}
+
+/// Creates metrics and registers them.
+pub(super) struct MetricFactory<'a>(pub(super) &'a Registry);
+
+impl MetricFactory<'_> {
+    /// # Panics
+    /// If a name is invalid or used twice. All names are written in this crate.
+    pub(super) fn register<M: Collector + Clone + 'static>(
+        &self,
+        result: prometheus::Result<M>,
+    ) -> M {
+        let metric = result.expect("the name is valid");
+        self.0.register(Box::new(metric.clone())).expect("the name is unique");
+        metric
+    }
+
+    pub(super) fn gauge(&self, name: &str, help: &str) -> IntGauge {
+        self.register(IntGauge::new(name, help))
+    }
+
+    pub(super) fn counter(&self, name: &str, help: &str) -> IntCounter {
+        self.register(IntCounter::new(name, help))
+    }
+
+    pub(super) fn counters(&self, name: &str, help: &str, labels: &[&str]) -> IntCounterVec {
+        self.register(IntCounterVec::new(Opts::new(name, help), labels))
+    }
+
+    fn gauges(&self, name: &str, help: &str, labels: &[&str]) -> IntGaugeVec {
+        self.register(IntGaugeVec::new(Opts::new(name, help), labels))
+    }
+
+    /// Buckets that double, from `first` seconds on, as in etcd.
+    fn histogram_opts(name: &str, help: &str, first: f64, count: usize) -> HistogramOpts {
+        let buckets = exponential_buckets(first, 2.0, count).expect("the buckets grow");
+        HistogramOpts::new(name, help).buckets(buckets)
+    }
+}
+
+impl MetricsRegistry {
+    pub(super) fn new() -> Self {
+        let registry = Registry::new();
+        let factory = MetricFactory(&registry);
+        let fsync = MetricFactory::histogram_opts(
+            "etcd_disk_wal_fsync_duration_seconds",
+            "Time until data written to the log was durable.",
+            0.001,
+            14,
+        );
+        let commit = MetricFactory::histogram_opts(
+            "etcd_disk_backend_commit_duration_seconds",
+            "Time until written keys were durable: that of the log.",
+            0.001,
+            14,
+        );
+        let snapshot_fsync = MetricFactory::histogram_opts(
+            "etcd_snap_fsync_duration_seconds",
+            "Time until a written snapshot, or a piece of a large one, was durable.",
+            0.001,
+            14,
+        );
+        let round_trip = MetricFactory::histogram_opts(
+            "etcd_network_peer_round_trip_time_seconds",
+            "Round-trip time of heartbeats to a peer.",
+            0.0001,
+            16,
+        );
+        let duration = MetricFactory::histogram_opts(
+            "etcd_http_successful_duration_seconds",
+            "Duration of successful requests for keys.",
+            0.0005,
+            13,
+        );
+        Self {
+            pending: factory
+                .gauge("etcd_server_proposals_pending", "Proposals waiting to be committed."),
+            failed: factory.counter(
+                "etcd_server_proposals_failed_total",
+                "Proposals that failed or were not answered in time.",
+            ),
+            http_received: factory.counters(
+                "etcd_http_received_total",
+                "Requests for keys.",
+                &["method"],
+            ),
+            http_failed: factory.counters(
+                "etcd_http_failed_total",
+                "Requests for keys that were answered with an error.",
+                &["method", "code"],
+            ),
+            http_duration: factory.register(HistogramVec::new(duration, &["method"])),
+            http_by_method: Default::default(),
+            watch_requests: factory
+                .counter("etcd_debugging_store_watch_requests_total", "Watches that were started."),
+            healthy: factory
+                .counter("etcd_server_health_success", "Health checks that this member passed."),
+            unhealthy: factory
+                .counter("etcd_server_health_failures", "Health checks that this member failed."),
+            grpc: GrpcMetrics::new(&factory),
+            keys: MvccCounters::new(&factory),
+            fsync: factory.register(Histogram::with_opts(fsync)),
+            commit: factory.register(Histogram::with_opts(commit)),
+            snapshot_fsync: factory.register(Histogram::with_opts(snapshot_fsync)),
+            wal_bytes: factory
+                .gauge("etcd_disk_wal_write_bytes_total", "Bytes written to the log."),
+            peer_sent: factory.counters(
+                "etcd_network_peer_sent_bytes_total",
+                "Bytes sent to a peer.",
+                &["To"],
+            ),
+            peer_received: factory.counters(
+                "etcd_network_peer_received_bytes_total",
+                "Bytes received from a peer.",
+                &["From"],
+            ),
+            peer_failed: factory.counters(
+                "etcd_network_peer_sent_failures_total",
+                "Messages to a peer that were lost.",
+                &["To"],
+            ),
+            peer_round_trip: factory.register(HistogramVec::new(round_trip, &["To"])),
+            elections: factory.counter(
+                "quorate_elections_total",
+                "Elections in which this member asked for votes.",
+            ),
+            snapshots: factory.counters(
+                "quorate_snapshots_total",
+                "Snapshots that were saved, could not be saved, or were installed from the leader.",
+                &["outcome"],
+            ),
+            disk_full: factory.gauge("quorate_disk_full", "Whether the disk is full."),
+            refused_peers: factory.counter(
+                "quorate_peers_refused_total",
+                "Causes for refusing peers, each counted once, when it is logged.",
+            ),
+            refused_peer_requests: factory.counter(
+                "quorate_peer_requests_refused_total",
+                "Requests from peers that were refused because of their headers.",
+            ),
+            scraped: Mutex::new(ScrapedMetrics::new(&factory)),
+            registry,
+        }
+    }
+
+    pub(super) fn record_note(&self, note: &Note) {
+        match note {
+            Note::Campaigned { pre: false, .. } => self.elections.inc(),
+            Note::SnapshotSaved { .. } => self.record_snapshot("saved"),
+            Note::SnapshotFailed { .. } => self.record_snapshot("failed"),
+            Note::SnapshotInstalled { .. } => self.record_snapshot("installed"),
+            Note::DiskFull { .. } | Note::NoFiles { .. } => self.disk_full.set(1),
+            Note::DiskRecovered => self.disk_full.set(0),
+            Note::PeerRefused { .. } => self.refused_peers.inc(),
+            _ => {}
+        }
+    }
+
+    fn record_snapshot(&self, outcome: &str) {
+        self.snapshots.with_label_values(&[outcome]).inc();
+    }
+
+    pub(super) fn record_sync(&self, kind: FileKind, seconds: f64) {
+        match kind {
+            FileKind::Log => {
+                self.fsync.observe(seconds);
+                self.commit.observe(seconds);
+            }
+            FileKind::Snapshot => self.snapshot_fsync.observe(seconds),
+        }
+    }
+
+    /// Counts bytes on their way to the log.
+    pub(super) fn record_wal_write(&self, bytes: usize) {
+        self.wal_bytes.add(i64::try_from(bytes).unwrap_or(i64::MAX));
+    }
+
+    /// Counts a peer's request that was refused by its head.
+    pub(crate) fn record_peer_refusal(&self) {
+        self.refused_peer_requests.inc();
+    }
+
+    /// Counts a request for the health of this member.
+    pub(crate) fn record_health(&self, status: u16) {
+        if status < 400 { self.healthy.inc() } else { self.unhealthy.inc() }
+    }
+
+    pub(super) fn record_round_trip(&self, peer: MemberId, seconds: f64) {
+        self.peer_round_trip.with_label_values(&[&peer.to_string()]).observe(seconds);
+    }
+
+    pub(super) fn record_lost(&self, peer: MemberId) {
+        self.peer_failed.with_label_values(&[&peer.to_string()]).inc();
+    }
+
+    pub(crate) fn record_peer_sent(&self, peer: MemberId, bytes: usize) {
+        self.peer_sent.with_label_values(&[&peer.to_string()]).inc_by(bytes as u64);
+    }
+
+    pub(crate) fn record_peer_received(&self, peer: MemberId, bytes: usize) {
+        self.peer_received.with_label_values(&[&peer.to_string()]).inc_by(bytes as u64);
+    }
+
+    /// Counts a request that did not get through the log.
+    pub(crate) fn record_failed_proposal(&self) {
+        self.failed.inc();
+    }
+
+    /// Counts a request for keys that was answered.
+    pub(crate) fn record_http(&self, method: Method, status: u16, seconds: f64) {
+        let name = method.name();
+        let (received, duration) = self.http_by_method[method as usize].get_or_init(|| {
+            let labels = [name];
+            let received = self.http_received.with_label_values(&labels);
+            (received, self.http_duration.with_label_values(&labels))
+        });
+        received.inc();
+        if status < 400 {
+            duration.observe(seconds);
+        } else {
+            self.http_failed.with_label_values(&[name, &status.to_string()]).inc();
+        }
+    }
+
+    pub(super) fn encode(&self, input: &ScrapeInput<'_>, leader_changes: u64) -> String {
+        let scraped = lock(&self.scraped);
+        scraped.update(input, leader_changes);
+        scraped.keys.update(input.view, input.quota, &self.keys);
+        scraped.budget.update(input.budget);
+        let gathered = self.registry.gather();
+        drop(scraped);
+        // Text of names and numbers is always valid.
+        TextEncoder::new().encode_to_string(&gathered).unwrap_or_default()
+    }
+}
+
+impl ScrapedMetrics {
+    fn new(factory: &MetricFactory<'_>) -> Self {
+        Self {
+            has_leader: factory.gauge("etcd_server_has_leader", "Whether a leader is known."),
+            is_leader: factory.gauge("etcd_server_is_leader", "Whether this member leads."),
+            is_learner: factory
+                .gauge("etcd_server_is_learner", "Whether this member is a learner."),
+            leader_changes: factory.counter(
+                "etcd_server_leader_changes_seen_total",
+                "How often the leader has changed.",
+            ),
+            committed: factory.gauge(
+                "etcd_server_proposals_committed_total",
+                "The index of the last entry known to be committed.",
+            ),
+            applied: factory.gauge(
+                "etcd_server_proposals_applied_total",
+                "The index of the last applied entry.",
+            ),
+            id: factory.gauges("etcd_server_id", "The ID of this member.", &["server_id"]),
+            server_version: factory.gauges(
+                "etcd_server_version",
+                "The etcd release whose protocols this member speaks.",
+                &["server_version"],
+            ),
+            cluster_version: factory.gauges(
+                "etcd_cluster_version",
+                "The version that the cluster has agreed on.",
+                &["cluster_version"],
+            ),
+            watchers: factory.gauge("etcd_debugging_store_watchers", "Open watches."),
+            store: StoreMetrics::new(factory),
+            keys: MvccGauges::new(factory),
+            budget: BudgetMetrics::new(factory),
+            process: ProcessMetrics::new(factory),
+        }
+    }
+
+    fn update(&self, input: &ScrapeInput<'_>, leader_changes: u64) {
+        let View { member, leader, cluster, stamp, applied, personality, store, .. } = input.view;
+        let is_leader = leader.is_some() && leader == member;
+        let record = member.and_then(|id| cluster.members.get(&id));
+        self.has_leader.set(leader.is_some().into());
+        self.is_leader.set(is_leader.into());
+        self.is_learner.set(record.is_some_and(|member| member.learner).into());
+        self.leader_changes.reset();
+        self.leader_changes.inc_by(leader_changes);
+        self.committed.set(stamp.raft_index.cast_signed());
+        self.applied.set(applied.cast_signed());
+        if let Some(member) = member {
+            self.id.with_label_values(&[&member.to_string()]).set(1);
+        }
+        self.server_version.with_label_values(&[&personality.server.to_string()]).set(1);
+        if let Some(version) = &cluster.version {
+            self.cluster_version.reset();
+            self.cluster_version.with_label_values(&[version]).set(1);
+        }
+        self.watchers.set(input.watchers.cast_signed());
+        self.store.update(&store.stats());
+        if let Some(stats) = input.process {
+            self.process.update(stats);
+        }
+    }
+}

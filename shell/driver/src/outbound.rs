@@ -1,0 +1,223 @@
+//! Calls to other servers on the node's behalf.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use http_body_util::BodyExt as _;
+use hyper::body::{Frame, Incoming};
+use hyper::header::{CONNECTION, HOST, HeaderName, HeaderValue, PROXY_AUTHORIZATION};
+use hyper::{Request, Response, Uri};
+use quorate_core::base::http::{Call, CallResponse, HttpProxy, Method};
+use quorate_core::base::tls::TlsRole;
+use quorate_core::base::url::{Scheme, split_escaped_host};
+
+use crate::http::{ClientBody, ClientConnection, CollectedBody, authority, collect_body};
+use crate::platform::{Endpoint, Platform};
+use crate::shutdown::TaskGroup;
+
+/// The longest answer in bytes. Member lists and discovery answers are far shorter.
+const MAX_RESPONSE_BYTES: usize = 16 << 20;
+
+/// Makes a call over its own connection, within its timeout.
+pub(crate) async fn call<P: Platform>(
+    platform: &P,
+    tasks: &TaskGroup,
+    call: Call,
+) -> Result<CallResponse, String> {
+    let timeout = call.timeout;
+    tokio::select! {
+        biased;
+        result = attempt(platform, tasks, call) => result,
+        () = platform.sleep(timeout) => Err(format!("no answer within {timeout:?}")),
+    }
+}
+
+async fn attempt<P: Platform>(
+    platform: &P,
+    tasks: &TaskGroup,
+    call: Call,
+) -> Result<CallResponse, String> {
+    send(platform, tasks, &call).await?.collect().await
+}
+
+/// A call for which the head of the answer has arrived.
+pub(crate) struct PendingResponse {
+    response: Response<Incoming>,
+    /// The connection that brings the rest, if it is not used for more.
+    _connection: Option<ClientConnection>,
+}
+
+impl PendingResponse {
+    /// The answer without its body.
+    pub(crate) fn head(&self) -> CallResponse {
+        let headers = self.response.headers().iter().map(|(name, value)| {
+            (name.as_str().to_owned(), String::from_utf8_lossy(value.as_bytes()).into_owned())
+        });
+        let (status, headers) = (self.response.status().as_u16(), headers.collect());
+        CallResponse { status, headers, body: Bytes::new() }
+    }
+
+    /// Returns the next bytes of the body, or `None` at its end.
+    pub(crate) async fn next_chunk(&mut self) -> Option<Result<Bytes, String>> {
+        loop {
+            let frame = self.response.body_mut().frame().await?;
+            match frame.map(Frame::into_data) {
+                Ok(Ok(data)) => return Some(Ok(data)),
+                // Nothing here needs trailers.
+                Ok(Err(_)) => {}
+                Err(error) => return Some(Err(error.to_string())),
+            }
+        }
+    }
+
+    /// The answer with its body.
+    pub(crate) async fn collect(self) -> Result<CallResponse, String> {
+        let head = self.head();
+        match collect_body(self.response.into_body(), MAX_RESPONSE_BYTES).await {
+            CollectedBody::Bytes(body) => Ok(CallResponse { body, ..head }),
+            CollectedBody::TooLong(_) => {
+                Err(format!("the answer is longer than {MAX_RESPONSE_BYTES} bytes"))
+            }
+            CollectedBody::Failed(cause) => Err(cause),
+        }
+    }
+}
+
+/// Asks one server for several paths, over one connection. `url` is the part before them. The first
+/// failure is the last answer.
+pub(crate) async fn get_all<P: Platform>(
+    platform: &P,
+    tasks: &TaskGroup,
+    url: &str,
+    paths: &[&str],
+    (role, timeout): (TlsRole, Duration),
+) -> Vec<Result<CallResponse, String>> {
+    let mut responses = Vec::new();
+    let requesting = async {
+        let to = RequestTarget::parse(url, role)?.endpoint;
+        let mut connection = ClientConnection::open(platform, tasks, &to, timeout).await?;
+        for path in paths {
+            let call = Call::get([url, path].concat(), role, timeout);
+            let mut request = build_request(&RequestTarget::parse(&call.url, role)?, &call)?;
+            request.headers_mut().remove(CONNECTION);
+            let pending =
+                PendingResponse { response: connection.send(request).await?, _connection: None };
+            responses.push(Ok(pending.collect().await?));
+        }
+        Ok(())
+    };
+    let failure = tokio::select! {
+        biased;
+        result = requesting => result.err(),
+        () = platform.sleep(timeout) => Some(format!("no answer within {timeout:?}")),
+    };
+    responses.extend(failure.map(Err));
+    responses
+}
+
+/// Starts a call, and waits for the head of its answer however long that takes.
+pub(crate) async fn send<P: Platform>(
+    platform: &P,
+    tasks: &TaskGroup,
+    call: &Call,
+) -> Result<PendingResponse, String> {
+    let target = RequestTarget::parse(&call.url, call.role)?;
+    let request = build_request(&target, call)?;
+    let mut connection = match &call.via {
+        None => ClientConnection::open(platform, tasks, &target.endpoint, call.timeout).await?,
+        Some(via) => connect_via_proxy(platform, tasks, via, &target, call.timeout)
+            .await
+            .map_err(|cause| format!("the proxy {}: {cause}", authority(&via.host, via.port)))?,
+    };
+    let response = connection.send(request).await?;
+    Ok(PendingResponse { response, _connection: Some(connection) })
+}
+
+/// Connects through an HTTP proxy. The proxy forwards requests to `target`. If `target` uses TLS,
+/// the proxy cannot read them, so it opens a tunnel.
+async fn connect_via_proxy<P: Platform>(
+    platform: &P,
+    tasks: &TaskGroup,
+    via: &HttpProxy,
+    target: &RequestTarget,
+    timeout: Duration,
+) -> Result<ClientConnection, String> {
+    let (host, port) = (via.host.clone(), via.port);
+    let proxy = Endpoint { role: TlsRole::Public, scheme: Scheme::Http, host, port };
+    let connection = ClientConnection::open(platform, tasks, &proxy, timeout).await?;
+    let Endpoint { scheme, host, port, .. } = &target.endpoint;
+    if *scheme == Scheme::Http {
+        return Ok(connection);
+    }
+    let address = authority(host, *port);
+    let stream = connection.tunnel::<P>(&address, via.credentials.as_deref()).await?;
+    let secured = platform.secure(stream, &target.endpoint, timeout).await;
+    let stream = secured.map_err(|error| format!("{address} behind it: {error}"))?;
+    ClientConnection::handshake(platform, tasks, stream).await
+}
+
+/// The server and the path in an absolute URL.
+struct RequestTarget {
+    endpoint: Endpoint,
+    path: String,
+}
+
+impl RequestTarget {
+    fn parse(url: &str, role: TlsRole) -> Result<Self, String> {
+        // `Uri` accepts no host with escapes.
+        let escaped = split_escaped_host(url);
+        let plain = escaped.as_ref().map(|(before, _, after)| format!("{before}host{after}"));
+        let uri = plain.as_deref().unwrap_or(url).parse::<Uri>();
+        let uri = uri.map_err(|error| format!("{url}: {error}"))?;
+        let (scheme, default_port) = match uri.scheme_str() {
+            Some("http") => (Scheme::Http, 80),
+            Some("https") => (Scheme::Https, 443),
+            _ => return Err(format!("{url}: not an http or https URL")),
+        };
+        let host = match escaped {
+            Some((_, host, _)) => host,
+            None => {
+                let host = uri.host().ok_or_else(|| format!("{url}: no host"))?;
+                host.trim_start_matches('[').trim_end_matches(']').to_owned()
+            }
+        };
+        let port = uri.port_u16().unwrap_or(default_port);
+        let path = uri.path_and_query().map_or("/", |path| path.as_str()).to_owned();
+        Ok(Self { endpoint: Endpoint { role, scheme, host, port }, path })
+    }
+}
+
+fn build_request(target: &RequestTarget, call: &Call) -> Result<Request<ClientBody>, String> {
+    let method = match call.method {
+        Method::Get => hyper::Method::GET,
+        Method::Head => hyper::Method::HEAD,
+        Method::Put => hyper::Method::PUT,
+        Method::Post => hyper::Method::POST,
+        Method::Delete => hyper::Method::DELETE,
+        Method::Options => hyper::Method::OPTIONS,
+        Method::Other => return Err("the method of the call is unknown".to_owned()),
+    };
+    let mut request = Request::new(ClientBody::Full(call.body.clone()));
+    *request.method_mut() = method;
+    // A proxy that reads the request needs the whole URL and the credentials.
+    let proxy = call.via.as_ref().filter(|_| target.endpoint.scheme == Scheme::Http);
+    let uri = if proxy.is_some() { &call.url } else { &target.path };
+    *request.uri_mut() = uri.parse().map_err(|error| format!("{}: {error}", call.url))?;
+    let headers = request.headers_mut();
+    let host = HeaderValue::try_from(authority(&target.endpoint.host, target.endpoint.port));
+    headers.insert(HOST, host.map_err(|error| format!("{}: {error}", call.url))?);
+    headers.insert(CONNECTION, HeaderValue::from_static("close"));
+    if let Some(credentials) = proxy.and_then(|via| via.credentials.as_ref()) {
+        let value = HeaderValue::try_from(credentials).map_err(|error| error.to_string())?;
+        headers.insert(PROXY_AUTHORIZATION, value);
+    }
+    for (name, value) in &call.headers {
+        let name = HeaderName::try_from(name.as_str()).map_err(|error| error.to_string())?;
+        let value = HeaderValue::try_from(value.as_str()).map_err(|error| error.to_string())?;
+        headers.append(name, value);
+    }
+    Ok(request)
+}
+
+#[cfg(test)]
+mod tests;

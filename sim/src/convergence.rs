@@ -1,0 +1,54 @@
+//! Whether a healthy quorum has converged.
+
+/// The state of one member of the quorum.
+#[derive(Debug)]
+pub(crate) struct MemberStatus {
+    pub(crate) host: usize,
+    pub(crate) runs: bool,
+    pub(crate) leads: bool,
+    /// Whether it answers plain reads.
+    pub(crate) reads: bool,
+    /// The last index that it has applied and shows to readers.
+    pub(crate) applied: u64,
+}
+
+/// Describes what the quorum still lacks. `progress`: a write was acknowledged since the faults
+/// ended. `pending`: a client is waiting for its answer. `last`: the last committed index.
+pub(crate) fn unconverged(
+    quorum: &[MemberStatus],
+    progress: bool,
+    pending: bool,
+    last: u64,
+) -> Option<String> {
+    let applied: Vec<u64> = quorum.iter().map(|status| status.applied).collect();
+    for MemberStatus { host, runs, reads, .. } in quorum {
+        if !runs {
+            return Some(format!("node {host} is not running"));
+        }
+        if !reads {
+            return Some(format!("node {host} refuses plain reads; applied indexes: {applied:?}"));
+        }
+    }
+    let leaders = quorum.iter().filter(|status| status.leads).count();
+    if leaders != 1 {
+        return Some(format!("there are {leaders} leaders; applied indexes: {applied:?}"));
+    }
+    if !progress {
+        return Some(format!("no write was acknowledged; applied indexes: {applied:?}"));
+    }
+    if pending {
+        return Some("a client is waiting for an answer".to_owned());
+    }
+    let behind = applied.iter().any(|index| *index != last);
+    behind.then(|| format!("the applied indexes are {applied:?}, and the last entry is {last}"))
+}
+
+/// Describes healthy members that are still learners. Each has its host, and what the leader says of
+/// it.
+pub(crate) fn unpromoted(learners: &[(usize, Option<String>)]) -> Option<String> {
+    let each = learners.iter().map(|(host, why)| {
+        let why = why.as_deref().unwrap_or("the leader does not know it");
+        format!("node {host} is healthy, but still a learner ({why})")
+    });
+    (!learners.is_empty()).then(|| each.collect::<Vec<_>>().join(", "))
+}

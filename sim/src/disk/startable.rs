@@ -1,0 +1,62 @@
+//! Judges from outside whether damage can keep a member from starting.
+//!
+//! A start needs the whole log and the identity. Of the newest two snapshots that the log names, one
+//! is enough, with its segments: the log reaches back to both.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use super::file::File;
+use super::rot::{FileKind, snapshot_marks};
+use super::system::{FileSystem, Inode};
+
+/// How many snapshots a member can start from.
+const USABLE_SNAPSHOTS: usize = 2;
+
+impl FileSystem {
+    /// Whether so much is damaged here, or was read wrongly by the last process, that a member may
+    /// refuse to start.
+    pub(crate) fn may_refuse_start(&self) -> bool {
+        let needed =
+            [FileKind::Log, FileKind::Identity].map(|kind| kind.inodes(&self.names)).concat();
+        if needed.into_iter().any(|inode| self.is_corrupt(inode)) {
+            return true;
+        }
+        let log = FileKind::Log.inodes(&self.names).pop().and_then(|last| self.files.get(&last));
+        let marks = log.map(|log| snapshot_marks(&log.content())).unwrap_or_default();
+        let is_corrupt = |(term, index): &(u64, u64)| {
+            let path: Arc<str> = format!("quorate/snap/{term:016x}-{index:016x}.snap").into();
+            let mut files = [&path].into_iter().chain(self.segments_of(&path));
+            files.any(|path| self.names.get(path).is_some_and(|inode| self.is_corrupt(*inode)))
+        };
+        !marks.is_empty() && marks.iter().rev().take(USABLE_SNAPSHOTS).all(is_corrupt)
+    }
+
+    /// A segment of the snapshot at `path` that a power loss could take away or change.
+    pub(crate) fn volatile_segment_of(&self, path: &str) -> Option<&Arc<str>> {
+        self.segments_of(path).find(|path| {
+            let inode = self.names[*path];
+            let file = &self.files[&inode];
+            self.durable_names.get(*path) != Some(&inode)
+                || !file.is_corrupt() && file.durable() != file.content()
+        })
+    }
+
+    /// The segments that are here, and whose IDs are somewhere in the snapshot at `path`. This does not
+    /// depend on the core's reader of manifests.
+    fn segments_of(&self, path: &str) -> impl Iterator<Item = &Arc<str>> {
+        let id = |path: &str| {
+            let name = path.strip_prefix("quorate/segments/")?.strip_suffix(".seg")?;
+            u64::from_str_radix(name, 16).ok()
+        };
+        let segments = self.names.keys().filter_map(|path| Some((id(path)?, path)));
+        let mut unlisted: BTreeMap<u64, &Arc<str>> = segments.collect();
+        let snapshot = self.peek(path).filter(|_| !unlisted.is_empty()).unwrap_or_default();
+        let numbers = snapshot.array_windows().map(|bytes| u64::from_le_bytes(*bytes));
+        numbers.filter_map(|id| unlisted.remove(&id)).collect::<Vec<_>>().into_iter()
+    }
+
+    fn is_corrupt(&self, inode: Inode) -> bool {
+        self.misread_files.contains(&inode) || self.files.get(&inode).is_some_and(File::is_corrupt)
+    }
+}

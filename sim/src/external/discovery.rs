@@ -1,0 +1,229 @@
+//! A discovery service, as a joining member sees it: the keys below one token of the v2 API.
+//!
+//! It works correctly unless a [`DiscoveryFault`] is set. It has no clock: a waiting call is answered
+//! after a later call has changed something.
+
+mod reply;
+
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use quorate_core::base::http::{Call, CallResponse, Method};
+use quorate_core::base::id::MemberId;
+use serde::{Deserialize, Serialize};
+
+use crate::members::token_path;
+use crate::options::Options;
+
+/// What is wrong with the service.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum DiscoveryFault {
+    /// It answers late: by this many milliseconds.
+    Slow(u64),
+    /// It answers with status 503 and does nothing.
+    Unavailable,
+    /// It carries out the request, but the answer is lost.
+    LosesAnswers,
+    /// It answers as if it had stored a registration, but has not.
+    Forgets,
+    /// It lists each registration twice.
+    Duplicates,
+}
+
+/// The outcome of a call.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Handled {
+    /// The answer, and how many milliseconds later than usual it comes.
+    Ready(CallResponse, u64),
+    /// It was carried out, but the answer is lost.
+    Lost,
+    /// It waits for a change. The answer comes from [`Discovery::take_ready`] under this number.
+    Pending(u64),
+}
+
+/// A registration.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Registration {
+    value: String,
+    index: u64,
+}
+
+/// The service, with one token.
+#[derive(Debug)]
+pub struct Discovery {
+    token: String,
+    size: Option<String>,
+    members: BTreeMap<String, Registration>,
+    index: u64,
+    waiting: BTreeMap<u64, u64>,
+    last_poll: u64,
+    fault: Option<DiscoveryFault>,
+}
+
+impl Discovery {
+    /// A service that knows the path `token`, such as `/TOKEN`. `size` is the text of the cluster's
+    /// size; without it the token has no size.
+    pub fn new(token: &str, size: Option<&str>) -> Self {
+        Self {
+            token: token.trim_end_matches('/').to_owned(),
+            size: size.map(str::to_owned),
+            members: BTreeMap::new(),
+            index: 1,
+            waiting: BTreeMap::new(),
+            last_poll: 0,
+            fault: None,
+        }
+    }
+
+    /// The service of a run, with the token that its members use.
+    pub fn for_run(options: &Options) -> Self {
+        Self::new(token_path(options), Some(&options.discovery_size().to_string()))
+    }
+
+    /// Sets or ends the trouble.
+    pub const fn set_fault(&mut self, fault: Option<DiscoveryFault>) {
+        self.fault = fault;
+    }
+
+    /// Serves a call.
+    pub fn serve(&mut self, call: &Call) -> Handled {
+        if self.fault == Some(DiscoveryFault::Unavailable) {
+            return Handled::Ready(reply::unavailable(), 0);
+        }
+        let (path, query) = split_url(&call.url);
+        let Some(key) = path.strip_prefix(&self.token) else {
+            return self.reply_with(reply::not_found(path, self.index));
+        };
+        let key = key.trim_start_matches('/');
+        let response = match (call.method, key) {
+            (Method::Get, "_config/size") => self.size(path),
+            (Method::Get, "") if has_param(query, "wait", "true") => return self.wait(query),
+            (Method::Get, "") => self.directory(),
+            (Method::Get, key) => self.member(key, path),
+            (Method::Put, key) if !key.is_empty() && !key.contains('/') => {
+                self.register(key, path, call, has_param(query, "prevExist", "false"))
+            }
+            _ => reply::method_not_allowed(),
+        };
+        self.reply_with(response)
+    }
+
+    fn reply_with(&self, response: CallResponse) -> Handled {
+        match self.fault {
+            Some(DiscoveryFault::LosesAnswers) => Handled::Lost,
+            Some(DiscoveryFault::Slow(ms)) => Handled::Ready(response, ms),
+            _ => Handled::Ready(response, 0),
+        }
+    }
+
+    /// The first members to register, as many as the cluster's size; empty until all have
+    /// registered.
+    pub fn first_registered(&self) -> BTreeSet<MemberId> {
+        let size = self.size.as_ref().and_then(|size| size.parse().ok()).unwrap_or(usize::MAX);
+        let mut members: Vec<_> = self.members.iter().map(|(key, r)| (r.index, key)).collect();
+        members.sort_unstable();
+        if members.len() < size {
+            return BTreeSet::new();
+        }
+        members.iter().take(size).filter_map(|(_, key)| MemberId::parse_hex(key)).collect()
+    }
+
+    /// The waiting calls that were answered by a registration since the last time.
+    pub fn take_ready(&mut self) -> Vec<(u64, CallResponse)> {
+        let ready: Vec<(u64, u64)> = self
+            .waiting
+            .iter()
+            .filter(|(_, from)| **from <= self.index)
+            .map(|(n, f)| (*n, *f))
+            .collect();
+        let mut responses = Vec::new();
+        for (number, from) in ready {
+            if let Some(response) = self.event_since(from) {
+                self.waiting.remove(&number);
+                responses.push((number, response));
+            }
+        }
+        responses
+    }
+
+    fn size(&self, path: &str) -> CallResponse {
+        match &self.size {
+            Some(size) => reply::node(200, "get", path, size, 1, self.index),
+            None => reply::not_found(path, self.index),
+        }
+    }
+
+    fn directory(&self) -> CallResponse {
+        let times = if self.fault == Some(DiscoveryFault::Duplicates) { 2 } else { 1 };
+        let nodes = self.members.iter().flat_map(|(key, registration)| {
+            let path = format!("{}/{key}", self.token);
+            std::iter::repeat_n((path, registration.value.clone(), registration.index), times)
+        });
+        reply::directory(&self.token, &nodes.collect::<Vec<_>>(), self.index)
+    }
+
+    fn member(&self, key: &str, path: &str) -> CallResponse {
+        match self.members.get(key) {
+            Some(r) => reply::node(200, "get", path, &r.value, r.index, self.index),
+            None => reply::not_found(path, self.index),
+        }
+    }
+
+    fn register(&mut self, key: &str, path: &str, call: &Call, create_only: bool) -> CallResponse {
+        if create_only && self.members.contains_key(key) {
+            return reply::already_exists(path, self.index);
+        }
+        let value = form_value(&call.body);
+        let index = self.index + 1;
+        if self.fault != Some(DiscoveryFault::Forgets) {
+            self.index = index;
+            self.members.insert(key.to_owned(), Registration { value: value.clone(), index });
+        }
+        let action = if create_only { "create" } else { "set" };
+        reply::node(201, action, path, &value, index, index)
+    }
+
+    fn wait(&mut self, query: &str) -> Handled {
+        let from = query.split('&').find_map(|pair| pair.strip_prefix("waitIndex="));
+        let from = from.and_then(|text| text.parse().ok()).unwrap_or(self.index + 1);
+        match self.event_since(from) {
+            Some(response) => self.reply_with(response),
+            None => {
+                self.last_poll += 1;
+                self.waiting.insert(self.last_poll, from);
+                Handled::Pending(self.last_poll)
+            }
+        }
+    }
+
+    /// The first registration at this index or later.
+    fn event_since(&self, from: u64) -> Option<CallResponse> {
+        let first =
+            self.members.iter().filter(|(_, r)| r.index >= from).min_by_key(|(_, r)| r.index);
+        let (key, r) = first?;
+        let path = format!("{}/{key}", self.token);
+        Some(reply::node(200, "create", &path, &r.value, r.index, self.index))
+    }
+}
+
+/// The path and the query of a URL.
+fn split_url(url: &str) -> (&str, &str) {
+    let rest = url.split_once("://").map_or(url, |(_, rest)| rest);
+    let path = rest.find('/').map_or("/", |at| &rest[at..]);
+    path.split_once('?').unwrap_or((path, ""))
+}
+
+fn has_param(query: &str, name: &str, value: &str) -> bool {
+    query.split('&').any(|pair| pair.split_once('=') == Some((name, value)))
+}
+
+/// The field `value` of a form.
+fn form_value(body: &[u8]) -> String {
+    form_urlencoded::parse(body)
+        .find(|(name, _)| name == "value")
+        .map(|(_, value)| value.into_owned())
+        .unwrap_or_default()
+}

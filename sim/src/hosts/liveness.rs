@@ -1,0 +1,185 @@
+//! The liveness phase. Faults end for the plan's quorum, which must then elect a leader, commit a
+//! write, and converge to equal logs and states. The other members stay down or cut off.
+
+use quorate_core::base::time::Now;
+use quorate_core::interface::View;
+use quorate_core::state::v2::store::{Command, Verb};
+
+use super::faults::{FaultEvent, Injector, WorldParts};
+use crate::convergence::{MemberStatus, unconverged, unpromoted};
+use crate::machine::{Machine, ReadResponse};
+use crate::oracle::{Kind, Violation};
+use crate::plan::{Crash, Fault};
+use crate::workload::{Workload, request};
+
+/// What the liveness phase needs from a world.
+pub(crate) trait Liveness: Injector {
+    /// The state machine that its processes run.
+    type Node: Machine;
+
+    /// Resumes the process of a host, if it is paused.
+    fn resume_host(&mut self, host: usize);
+
+    /// Makes the clients stop waiting.
+    fn abort_requests(&mut self);
+
+    /// Passes the node of a host and its published view to `f`, if a process runs there.
+    fn inspect<T>(&self, host: usize, f: impl FnOnce(&Self::Node, Option<&View>) -> T)
+    -> Option<T>;
+
+    /// The time by the clocks of a host.
+    fn now(&self, host: usize) -> Now;
+
+    /// Compares the log and the state of a host with those of the others.
+    ///
+    /// # Errors
+    /// The broken promise.
+    fn check_converged(&mut self, host: usize) -> Result<(), Violation>;
+
+    /// What the clients do, and the checks on their answers.
+    fn workloads(&mut self) -> &mut Vec<Box<dyn Workload>>;
+
+    /// Whether a write was acknowledged since the faults ended, and whether a client is waiting.
+    fn progress(&self) -> (bool, bool);
+
+    /// Describes a watch that lacks an event which its member has applied.
+    fn missing_event(&self) -> Option<String>;
+}
+
+/// Ends the faults. Returns the hosts that stay healthy, or `None` if no quorum is left. In that
+/// case, the clients' answers are judged and the run ends.
+pub(crate) fn begin(world: &mut impl Liveness) -> Option<Vec<usize>> {
+    world.handle_fault_event(FaultEvent::SwapBack);
+    let WorldParts { host_states, oracles, plan, network, stats, .. } = world.parts();
+    let healthy = host_states.choose_quorum(&plan.calm, oracles);
+    if healthy.is_some() {
+        network.end_faults();
+        oracles.end_faults();
+    } else {
+        stats.stranded += 1;
+        world.abort_requests();
+        finish(world, &[]);
+    }
+    healthy
+}
+
+/// Repairs all hosts, and starts the healthy ones. The others stay down or cut off.
+pub(crate) fn heal(world: &mut impl Liveness, healthy: &[usize]) {
+    world.handle_fault_event(FaultEvent::FixDiscovery);
+    for host in 0..world.parts().host_states.count() {
+        let repairs = [
+            FaultEvent::FreeSpace(host),
+            FaultEvent::FreeFds(host),
+            FaultEvent::FixList(host),
+            FaultEvent::FixDns(host),
+            FaultEvent::FixCertificate(host),
+        ];
+        repairs.into_iter().for_each(|later| world.handle_fault_event(later));
+        world.files(host).cancel_misread();
+        if !healthy.contains(&host) {
+            exclude_host(world, host);
+        } else if world.is_running(host) {
+            world.resume_host(host);
+        } else {
+            world.schedule_start(host, 0);
+        }
+    }
+}
+
+fn exclude_host(world: &mut impl Liveness, host: usize) {
+    if world.parts().plan.calm.down.contains(&host) {
+        world.kill_process(host, Crash::Kill);
+    }
+    let WorldParts { host_states, network, .. } = world.parts();
+    let cut = Fault::Isolate { host, length_us: 0 };
+    network.cut(cut.directions(host_states.count()));
+}
+
+/// The state of each healthy member.
+pub(crate) fn statuses(world: &mut impl Liveness, healthy: &[usize]) -> Vec<MemberStatus> {
+    let read = request(Verb::Get, "/1", "");
+    let status = |host: &usize| MemberStatus {
+        host: *host,
+        runs: world.is_running(*host),
+        leads: world.is_leader(*host),
+        reads: plain_read(world, *host, &read).is_some(),
+        applied: published_index(world, *host),
+    };
+    healthy.iter().map(status).collect()
+}
+
+/// The index up to which a host shows its applied state to readers. It shows an entry only once the
+/// promises made in the meantime are durable.
+fn published_index(world: &mut impl Liveness, host: usize) -> u64 {
+    let applied = world.parts().oracles.applied_index(host);
+    let published = world.inspect(host, |_, view| view.map(|view| view.applied)).flatten();
+    published.map_or(applied, |published| published.min(applied))
+}
+
+/// Describes what the quorum still lacks.
+pub(crate) fn unmet_condition(world: &mut impl Liveness, healthy: &[usize]) -> Option<String> {
+    let quorum = statuses(world, healthy);
+    let (progress, pending) = world.progress();
+    let WorldParts { host_states, oracles, .. } = world.parts();
+    let last = oracles.ledger().last_index();
+    let learners = host_states.learners(healthy, oracles.ledger().configurations());
+    let learners: Vec<_> =
+        learners.into_iter().map(|host| (host, promotion_blocker(world, healthy, host))).collect();
+    unconverged(&quorum, progress, pending, last)
+        .or_else(|| unpromoted(&learners))
+        .or_else(|| world.missing_event())
+        .or_else(|| overdue(world, healthy))
+}
+
+/// What the leader says about the learner on a host.
+fn promotion_blocker(world: &mut impl Liveness, healthy: &[usize], host: usize) -> Option<String> {
+    let leader = healthy.iter().copied().find(|host| world.is_leader(*host))?;
+    let learner = world.parts().host_states[host].assigned?;
+    world.inspect(leader, |node, _| node.promotion_blocker(learner)).flatten()
+}
+
+/// The violation if the quorum has run out of time.
+pub(crate) fn timeout_violation(healthy: &[usize], why: &str) -> Violation {
+    let (kind, node, index) = (Kind::Liveness, None, None);
+    let detail = format!("healthy members {healthy:?}: {why}");
+    Violation { kind, oracle: "liveness", node, index, detail }
+}
+
+/// Describes what is overdue by the leader's clock, such as the expiry of a key.
+fn overdue(world: &mut impl Liveness, healthy: &[usize]) -> Option<String> {
+    let leader = healthy.iter().copied().find(|host| world.is_leader(*host))?;
+    let now = world.now(leader);
+    let ttl_time =
+        world.inspect(leader, |_, view| view.map(|view| view.clock.read(now))).flatten()?;
+    let workloads = std::mem::take(world.workloads());
+    let read = |request: &_| plain_read(world, leader, request);
+    let overdue =
+        workloads.iter().find_map(|workload| workload.overdue(ttl_time.unix_nanos(), &read));
+    *world.workloads() = workloads;
+    overdue
+}
+
+/// Judges the final state, once the healthy members have converged. Without healthy members, the
+/// clients' answers are judged alone.
+pub(crate) fn finish(world: &mut impl Liveness, healthy: &[usize]) {
+    super::membership::check_learners(world);
+    for host in healthy {
+        let verdict = world.check_converged(*host);
+        world.check(verdict);
+    }
+    let mut workloads = std::mem::take(world.workloads());
+    let mut stats = std::mem::take(world.parts().stats);
+    let read = |request: &_| healthy.first().and_then(|host| plain_read(world, *host, request));
+    let mut verdict = Ok(());
+    for workload in &mut workloads {
+        verdict = verdict.and_then(|()| workload.finish(&mut stats, &read));
+    }
+    *world.parts().stats = stats;
+    *world.workloads() = workloads;
+    world.check(verdict);
+}
+
+/// The answer of a host to a plain read.
+fn plain_read<W: Liveness>(world: &W, host: usize, request: &Command) -> Option<ReadResponse> {
+    world.inspect(host, |node, view| node.read(view, request)).flatten()
+}

@@ -1,0 +1,410 @@
+//! The driver: does for a node what the shell's loop does, with a heap of events.
+//!
+//! The node handles each input at once. The first input of a batch schedules the end of the batch
+//! at a random later time, and that wakes the node. Deadlines wake it too, a little late.
+
+use quorate_core::base::disk::{Op, OpResult};
+use quorate_core::base::note::Note;
+use quorate_core::base::transfer::TransferDirection;
+use quorate_core::interface::{self, Input, Output};
+use quorate_core::raft::Body;
+
+use super::event::{Event, Process, QueuedOp};
+use super::v3::PeerCall;
+use super::world::{MS, World};
+use crate::disk;
+use crate::hosts::{ChangeResult, Injector as _};
+use crate::machine::Machine;
+use crate::members::initial_id;
+use crate::oracle::Oracles;
+use crate::oracle::Violation;
+use crate::record::{Actor, Traced, brief};
+use crate::workload::{self, Outcome};
+
+impl<M: Machine> World<M> {
+    /// Passes an input to a process: at once, or after its pause. If the process has ended, the
+    /// input is lost.
+    pub(super) fn deliver_input(&mut self, process: Process, input: Input) {
+        let Some(running) = self.hosts[process.host].process(process) else { return };
+        if let Some(waiting) = &mut running.paused {
+            waiting.push_back(input);
+            return;
+        }
+        if !running.batch_open {
+            running.batch_open = true;
+            let delay = self.rngs.hosts.below(self.options.batch_us * 1000 + 1);
+            self.queue.push(self.time + delay, Event::BatchEnd(process));
+        }
+        self.handle(process, input);
+    }
+
+    pub(super) fn end_batch(&mut self, process: Process) {
+        let Some(running) = self.hosts[process.host].process(process) else { return };
+        if running.paused.is_some() {
+            // The end of the pause wakes the process.
+            return;
+        }
+        running.batch_open = false;
+        self.wake(process);
+    }
+
+    /// Checks whether a deadline has passed. It may have moved since this check was scheduled.
+    pub(super) fn check_deadline(&mut self, process: Process) {
+        let time = self.time;
+        let Some(running) = self.hosts[process.host].process(process) else { return };
+        if running.deadline_at != Some(time) {
+            // An earlier check was scheduled later, and has already scheduled the next one.
+            return;
+        }
+        running.deadline_at = None;
+        if running.paused.is_some() || running.batch_open {
+            return;
+        }
+        let Some((instant, timer)) = running.machine.deadline() else { return };
+        if self.hosts[process.host].clock.now(self.time).mono >= instant {
+            self.recorder
+                .record(self.time, Actor::Node(process.host), || Traced::Timer(brief(&timer)));
+            self.wake(process);
+        } else {
+            self.schedule_deadline(process);
+        }
+    }
+
+    fn wake(&mut self, process: Process) {
+        let must_halt =
+            self.hosts[process.host].process(process).is_some_and(|r| r.reasons.must_halt());
+        self.handle(process, Input::Wake);
+        if let Some(running) = self.hosts[process.host].process(process) {
+            let verdict = self.oracles.on_turn(process.host, &running.machine);
+            self.check(verdict);
+        }
+        let running = self.hosts[process.host].process(process);
+        let is_running = running.map(|running| running.reasons.on_turn()).is_some();
+        if must_halt && is_running {
+            let detail = "keeps running after a failed sync".to_owned();
+            self.fail(Violation::safety("fault_halts", process.host, detail));
+        }
+        self.schedule_deadline(process);
+    }
+
+    /// Schedules a check of the deadline, unless one is already scheduled that is early enough.
+    fn schedule_deadline(&mut self, process: Process) {
+        let late = self.rngs.hosts.below(self.options.timer_late_us * 1000 + 1);
+        let host = &mut self.hosts[process.host];
+        let clock = host.clock;
+        let Some(running) = host.process(process) else { return };
+        let Some((instant, _)) = running.machine.deadline() else { return };
+        // Two turns of a loop are at least a microsecond apart.
+        let at = clock.time_of(instant).max(self.time + 1000) + late;
+        if running.deadline_at.is_none_or(|scheduled| scheduled > at) {
+            running.deadline_at = Some(at);
+            self.queue.push(at, Event::Deadline(process));
+        }
+    }
+
+    fn handle(&mut self, process: Process, input: Input) {
+        if !matches!(input, Input::Wake | Input::Peer { .. }) {
+            self.recorder
+                .record(self.time, Actor::Node(process.host), || Traced::Input(brief(&input)));
+        }
+        match &input {
+            Input::Http { call, result } => {
+                self.oracles.on_call_end(process.host, *call, result.is_ok());
+            }
+            Input::Peer { message, said: intro } => {
+                let view = self.hosts[process.host].view();
+                self.oracles.on_deliver(process.host, view, message, *intro);
+                if matches!(message.body, Body::Snapshot(_)) {
+                    self.oracles.on_offer(process.host, message.term);
+                }
+            }
+            Input::Met { peer, said: intro } => {
+                let view = self.hosts[process.host].view();
+                self.oracles.on_intro(process.host, view, *peer, *intro);
+            }
+            _ => {}
+        }
+        let host = &mut self.hosts[process.host];
+        let now = host.clock.now(self.time);
+        let Some(running) = host.process(process) else { return };
+        let mut outputs = std::mem::take(&mut self.outputs);
+        running.machine.handle(now, input, &mut outputs);
+        self.check_outputs(process.host, &outputs);
+        for output in outputs.drain(..) {
+            if self.violation.is_none() {
+                self.execute(process, output);
+            }
+        }
+        self.outputs = outputs;
+    }
+
+    /// Shows the oracles what a node did, before it has any effect.
+    fn check_outputs(&mut self, host: usize, outputs: &[Output]) {
+        let Some(running) = &self.hosts[host].running else { return };
+        let mut verdict = Ok(());
+        for output in outputs {
+            if let Output::Note(note) = output {
+                verdict = verdict.and_then(|()| self.oracles.on_note(host, &running.machine, note));
+                if self.options.uses_discovery(host) {
+                    let own_id = || initial_id(&self.options, host);
+                    let first = || self.discovery.first_registered();
+                    let by_token =
+                        Oracles::on_discovery_note(host, &running.machine, note, own_id, first);
+                    verdict = verdict.and(by_token);
+                }
+            }
+        }
+        for output in outputs {
+            match output {
+                Output::Send(message) => {
+                    verdict = verdict
+                        .and_then(|()| self.oracles.on_send(host, &running.machine, message));
+                }
+                Output::Http { request, .. } => {
+                    let calls = || self.oracles.on_call(host, &running.machine, &request.url);
+                    verdict = verdict.and_then(|()| calls());
+                }
+                Output::Compute { task, .. } => {
+                    verdict = verdict
+                        .and_then(|()| self.oracles.on_compute(host, &running.machine, task));
+                }
+                _ => {}
+            }
+        }
+        verdict = verdict.and_then(|()| self.oracles.on_handled(host, &running.machine));
+        self.check(verdict);
+    }
+
+    fn execute(&mut self, process: Process, output: Output) {
+        self.record_output(process.host, &output);
+        match output {
+            Output::Send(message) => self.send(process, message),
+            Output::Reply { id, response, last } => self.handle_reply(process, id, *response, last),
+            Output::Disk(op) => self.submit_disk_op(process, op),
+            Output::Http { call, request } => self.send_call(process, call, request),
+            Output::Dns { call, query } => self.resolve(process, call, &query),
+            Output::Compute { call, task } => {
+                let input = Box::new(Input::Computed { call, result: task.run() });
+                let max_delay = self.options.max_compute_time(self.healthy.is_some());
+                let delay = self.rngs.hosts.below(max_delay);
+                self.queue.push(self.time + delay, Event::Input(process, input));
+            }
+            Output::Listen { .. } => {
+                if let Some(running) = self.hosts[process.host].process(process) {
+                    running.listening = true;
+                }
+                let input = Box::new(Input::Listening { result: Ok(()) });
+                self.queue.push(self.time + MS, Event::Input(process, input));
+            }
+            Output::Peers(peers) => self.set_peers(process, &peers),
+            Output::Publish(view) => {
+                let verdict = self.oracles.on_publish(process.host, &view);
+                self.check(verdict);
+                if let Some(running) = self.hosts[process.host].process(process) {
+                    running.view = Some(view);
+                }
+            }
+            // The clients of this world do not use HTTP, so no request is forwarded.
+            Output::Route(_) => {}
+            Output::Note(note) => self.handle_note(process, &note),
+            Output::Halt(exit) => self.halt(process, &exit),
+        }
+    }
+
+    fn handle_note(&mut self, process: Process, note: &Note) {
+        let Some(running) = self.hosts[process.host].process(process) else { return };
+        self.stats.count_note(note);
+        running.reasons.on_note(note);
+        self.host_states[process.host].on_note(note);
+        match note {
+            Note::BecameLeader { term, .. } => {
+                running.leader_term = Some(*term);
+                let verdict = self.host_states.check_same_list(process.host);
+                self.check(verdict);
+                self.on_election(process);
+            }
+            Note::Formed => self.crash_first_member(process),
+            Note::ClusterVersion { .. } => self.import_version(process),
+            Note::Voted { .. } => self.on_election(process),
+            Note::BecameFollower { .. } | Note::QuorumLost { .. } => running.leader_term = None,
+            Note::CheckpointTransfer {
+                direction: TransferDirection::Receiving, status, ..
+            } => {
+                let host = &mut self.hosts[process.host];
+                let corruptions = self.stats.rotten + host.disk.files().misreads();
+                let Some(running) = &host.running else { return };
+                let verdict =
+                    self.oracles.on_download(process.host, &running.machine, status, corruptions);
+                self.check(verdict);
+            }
+            Note::SnapshotSaved { last } => {
+                let host = &mut self.hosts[process.host];
+                let verdict = self.oracles.on_save(process.host, *last, host.disk.files());
+                self.check(verdict);
+            }
+            _ => {}
+        }
+    }
+
+    fn handle_reply(
+        &mut self,
+        process: Process,
+        id: quorate_core::base::id::ClientId,
+        response: interface::Response,
+        last: bool,
+    ) {
+        let verdict = self.oracles.v3().on_reply(process.host, id, &response, self.time);
+        self.check(verdict);
+        let Some(running) = self.hosts[process.host].process(process) else { return };
+        if let Some(call) = running.calls_v3.remove(&id) {
+            return self.continue_call(call, response);
+        }
+        if let Some(number) = running.operations.remove(&id) {
+            return self.on_change_result(number, change_result(&response));
+        }
+        if let Some(call) = running.peer_calls.remove(&id) {
+            return self.reply_to_peer(call, process, &response);
+        }
+        if let Some(client) = running.requests_v3.remove(&id) {
+            return self.respond_v3(process.host, client, response);
+        }
+        let Some((client, seq)) = running.requests.get(&id).copied() else { return };
+        if last {
+            running.requests.remove(&id);
+        }
+        self.send_response(process.host, client, seq, response, last);
+    }
+
+    fn submit_disk_op(&mut self, process: Process, op: Op) {
+        let sync = matches!(op, Op::Sync { .. } | Op::SyncDir { .. });
+        let mean = if sync { self.options.disk_sync_us } else { self.options.disk_op_us };
+        let is_instant = disk::is_instant(&op);
+        let mut latency = if is_instant { 0 } else { self.rngs.disk.exp_delay(mean * 1000) };
+        if !is_instant && self.healthy.is_none() && self.rngs.disk.hit_ppm(self.options.stall_ppm) {
+            self.stats.stalls += 1;
+            latency += self.rngs.disk.exp_delay(self.options.stall_ms * MS);
+        }
+        let time = self.time;
+        let Some(running) = self.hosts[process.host].process(process) else { return };
+        let end = running.disk_free_at.max(time) + latency;
+        running.disk_free_at = end;
+        let awaited = disk::ticket(&op).is_some();
+        running.disk_queue.push_back(QueuedOp { end, op });
+        if awaited {
+            self.queue.push(end, Event::DiskDone(process));
+        }
+        let leads = running.is_leader();
+        let armed_crash =
+            running.armed_crash.take_if(|(moment, _)| sync && moment.is_at_sync(leads));
+        if let Some((_, crash)) = armed_crash {
+            // The crash comes during the sync, when there is data to lose.
+            let at = time + self.rngs.disk.below(end - time + 1);
+            self.queue.push(at, Event::Crash(process, crash));
+        }
+    }
+
+    /// Carries out the disk operations that have ended by now.
+    pub(super) fn complete_disk_ops(&mut self, process: Process) {
+        while let Some(done) = self.next_disk_op(process) {
+            if let Some(done) = done {
+                self.deliver_disk_result(process, done);
+            }
+        }
+    }
+
+    fn next_disk_op(&mut self, process: Process) -> Option<Option<OpResult>> {
+        let time = self.time;
+        let host = &mut self.hosts[process.host];
+        let running = host.process(process)?;
+        if running.disk_queue.front()?.end > time {
+            return None;
+        }
+        let op = running.disk_queue.pop_front()?.op;
+        let ppm = match op {
+            Op::Sync { .. } => self.options.sync_error_ppm,
+            Op::SyncDir { .. } => self.options.dir_sync_error_ppm,
+            _ => 0,
+        };
+        if self.healthy.is_none() && self.rngs.disk.hit_ppm(ppm) {
+            self.stats.count_sync_error(&op);
+            return Some(host.disk.fail_sync(&op, &mut self.rngs.disk));
+        }
+        Some(host.disk.perform(op))
+    }
+
+    fn deliver_disk_result(&mut self, process: Process, done: OpResult) {
+        let Some(running) = self.hosts[process.host].process(process) else { return };
+        running.reasons.on_disk_result(&done);
+        self.deliver_input(process, Input::Disk(done));
+    }
+
+    /// Ends the process of a host, by a kill or a power loss.
+    pub(super) fn kill_process(&mut self, host: usize, power: bool) {
+        let time = self.time;
+        let state = &mut self.hosts[host];
+        let Some(mut running) = state.running.take() else { return };
+        while running.disk_queue.front().is_some_and(|queued| queued.end <= time) {
+            if let Some(queued) = running.disk_queue.pop_front() {
+                state.disk.perform(queued.op);
+            }
+        }
+        state.boot += 1;
+        if power {
+            let damage = state.disk.lose_power(&mut self.rngs.disk);
+            self.stats.writes_dropped += damage.writes_dropped;
+            self.stats.writes_torn += damage.writes_torn;
+            self.stats.entries_dropped += damage.entries_dropped;
+        } else {
+            state.disk.kill();
+        }
+        if !power {
+            self.close_connections(host);
+        }
+        self.stats.count_limits(&running.machine.limits_reached());
+        let verdict = self.oracles.on_exit(host, &running.machine);
+        self.check(verdict);
+        let cause = if power { "power loss" } else { "killed" };
+        self.recorder.record(time, Actor::Node(host), || Traced::OpStatus(cause));
+        for PeerCall { from, call, .. } in running.peer_calls.into_values() {
+            let input = Box::new(Input::Http { call, result: Err("connection reset".to_owned()) });
+            self.queue.push(time + MS, Event::Input(from, input));
+        }
+        for (client, seq) in running.requests_v3.into_values() {
+            self.finish_later_v3(client, seq, workload::v3::Outcome::Unknown);
+        }
+        for (client, seq) in running.requests.into_values() {
+            let outcome = Box::new(Outcome::Unknown);
+            let delay = self.rngs.clients.below(10 * MS);
+            self.queue.push(self.time + delay, Event::Response { client, seq, outcome });
+        }
+    }
+
+    fn record_output(&self, host: usize, output: &Output) {
+        // A view shows nothing that the notes do not say.
+        if matches!(output, Output::Publish(_)) {
+            return;
+        }
+        self.recorder.record(self.time, Actor::Node(host), || match output {
+            Output::Send(message) => {
+                let peers = self.hosts[host].running.iter().flat_map(|running| &running.peers);
+                let to = peers.filter(|link| link.peer == message.to).find_map(|link| link.host);
+                Traced::Send { to, message: Box::new(message.clone()) }
+            }
+            Output::Disk(op) => Traced::Disk(brief(op)),
+            Output::Note(note) => Traced::Note(note.clone()),
+            Output::Halt(exit) => Traced::Halt(brief(exit)),
+            other => Traced::Output(brief(other)),
+        });
+    }
+}
+
+/// The outcome of a requested change of the membership.
+fn change_result(response: &interface::Response) -> ChangeResult {
+    match response {
+        interface::Response::Members(Ok(added)) => {
+            ChangeResult::Done(added.as_ref().map(|member| member.id))
+        }
+        interface::Response::Members(Err(_)) => ChangeResult::Refused,
+        _ => ChangeResult::Unknown,
+    }
+}

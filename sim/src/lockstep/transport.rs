@@ -1,0 +1,296 @@
+//! Messages between members: which ones arrive, and what the sender learns about that.
+//!
+//! Peers speak over streams. A broken stream loses the messages on their way, but never repeats
+//! any. Repetition is simulated all the same, because Raft allows it and a driver may retry.
+//! Proposals and snapshots are not repeated: Raft cannot recognize a copy of a proposal, so each
+//! would be carried out, and the delivery of snapshots is confirmed.
+
+use quorate_core::base::id::MemberId;
+use quorate_core::interface::{Input, LinkEvent, Peer};
+use quorate_core::raft::{Body, Message};
+use quorate_core::state::cluster::identity::Introduction;
+
+use super::event::{Event, PeerAddr, Process};
+use super::host::Link;
+use super::world::{MS, World};
+use crate::machine::Machine;
+use crate::members::host_number;
+use crate::record::{Actor, Traced};
+
+/// One in so many messages is encoded and decoded on its way.
+const RECODE_ONE_IN: u64 = 4;
+
+/// The longest time until the sender of a lost snapshot learns of the loss.
+const MAX_FAILURE_DELAY: u64 = 10_000 * MS;
+
+/// The pause before a member reconnects after its connection has ended.
+const REDIAL_DELAY: u64 = 100 * MS;
+/// The pause before a member reconnects after a peer has told it that it was removed.
+const REMOVED_REDIAL_DELAY: u64 = 10_000 * MS;
+
+impl<M: Machine> World<M> {
+    /// Takes the node's new list of peers.
+    pub(super) fn set_peers(&mut self, process: Process, peers: &[Peer]) {
+        let members = self.hosts.len();
+        let time = self.time;
+        let Some(running) = self.hosts[process.host].process(process) else { return };
+        let old = std::mem::take(&mut running.peers);
+        for peer in peers {
+            let host = peer.urls.iter().find_map(|url| host_number(url.host(), members));
+            let existing = old.iter().find(|link| link.peer == peer.id && link.host == host);
+            let new = Link { peer: peer.id, host, up: false, last_at: 0 };
+            running.peers.push(existing.copied().unwrap_or(new));
+            if let Some(host) = host
+                && existing.is_none()
+            {
+                let to = PeerAddr { peer: peer.id, host };
+                self.queue.push(time + MS, Event::Connect { process, to });
+            }
+        }
+        let is_peer = |link: &Link| peers.iter().any(|peer| peer.id == link.peer);
+        let dropped = old.iter().filter(|link| !is_peer(link)).filter_map(|link| link.host);
+        dropped.for_each(|host| self.disconnect(process, host));
+    }
+
+    /// Closes the connection of a host that is no longer a peer, so that the host reconnects. In
+    /// the safety phase, the host must notice by the fate of its messages instead, which is harder.
+    fn disconnect(&mut self, process: Process, host: usize) {
+        let (Some(own_id), Some(other)) =
+            (self.host_states[process.host].member, self.process_on(host))
+        else {
+            return;
+        };
+        let to = PeerAddr { peer: own_id, host: process.host };
+        let link = self.hosts[host].process(other).and_then(|running| running.link(to));
+        if self.healthy.is_some()
+            && let Some(link) = link
+        {
+            link.up = false;
+            self.queue.push(self.time + REDIAL_DELAY, Event::Connect { process: other, to });
+        }
+    }
+
+    /// Tries to connect to a peer, again and again until it succeeds.
+    pub(super) fn connect(&mut self, process: Process, to: PeerAddr) {
+        let reachable = self.is_reachable(process.host, to.host);
+        let Some(running) = self.hosts[process.host].process(process) else { return };
+        if running.link(to).is_none_or(|link| link.up) {
+            return;
+        }
+        let reached = reachable && self.handshake(process.host, to.host).is_ok();
+        let removed =
+            self.host_states[process.host].member.is_some_and(|m| self.knows_removed(to.host, m));
+        let Some(running) = self.hosts[process.host].process(process) else { return };
+        let Some(link) = running.link(to) else { return };
+        if reached && removed {
+            self.link_event(process, to, LinkEvent::SaysRemoved, MS);
+            self.queue.push(self.time + REMOVED_REDIAL_DELAY, Event::Connect { process, to });
+        } else if reached {
+            link.up = true;
+            self.link_event(process, to, LinkEvent::Connected, MS);
+        } else {
+            self.queue.push(self.time + 500 * MS, Event::Connect { process, to });
+        }
+    }
+
+    fn is_reachable(&self, from: usize, to: usize) -> bool {
+        !self.network.is_cut(from, to)
+            && self.hosts[to].running.as_ref().is_some_and(|running| running.listening)
+    }
+
+    /// Opens a new connection, with a handshake if members speak TLS.
+    ///
+    /// # Errors
+    /// Describes the check of a certificate that failed.
+    pub(super) fn handshake(&mut self, from: usize, to: usize) -> Result<(), String> {
+        if self.options.tls == 0 {
+            return Ok(());
+        }
+        let result = self.certificates.verify_both(from, to);
+        self.stats.handshakes_failed += u64::from(result.is_err());
+        result
+    }
+
+    /// Ends the connections of a host whose process has ended, as its system does. The others notice
+    /// that if they can be reached.
+    pub(super) fn close_connections(&mut self, host: usize) {
+        let Some(member) = self.host_states[host].member else { return };
+        let to = PeerAddr { peer: member, host };
+        for other in 0..self.hosts.len() {
+            if other == host || self.network.is_cut(host, other) {
+                continue;
+            }
+            let Some(process) = self.process_on(other) else { continue };
+            let running = self.hosts[other].process(process);
+            if running.and_then(|running| running.link(to)).is_some_and(|link| link.up) {
+                let (after, _) = self.network.delay(&mut self.rngs.network);
+                self.link_event(process, to, LinkEvent::Closed, after);
+            }
+        }
+    }
+
+    fn link_event(&mut self, process: Process, to: PeerAddr, event: LinkEvent, after: u64) {
+        self.queue.push(self.time + after, Event::Link { process, to, event });
+    }
+
+    /// Sends a node's message.
+    pub(super) fn send(&mut self, process: Process, message: Message) {
+        let Some(running) = self.hosts[process.host].process(process) else { return };
+        let Some(at) = running.peers.iter().position(|link| link.peer == message.to) else {
+            return;
+        };
+        let Some(to) = running.peers[at].host else { return };
+        let is_up = running.peers[at].up;
+        let intro = Box::new(self.intro_of(process, message.to));
+        // An existing connection has already passed its handshake.
+        let reached = self.is_reachable(process.host, to)
+            && (is_up || self.handshake(process.host, to).is_ok());
+        let lost = self.rngs.network.hit_ppm(self.network.link.loss_ppm);
+        let (delay, slow) = self.network.delay(&mut self.rngs.network);
+        let sent = self.time;
+        let mut arrival = sent + delay;
+        let in_order = self.network.link.in_order;
+        let Some(running) = self.hosts[process.host].process(process) else { return };
+        let link = &mut running.peers[at];
+        if in_order {
+            arrival = arrival.max(link.last_at + 1);
+            link.last_at = arrival;
+        }
+        let was_up = std::mem::replace(&mut link.up, reached);
+        if reached && !was_up {
+            let peer = PeerAddr { peer: message.to, host: to };
+            self.link_event(process, peer, LinkEvent::Connected, MS);
+        }
+        if !reached || lost {
+            self.stats.lost += u64::from(reached);
+            self.drop_message(process, to, sent, &message, !reached || sent.is_multiple_of(2));
+            return;
+        }
+        self.stats.slow += u64::from(slow);
+        let once = matches!(message.body, Body::Propose { .. } | Body::Snapshot(_));
+        if !once && self.rngs.network.hit_ppm(self.network.link.duplicate_ppm) {
+            self.stats.duplicated += 1;
+            let (extra_delay, _) = self.network.delay(&mut self.rngs.network);
+            let copy = Event::Deliver {
+                from: process,
+                to,
+                sent,
+                message: message.clone(),
+                intro: intro.clone(),
+            };
+            self.queue.push(arrival + extra_delay, copy);
+        }
+        self.queue.push(arrival, Event::Deliver { from: process, to, sent, message, intro });
+    }
+
+    /// How a process introduces itself with everything that it sends to a member.
+    pub(super) fn intro_of(&self, process: Process, to: MemberId) -> Introduction {
+        self.hosts[process.host].view().map(|view| view.intro_for(to)).unwrap_or_default()
+    }
+
+    /// Drops a message. The sender learns of it if its connection shows it.
+    fn drop_message(
+        &mut self,
+        process: Process,
+        to: usize,
+        sent: u64,
+        message: &Message,
+        noticed: bool,
+    ) {
+        self.recorder.record(self.time, Actor::Node(process.host), || Traced::Lost {
+            to,
+            sent,
+            message: Box::new(message.clone()),
+        });
+        let peer = PeerAddr { peer: message.to, host: to };
+        if matches!(message.body, Body::Snapshot(_))
+            && let Some(delay) = self.snapshot_failure_delay()
+        {
+            self.link_event(process, peer, LinkEvent::SnapshotFailed, delay);
+        }
+        if noticed {
+            self.stats.unreachable += 1;
+            let (delay, _) = self.network.delay(&mut self.rngs.network);
+            self.link_event(process, peer, LinkEvent::Unreachable, delay);
+        }
+    }
+
+    /// How long it takes until the sender of a lost snapshot learns of the loss; `None` for ever.
+    fn snapshot_failure_delay(&mut self) -> Option<u64> {
+        let mean = self.options.snapshot_news_ms;
+        if mean == 0 || self.healthy.is_some() {
+            return Some(200 * MS);
+        }
+        self.stats.late_news += 1;
+        let never = self.options.snapshot_checks > 0 && self.rngs.network.coin();
+        (!never).then(|| self.rngs.network.exp_delay(mean * MS).min(MAX_FAILURE_DELAY))
+    }
+
+    /// Delivers a message to a host. It is lost if the link was cut in the meantime. It is refused
+    /// if its headers name another member or another cluster.
+    pub(super) fn deliver(
+        &mut self,
+        from: Process,
+        to: usize,
+        sent: u64,
+        (message, intro): (Message, Introduction),
+    ) {
+        if !self.is_reachable(from.host, to) {
+            self.drop_message(from, to, sent, &message, true);
+            return;
+        }
+        let cluster = |host: usize| self.hosts[host].view().and_then(|view| view.cluster_id);
+        let other_cluster = cluster(from.host).is_some()
+            && self.process_on(from.host) == Some(from)
+            && cluster(from.host) != cluster(to);
+        if other_cluster || self.host_states[to].member != Some(message.to) {
+            self.drop_message(from, to, sent, &message, true);
+            return;
+        }
+        let peer = PeerAddr { peer: message.to, host: to };
+        if self.knows_removed(to, message.from) {
+            self.link_event(from, peer, LinkEvent::SaysRemoved, MS);
+            return;
+        }
+        if self.knows_other_incarnation(to, message.from, intro) {
+            self.link_event(from, peer, LinkEvent::SaysReplaced, MS);
+            return;
+        }
+        self.stats.delivered += 1;
+        if matches!(message.body, Body::Snapshot(_)) {
+            self.link_event(from, peer, LinkEvent::SnapshotDelivered, MS);
+        }
+        // Encoding costs as much as Raft itself, and treats all messages alike, so a part of them
+        // is enough.
+        let recoded = self.stats.delivered.is_multiple_of(RECODE_ONE_IN);
+        let message = if recoded { M::recode(message) } else { message };
+        self.recorder.record(self.time, Actor::Node(to), || Traced::Receive {
+            from: from.host,
+            sent,
+            message: Box::new(message.clone()),
+        });
+        if let Some(process) = self.process_on(to) {
+            self.add_unknown_peer(process, message.from, from.host);
+            self.deliver_input(process, Input::Peer { message, said: intro });
+        }
+    }
+
+    /// Adds an unknown sender to the peers, at the host from which it sends, until the node has a
+    /// new list of peers. The sender may know newer log entries, and it waits for answers.
+    fn add_unknown_peer(&mut self, process: Process, sender: MemberId, host: usize) {
+        let Some(running) = self.hosts[process.host].process(process) else { return };
+        if running.peers.iter().all(|link| link.peer != sender) {
+            running.peers.push(Link { peer: sender, host: Some(host), up: true, last_at: 0 });
+        }
+    }
+
+    fn knows_removed(&self, to: usize, member: MemberId) -> bool {
+        self.hosts[to].view().is_some_and(|v| v.cluster.removed.contains(&member))
+    }
+
+    /// Whether a host knows the sender with a different data directory.
+    fn knows_other_incarnation(&self, to: usize, from: MemberId, intro: Introduction) -> bool {
+        let known = self.hosts[to].view().and_then(|view| view.peers.get(&from));
+        intro.incarnation.zip(known).is_some_and(|(sent, known)| sent != known.incarnation)
+    }
+}

@@ -1,0 +1,85 @@
+//! A fake member for the tests of the oracles. It has only what oracles look at.
+
+use std::collections::BTreeSet;
+
+use quorate_core::Config;
+use quorate_core::base::http::{Call, CallResponse};
+use quorate_core::base::id::{LogId, MemberId};
+use quorate_core::base::time::{Instant, Now};
+use quorate_core::base::timer::Timer;
+use quorate_core::interface::{Input, Output, Response, View};
+use quorate_core::raft::{Entry, EntryKind};
+use quorate_core::state::v2::store::{Command, Store, StoreImage};
+
+use crate::machine::{Machine, PeerReply, RaftStatus, ReadResponse};
+
+/// The member. Its log begins at index 1.
+#[derive(Debug, Default)]
+pub(super) struct FakeNode {
+    pub(super) entries: Vec<Entry>,
+    pub(super) store: Store,
+    pub(super) status: RaftStatus,
+    pub(super) voters: Option<BTreeSet<MemberId>>,
+}
+
+impl FakeNode {
+    /// Appends an entry.
+    pub(super) fn push(&mut self, term: u64, kind: EntryKind, data: impl Into<bytes::Bytes>) {
+        let index = self.entries.len() as u64 + 1;
+        self.entries.push(Entry { term, index, kind, data: data.into() });
+    }
+
+    /// Changes the store.
+    pub(super) fn apply(&mut self, command: &Command) {
+        let applied = self.store.apply(command);
+        assert!(applied.result.is_none_or(|result| result.is_ok()), "{command:?} is refused");
+    }
+}
+
+impl Machine for FakeNode {
+    fn new(_: Config, _: [u8; 32], _: Now) -> Self {
+        Self::default()
+    }
+
+    fn handle(&mut self, _: Now, _: Input, _: &mut Vec<Output>) {}
+
+    fn deadline(&self) -> Option<(Instant, Timer)> {
+        None
+    }
+
+    fn read(&self, _: Option<&View>, _: &Command) -> Option<ReadResponse> {
+        None
+    }
+
+    fn serve(_: &View, _: &Call) -> Option<PeerReply> {
+        None
+    }
+
+    fn serve_confirmed(_: &View, _: &Response) -> CallResponse {
+        unreachable!("the double serves no request that needs confirmation")
+    }
+
+    fn base(&self) -> LogId {
+        LogId::default()
+    }
+
+    fn last(&self) -> LogId {
+        self.entries.last().map(Entry::id).unwrap_or_default()
+    }
+
+    fn entry(&self, index: u64) -> Option<&Entry> {
+        self.entries.get((index as usize).checked_sub(1)?)
+    }
+
+    fn raft_status(&self) -> Option<RaftStatus> {
+        Some(self.status)
+    }
+
+    fn voters(&self) -> Option<&BTreeSet<MemberId>> {
+        self.voters.as_ref()
+    }
+
+    fn image(&self) -> Option<&StoreImage> {
+        Some(self.store.as_image())
+    }
+}

@@ -1,0 +1,71 @@
+//! The discovery service of this world, which members use in some runs. It is either a model that
+//! fails in all the ways in which such services can fail, or a cluster of Quorate that loses power
+//! now and then.
+
+mod cluster;
+mod model;
+
+use std::collections::BTreeSet;
+
+use quorate_core::base::id::MemberId;
+
+use super::state::{World, WorldState};
+use crate::external::discovery::{Discovery, DiscoveryFault};
+use crate::options::Options;
+
+/// Both kinds. A run uses one of them at most.
+#[derive(Debug)]
+pub(super) struct DiscoveryService {
+    model: model::DiscoveryModel,
+    cluster: cluster::DiscoveryCluster,
+}
+
+impl DiscoveryService {
+    pub(super) fn new(options: &Options) -> Self {
+        let model = model::DiscoveryModel::new(Discovery::for_run(options));
+        Self { model, cluster: cluster::DiscoveryCluster::default() }
+    }
+}
+
+impl World {
+    /// Starts the service. Returns whether the members have to wait for the token.
+    pub(super) fn begin_discovery(&self) -> bool {
+        let (by_token, real) = {
+            let state = self.lock();
+            (state.options().discovery > 0, state.options().has_real_service())
+        };
+        let Some(platform) = self.client_platform().filter(|_| by_token) else { return false };
+        let spawner = platform.spawner.clone();
+        if real {
+            self.start_discovery();
+            drop(spawner.spawn(cluster::create_token(platform)));
+        } else {
+            drop(spawner.spawn(model::serve(platform)));
+        }
+        real
+    }
+}
+
+impl WorldState {
+    /// Sets or ends a failure of the service.
+    pub(super) fn disrupt_discovery(&mut self, fault: Option<DiscoveryFault>) {
+        if !self.options().has_real_service() {
+            self.discovery.model.discovery.set_fault(fault);
+        } else if fault.is_some() {
+            self.crash_discovery();
+        } else {
+            self.schedule_discovery();
+        }
+    }
+
+    /// The members that registered first, as many as the cluster has places for; empty until all
+    /// have registered.
+    pub(super) fn first_registered(&self) -> BTreeSet<MemberId> {
+        if self.options().has_real_service() {
+            let size = usize::try_from(self.options().discovery_size()).unwrap_or(usize::MAX);
+            self.discovery.cluster.first_registered(size)
+        } else {
+            self.discovery.model.discovery.first_registered()
+        }
+    }
+}

@@ -1,0 +1,153 @@
+//! The limit: a server that does the least that a durable write over HTTP needs.
+//!
+//! It reads the request, appends the body to a log, syncs the log for all requests that wait, and
+//! sends an answer as long as etcd's. It has no keys, so it answers reads with the same text.
+//! After each sync, it writes that text to the socket of each watcher.
+//! Connections share one thread, and syncs have another.
+
+use std::cell::RefCell;
+use std::convert::Infallible;
+use std::error::Error;
+use std::fs::{self, File};
+use std::io::{self, Write as _};
+use std::net::Ipv4Addr;
+use std::path::Path;
+use std::rc::Rc;
+
+use bytes::Bytes;
+use http_body_util::{BodyExt as _, Full};
+use hyper::body::Incoming;
+use hyper::server::conn::http1;
+use hyper::service::service_fn;
+use hyper::{Method, Request, Response};
+use quorate_shell::http::Io;
+use rustix::fs::{FallocateFlags, fallocate};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::{Notify, oneshot};
+use tokio::task::{LocalSet, spawn_blocking, spawn_local, yield_now};
+
+use crate::request::value;
+
+/// The first argument of a process that is this server.
+pub(crate) const MODE_FLAG: &str = "--limit";
+
+/// The space that is reserved for the log, so that syncs need not record its length: more than a
+/// measurement fills.
+const LOG_BYTES: u64 = 4 << 30;
+
+/// Serves on a port of this machine, with a log in `directory`, until the process is killed.
+pub(crate) fn serve(port: &str, directory: &str) -> Result<(), Box<dyn Error>> {
+    let port: u16 = port.parse()?;
+    fs::create_dir_all(directory)?;
+    let log = File::create(Path::new(directory).join("log"))?;
+    fallocate(&log, FallocateFlags::empty(), 0, LOG_BYTES)?;
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build()?;
+    LocalSet::new().block_on(&runtime, async {
+        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await?;
+        let commits = Rc::new(GroupCommit::default());
+        spawn_local(sync_loop(commits.clone(), log));
+        let response = response_body();
+        loop {
+            let (stream, _) = listener.accept().await?;
+            stream.set_nodelay(true)?;
+            spawn_local(serve_connection(stream, commits.clone(), response.clone()));
+        }
+    })
+}
+
+/// Serves a connection until the client ends it, or adds it to the watchers.
+async fn serve_connection(
+    stream: TcpStream,
+    commits: Rc<GroupCommit>,
+    response: Bytes,
+) -> io::Result<()> {
+    let mut prefix = [0; 64];
+    stream.peek(&mut prefix).await?;
+    if String::from_utf8_lossy(&prefix).contains("wait=true") {
+        let mut watcher = stream.into_std()?;
+        watcher.write_all(b"HTTP/1.1 200 OK\r\n\r\n")?;
+        commits.watchers.borrow_mut().push(watcher);
+        return Ok(());
+    }
+    let service =
+        service_fn(move |request| handle_request(commits.clone(), response.clone(), request));
+    http1::Builder::new().serve_connection(Io::new(stream), service).await.map_err(io::Error::other)
+}
+
+/// An answer to a write that replaced a value.
+fn response_body() -> Bytes {
+    let node = format!(
+        r#"{{"key":"/bench/00000000","value":"{}","modifiedIndex":100000,"createdIndex":100000}}"#,
+        value()
+    );
+    format!("{{\"action\":\"set\",\"node\":{node},\"prevNode\":{node}}}\n").into()
+}
+
+async fn handle_request(
+    commits: Rc<GroupCommit>,
+    response: Bytes,
+    request: Request<Incoming>,
+) -> Result<Response<Full<Bytes>>, hyper::Error> {
+    if request.method() == Method::PUT {
+        let body = request.into_body().collect().await?.to_bytes();
+        // The process ends if a sync fails.
+        let _ = commits.append(&body).await;
+    }
+    Ok(Response::new(Full::new(response)))
+}
+
+/// Writes that are not durable yet, and who hears of them.
+#[derive(Default)]
+struct GroupCommit {
+    pending: RefCell<CommitBatch>,
+    wakeup: Notify,
+    watchers: RefCell<Vec<std::net::TcpStream>>,
+}
+
+#[derive(Default)]
+struct CommitBatch {
+    bytes: Vec<u8>,
+    clients: Vec<oneshot::Sender<()>>,
+}
+
+impl GroupCommit {
+    /// Appends a record. The receiver hears once it is durable.
+    fn append(&self, record: &[u8]) -> oneshot::Receiver<()> {
+        let (synced, is_synced) = oneshot::channel();
+        let mut pending = self.pending.borrow_mut();
+        pending.bytes.extend_from_slice(record);
+        pending.clients.push(synced);
+        self.wakeup.notify_one();
+        is_synced
+    }
+}
+
+/// Syncs all that waits, again and again.
+async fn sync_loop(commits: Rc<GroupCommit>, mut log: File) -> Result<Infallible, io::Error> {
+    loop {
+        commits.wakeup.notified().await;
+        let CommitBatch { bytes, clients } = commits.pending.take();
+        let written = spawn_blocking(move || {
+            log.write_all(&bytes)?;
+            log.sync_data()?;
+            io::Result::Ok(log)
+        });
+        log = match written.await.map_err(io::Error::other).flatten() {
+            Ok(log) => log,
+            Err(error) => {
+                eprintln!("the log cannot be written: {error}");
+                std::process::exit(1);
+            }
+        };
+        for client in clients {
+            // The client may have gone.
+            let _ = client.send(());
+        }
+        if !commits.watchers.borrow().is_empty() {
+            // The writers get their answers first.
+            yield_now().await;
+            let event = response_body();
+            commits.watchers.borrow_mut().retain_mut(|watcher| watcher.write_all(&event).is_ok());
+        }
+    }
+}

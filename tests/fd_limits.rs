@@ -1,0 +1,168 @@
+//! A low limit of open files: clients cannot take those that the log and the peers need.
+
+use std::io::{ErrorKind, Read as _};
+use std::net::TcpStream;
+use std::process::Command;
+
+use rustix::process::{Resource, Rlimit, getrlimit, prlimit, setrlimit};
+
+use crate::support::client::{Client, TestResponse};
+use crate::support::cluster::{Cluster, with_ulimits};
+use crate::support::report_skipped;
+use crate::support::wait::{wait_for, wait_until};
+
+/// Snapshots need files too, and silent clients must stay connected.
+const FLAGS: &[&str] = &["-snapshot-count", "50", "-header-timeout", "600000"];
+
+/// The same command in a process that is started with these limits of open files.
+fn with_fd_limit(command: &Command, soft: u64, hard: u64) -> Command {
+    with_ulimits(command, &[format!("-S -n {soft}"), format!("-H -n {hard}")])
+}
+
+fn started(size: usize, soft: u64, hard: u64) -> Cluster {
+    let mut cluster = Cluster::new(size).with_flags(FLAGS);
+    for member in 0..size {
+        start(&mut cluster, member, soft, hard);
+    }
+    cluster.await_ready();
+    cluster
+}
+
+fn start(cluster: &mut Cluster, member: usize, soft: u64, hard: u64) {
+    let mut command = cluster.command(member);
+    command.args(["-initial-cluster", &cluster.initial_cluster()]);
+    cluster.start_with(member, with_fd_limit(&command, soft, hard));
+}
+
+/// Makes sure that this process may open `files` files.
+fn raise_fd_limit(files: u64) -> bool {
+    let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
+    let enough = |limit: Option<u64>| limit.is_none_or(|limit| limit >= files);
+    enough(current)
+        || enough(maximum)
+            && setrlimit(Resource::Nofile, Rlimit { current: Some(files), maximum }).is_ok()
+}
+
+/// Clients that connect and send nothing.
+fn idle_clients(cluster: &Cluster, member: usize, clients: usize) -> Vec<TcpStream> {
+    let url = cluster.url(member, "");
+    let address = url.trim_start_matches("http://");
+    let connect = |_| {
+        let stream = TcpStream::connect(address).expect("it listens");
+        stream.set_nonblocking(true).expect("a socket can be polled");
+        stream
+    };
+    (0..clients).map(connect).collect()
+}
+
+/// The answer to a client that was turned away; `None` as long as it is not.
+fn read_rejection(stream: &mut TcpStream) -> Option<String> {
+    let mut response = [0; 1024];
+    match stream.read(&mut response) {
+        Ok(length) => Some(String::from_utf8_lossy(&response[..length]).into_owned()),
+        Err(error) if error.kind() == ErrorKind::WouldBlock => None,
+        Err(error) => panic!("turned away without a word: {error}"),
+    }
+}
+
+fn put(client: &Client, cluster: &Cluster, number: usize) -> TestResponse {
+    let url = cluster.url(0, "/v2/keys/k");
+    client.put(&url, &format!("value={number}")).expect("every write is answered")
+}
+
+#[test]
+#[ignore = "slow: runs in the gate"]
+fn member_serves_writes_with_ten_thousand_idle_clients() {
+    const CLIENTS: usize = 10_000;
+    if !raise_fd_limit(CLIENTS as u64 + 1000) {
+        let name = "member_serves_writes_with_ten_thousand_idle_clients";
+        return report_skipped(name, "this process may not open so many files");
+    }
+    let mut cluster = started(1, 1024, 4096);
+    assert!(cluster.process(0).log().contains("up to 3424 simultaneous"), "the log says how many");
+    let client = Client::pooled();
+    put(&client, &cluster, 0);
+
+    let mut idle = idle_clients(&cluster, 0, CLIENTS);
+    let mut rejected = 0;
+    let excess = CLIENTS + 1 - 3424;
+    wait_until("the excess is told why", || {
+        idle.retain_mut(|stream| {
+            let response = read_rejection(stream);
+            if let Some(response) = &response {
+                let has_cause =
+                    response.starts_with("HTTP/1.1 503") && response.contains("LimitNOFILE");
+                assert!(has_cause, "{response:?}");
+                rejected += 1;
+            }
+            response.is_none()
+        });
+        rejected >= excess
+    });
+    assert_eq!(rejected, excess);
+    for number in 1..200 {
+        assert_eq!(put(&client, &cluster, number).status, 200);
+    }
+    wait_until("snapshots are saved", || cluster.process(0).log().contains("saved a snapshot"));
+    let log = cluster.process(0).log();
+    assert!(log.lines().count() < 200, "the log is not flooded:\n{log}");
+
+    drop(idle);
+    wait_until("others are let in again", || {
+        cluster
+            .client
+            .get(&cluster.url(0, "/v2/keys/k"))
+            .is_ok_and(|response| response.status == 200)
+    });
+}
+
+#[test]
+fn peers_connect_when_clients_exhaust_the_connection_limit() {
+    let mut cluster = started(3, 256, 256);
+    let idle: Vec<_> = (0..3).map(|member| idle_clients(&cluster, member, 300)).collect();
+    cluster.kill(2);
+    start(&mut cluster, 2, 256, 256);
+    cluster.await_member(2);
+    for member in 0..3 {
+        assert!(cluster.process(member).is_running());
+    }
+    drop(idle);
+    cluster.await_ready();
+}
+
+/// A lower limit for a running process leaves it no descriptor for anything new.
+#[test]
+#[ignore = "slow: runs in the gate"]
+fn member_refuses_writes_while_out_of_file_descriptors() {
+    let mut cluster = started(1, 1024, 1024);
+    let client = Client::pooled();
+    put(&client, &cluster, 0);
+    let pid = cluster.process(0).pid();
+    let limit = |files| {
+        let limit = Rlimit { current: Some(files), maximum: Some(1024) };
+        prlimit(Some(pid), Resource::Nofile, limit).expect("the limit of a child can be set");
+    };
+
+    limit(3);
+    let value = "x".repeat(1 << 20);
+    let url = cluster.url(0, "/v2/keys/big");
+    let refused = wait_for("a write is refused", || {
+        let response =
+            client.put(&url, &format!("value={value}")).expect("every write is answered");
+        (!matches!(response.status, 200 | 201)).then_some(response)
+    });
+    assert_eq!(refused.status, 500);
+    assert!(refused.body.contains("cannot open more files"), "{refused:?}");
+    assert_eq!(client.get(&cluster.url(0, "/v2/keys/k")).expect("reads go on").status, 200);
+    assert!(cluster.process(0).is_running());
+    assert!(cluster.process(0).log().contains("LimitNOFILE="), "the log says what helps");
+
+    limit(1024);
+    wait_until("writes are taken again", || {
+        client.put(&url, &format!("value={value}")).is_ok_and(|response| response.status < 300)
+    });
+    cluster.kill(0);
+    start(&mut cluster, 0, 1024, 1024);
+    cluster.await_ready();
+    assert_eq!(cluster.get_quorum(0, "/k").ok().at("/node/value"), "0");
+}

@@ -1,0 +1,223 @@
+//! Members whose data directory was replaced by an older copy of itself, or whose log was cut or
+//! damaged.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use crate::support::cluster::{Cluster, dir_contents};
+use crate::support::corruption::{last_segment, overwrite, truncate, written_len};
+use crate::support::membership::{add, id_of, join, remove};
+use crate::support::wait::{wait_for, wait_until};
+
+const DATA_LOST: &str = "the data directory is an older copy, or was truncated";
+const RECOVERED: &str = "the leader has restored this member's data";
+
+fn copy_dir(from: &Path, to: &Path) {
+    fs::create_dir_all(to).expect("the directory of the copy is made");
+    for entry in fs::read_dir(from).expect("the directory can be read") {
+        let entry = entry.expect("an entry can be read");
+        let (from, to) = (entry.path(), to.join(entry.file_name()));
+        if from.is_dir() {
+            copy_dir(&from, &to);
+        } else {
+            fs::copy(&from, &to).expect("a file is copied");
+        }
+    }
+}
+
+/// Copies the directory of a member as it is now.
+fn save_copy(cluster: &Cluster, member: usize) -> PathBuf {
+    let saved = cluster.dir().join("aside");
+    copy_dir(&cluster.data_dir(member), &saved);
+    saved
+}
+
+/// Replaces the directory of a member with the copy.
+fn restore_copy(cluster: &Cluster, member: usize, saved: &Path) {
+    fs::remove_dir_all(cluster.data_dir(member)).expect("the directory is removed");
+    copy_dir(saved, &cluster.data_dir(member));
+}
+
+fn fill(cluster: &Cluster, member: usize, keys: usize) {
+    for key in 0..keys {
+        cluster.put(member, &format!("/key{key}"), "x");
+    }
+}
+
+/// Waits until the member `observer` has recorded the second start of `member`. In its file of peers, the
+/// number of the last start follows the ID and the incarnation.
+fn await_second_start(cluster: &Cluster, observer: usize, member: usize) {
+    let response =
+        cluster.client.get(&cluster.url(member, "/v2/stats/self")).expect("an answer").ok();
+    let id = response.at("/id").as_str().expect("the ID is text").to_owned();
+    let id = u64::from_str_radix(&id, 16).expect("the ID is a number");
+    let file = cluster.data_dir(observer).join("quorate/peers");
+    wait_until("the second start is written down", || {
+        let file = fs::read(&file).expect("the file of the peers can be read");
+        let record = file.windows(8 + 16 + 8).find(|part| part.starts_with(&id.to_le_bytes()));
+        record.is_some_and(|record| record.ends_with(&2_u64.to_le_bytes()))
+    });
+}
+
+/// A cluster whose third member has restarted since its directory was copied.
+fn cluster_with_stale_copy() -> (Cluster, PathBuf) {
+    let mut cluster = Cluster::started(3);
+    fill(&cluster, 0, 3);
+    cluster.kill(2);
+    let saved = save_copy(&cluster, 2);
+    cluster.start(2);
+    cluster.await_ready();
+    (cluster, saved)
+}
+
+#[test]
+#[ignore = "slow: runs in the gate"]
+fn member_recovers_from_a_stale_copy_of_an_earlier_boot() {
+    let (mut cluster, saved) = cluster_with_stale_copy();
+    fill(&cluster, 0, 10);
+    cluster.kill(2);
+
+    restore_copy(&cluster, 2, &saved);
+    cluster.start(2);
+    wait_until("it knows", || cluster.process(2).log().contains(DATA_LOST));
+    wait_until("it is brought back", || cluster.process(2).log().contains(RECOVERED));
+    cluster.await_converged("/");
+
+    // It counts as before, and the next start shows no trace of this.
+    cluster.kill(0);
+    fill(&cluster, 2, 3);
+    cluster.kill(2);
+    cluster.start(2);
+    cluster.await_ready();
+    assert!(!cluster.process(2).log().contains(DATA_LOST));
+}
+
+#[test]
+fn member_recovers_from_a_stale_copy_of_the_same_boot() {
+    let mut cluster = Cluster::started(3);
+    let member = (cluster.leader() + 1) % 3;
+    fill(&cluster, 0, 3);
+    let saved = save_copy(&cluster, member);
+    fill(&cluster, 0, 10);
+    cluster.kill(member);
+    restore_copy(&cluster, member, &saved);
+    cluster.start(member);
+    wait_until("it knows", || cluster.process(member).log().contains(DATA_LOST));
+    wait_until("it is brought back", || cluster.process(member).log().contains(RECOVERED));
+    cluster.await_ready();
+    cluster.await_converged("/");
+}
+
+/// In etcd, two of three members without these writes replace them, although the third one has
+/// acknowledged them.
+#[test]
+#[ignore = "slow: runs in the gate"]
+fn stale_copy_and_lagging_member_do_not_form_a_quorum() {
+    let (mut cluster, saved) = cluster_with_stale_copy();
+    await_second_start(&cluster, 1, 2);
+    cluster.kill(1);
+    cluster.put(0, "/acknowledged", "yes");
+    cluster.kill(0);
+    cluster.kill(2);
+
+    restore_copy(&cluster, 2, &saved);
+    cluster.start(1);
+    cluster.start(2);
+    wait_until("it knows", || cluster.process(2).log().contains(DATA_LOST));
+    let written = cluster.client.put(&cluster.url(1, "/v2/keys/other"), "value=x");
+    assert!(written.is_ok_and(|response| response.status >= 500), "there is no quorum");
+    assert!(!cluster.process(2).log().contains(RECOVERED));
+
+    cluster.start(0);
+    wait_until("it is brought back", || cluster.process(2).log().contains(RECOVERED));
+    cluster.await_ready();
+    let stored = wait_for("it is there", || {
+        Some(cluster.get_quorum(2, "/acknowledged")).filter(|response| response.status == 200)
+    });
+    assert_eq!(stored.at("/node/value"), "yes");
+    cluster.await_converged("/");
+}
+
+/// The log ends before entries that its member has acknowledged: in the middle of the last batch,
+/// or many batches earlier. That looks like the torn end after a crash. etcd then panics with
+/// `tocommit is out of range`. Here the other members know better, and the member does not count
+/// until it is brought back.
+#[test]
+#[ignore = "slow: runs in the gate"]
+fn member_recovers_from_a_wal_truncated_below_its_acknowledgements() {
+    const WRITES: usize = 20;
+    for batches in [1, WRITES / 2] {
+        let mut cluster = Cluster::started(3);
+        let leader = cluster.leader();
+        let (short, down) = ((leader + 1) % 3, (leader + 2) % 3);
+        fill(&cluster, leader, 3);
+        let log = last_segment(&cluster.data_dir(short));
+        // Each write needs the member whose log will be cut.
+        cluster.kill(down);
+        let start = written_len(&log);
+        for number in 0..WRITES {
+            cluster.put(leader, &format!("/acknowledged{number}"), "yes");
+        }
+        cluster.kill(short);
+        let end = written_len(&log);
+        // In the middle of a batch: all have about the same length.
+        truncate(&log, end - (end - start) * (2 * batches - 1) / (2 * WRITES));
+        cluster.start(short);
+        wait_until("it knows", || cluster.process(short).log().contains(DATA_LOST));
+        let other = cluster.client.put(&cluster.url(leader, "/v2/keys/other"), "value=x");
+        assert!(other.is_ok_and(|response| response.status >= 500), "there is no quorum");
+        assert!(!cluster.process(short).log().contains(RECOVERED));
+
+        cluster.start(down);
+        wait_until("it is brought back", || cluster.process(short).log().contains(RECOVERED));
+        cluster.await_ready();
+        for member in 0..3 {
+            for number in 0..WRITES {
+                let stored = cluster.get_quorum(member, &format!("/acknowledged{number}"));
+                assert_eq!(stored.at("/node/value"), "yes", "{number} of {batches}");
+            }
+            assert!(!cluster.process(member).log().contains("panic"));
+        }
+        // It counts as before.
+        cluster.kill(down);
+        cluster.put(short, "/after", "it");
+    }
+}
+
+/// No crash damages the middle of a log. So the start is refused with the place and the remedy, the
+/// others go on, and the remedy works.
+#[test]
+#[ignore = "slow: runs in the gate"]
+fn member_with_a_corrupt_wal_is_refused_and_replaced() {
+    let mut cluster = Cluster::started(3);
+    fill(&cluster, 2, 20);
+    cluster.kill(2);
+    let dir = cluster.data_dir(2);
+    let log = last_segment(&dir);
+    let at = (256 + written_len(&log)) / 2;
+    let byte = fs::read(&log).expect("the log is read")[at];
+    overwrite(&log, at, &[byte ^ 1]);
+    let before = dir_contents(&dir);
+    cluster.start(2);
+    assert_eq!(cluster.process(2).wait().code(), Some(1));
+    let output = cluster.process(2).log();
+    let name = log.strip_prefix(&dir).expect("it is in there").display();
+    for message in [
+        format!("quorate: {name}: the log is damaged at offset "),
+        "  hint: it was durable up to offset ".to_owned(),
+        "  hint: nothing was changed; replace the member, or put back an intact copy".to_owned(),
+    ] {
+        assert!(output.contains(&message), "{message}: {output}");
+    }
+    cluster.mark_exited(2);
+    assert!(dir_contents(&dir) == before, "a refused start has changed the files");
+    cluster.put(0, "/without", "it");
+
+    assert_eq!(remove(&cluster, 0, &id_of(&cluster, 0, 2)).status, 204);
+    fs::remove_dir_all(&dir).expect("the directory is removed");
+    add(&cluster, 1, 2);
+    join(&mut cluster, 2, &[0, 1, 2]);
+    cluster.await_ready();
+    assert_eq!(cluster.await_converged("/without").at("/node/value"), "it");
+    assert_eq!(cluster.get_quorum(2, "/key19").at("/node/value"), "x");
+}

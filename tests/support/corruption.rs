@@ -1,0 +1,33 @@
+//! Damages the log file of a stopped member.
+
+use std::fs::{self, File, OpenOptions};
+use std::os::unix::fs::FileExt as _;
+use std::path::{Path, PathBuf};
+
+use super::cluster::dir_contents;
+
+/// The last segment of the log in a data directory.
+pub(crate) fn last_segment(data_dir: &Path) -> PathBuf {
+    let files = dir_contents(&data_dir.join("quorate/wal")).into_iter().map(|(path, _)| path);
+    let logs = files.filter(|path| path.extension().is_some_and(|kind| kind == "wal"));
+    logs.max().expect("there is a log")
+}
+
+/// The length of the written part of a log file; the rest is filled with zeros.
+pub(crate) fn written_len(log: &Path) -> usize {
+    let bytes = fs::read(log).expect("the log is read");
+    bytes.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1)
+}
+
+pub(crate) fn overwrite(file: &Path, at: usize, bytes: &[u8]) {
+    open(file).write_all_at(bytes, at as u64).expect("the file is written");
+}
+
+/// Cuts off a file at an offset.
+pub(crate) fn truncate(file: &Path, at: usize) {
+    open(file).set_len(at as u64).expect("the file is cut");
+}
+
+fn open(file: &Path) -> File {
+    OpenOptions::new().write(true).open(file).expect("the file is opened")
+}
