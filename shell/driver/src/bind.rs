@@ -1,4 +1,4 @@
-//! Binds the addresses of a port.
+//! Binds the listen URLs of the client, peer and metrics ports.
 
 use std::net::IpAddr;
 
@@ -10,7 +10,7 @@ use quorate_core::interface::ListenError;
 use crate::log;
 use crate::platform::{Listener as _, Platform};
 
-/// Binds all of `urls`, and logs which of them other machines cannot reach.
+/// Binds all of `urls`, and warns about names that resolve only to loopback addresses.
 pub(crate) async fn bind<P: Platform>(
     platform: &P,
     urls: &[Url],

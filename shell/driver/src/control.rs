@@ -1,4 +1,4 @@
-//! Handles by which a program controls the node that it has started.
+//! Handles with which an application stops a running node and checks its liveness.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -15,14 +15,14 @@ impl Stopper {
         Self(control)
     }
 
-    /// Asks for a graceful stop. [`Driver::run`](crate::Driver::run) ends some time later. Does
-    /// nothing if it has ended already.
+    /// Requests a graceful shutdown, after which [`Driver::run`](crate::Driver::run) returns. Does
+    /// nothing if it has already returned.
     pub fn stop(&self) {
         let _ = self.0.send(Input::Stop);
     }
 }
 
-/// Tells whether the loop of a node still turns.
+/// Detects whether the loop of a node is hung.
 #[derive(Clone, Debug)]
 pub struct LivenessProbe {
     control: mpsc::UnboundedSender<Input>,
@@ -34,19 +34,18 @@ impl LivenessProbe {
         Self { control, has_turned: Arc::new(AtomicBool::new(true)) }
     }
 
-    /// Notes that the loop has turned.
     pub(crate) fn record_turn(&self) {
         self.has_turned.store(true, Ordering::Relaxed);
     }
 
-    /// Has the loop turn once, even if it has nothing to do.
+    /// Makes the loop run one turn, even if it is idle.
     pub fn wake(&self) {
-        // After the node has halted, nothing receives this.
+        // Sending fails only after the node has halted.
         let _ = self.control.send(Input::Wake);
     }
 
-    /// Returns whether the loop has turned since the last call. If so, wakes it for the next call,
-    /// because it may have nothing else to do.
+    /// Returns whether the loop has run a turn since the last call. If so, wakes the loop, so that
+    /// an idle node also passes the next check.
     pub fn is_alive(&self) -> bool {
         let has_turned = self.has_turned.swap(false, Ordering::Relaxed);
         if has_turned {
@@ -67,7 +66,7 @@ mod tests {
         assert!(probe.is_alive());
         assert!(!probe.is_alive() && !probe.is_alive());
         assert!(matches!(receiver.try_recv(), Ok(Input::Wake)));
-        assert!(receiver.try_recv().is_err(), "it is woken once");
+        assert!(receiver.try_recv().is_err(), "the loop is woken only once");
         probe.record_turn();
         assert!(probe.is_alive());
     }

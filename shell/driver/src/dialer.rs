@@ -1,34 +1,36 @@
-//! Connects to hosts that have several addresses.
+//! Connects to hosts that have several addresses (Happy Eyeballs).
 //!
 //! [`quorate_core::base::happy_eyeballs`] decides when to try which address. This module makes the
 //! attempts, on any platform.
 
 use std::fmt::Display;
-use std::future::{Future, poll_fn};
+use std::future::poll_fn;
 use std::io::{Error, ErrorKind, Result};
 use std::net::SocketAddr;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::task::{Context, Poll};
+use std::sync::{Arc, Mutex};
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use quorate_core::base::happy_eyeballs::{AddressCache, ConnectRace};
 use quorate_core::base::time::Instant;
 
 use crate::platform::Platform;
+use crate::sync::lock;
+use crate::timer::with_timeout;
 
-/// Makes connections for one member, and remembers which addresses answered.
+/// Opens the connections of one member, and remembers which address of each host worked.
 #[derive(Clone, Debug, Default)]
 pub struct Dialer {
     winners: Arc<Mutex<AddressCache>>,
 }
 
 impl Dialer {
-    /// Connects to the first of `addresses` that answers `timeout` the time. They are the addresses
-    /// of `host`, in the order of the resolver.
+    /// Returns the first connection to one of `addresses` that succeeds within `timeout`. The
+    /// addresses are those of `host`, in the resolver's order.
     ///
     /// # Errors
-    /// No address has answered. If there are several, the error lists what happened at each.
+    /// No attempt succeeded. With several addresses, the error lists the cause for each.
     pub async fn connect<P: Platform, T, A>(
         &self,
         platform: &P,
@@ -40,37 +42,28 @@ impl Dialer {
         A: Future<Output = Result<T>>,
     {
         let started = platform.mono();
-        self.winners().prefer(host, &mut addresses, started);
+        lock(&self.winners).prefer(host, &mut addresses, started);
         let race = ConnectRace::new(&addresses, started, timeout);
         let mut attempts =
             Attempts { platform, race, running: Vec::new(), failed: Vec::new(), timer: None };
-        let expired = platform.sleep(timeout);
-        let winner = tokio::select! {
-            biased;
-            winner = poll_fn(|cx| attempts.poll(cx, &attempt)) => winner,
-            () = expired => None,
-        };
-        let Some((address, connected)) = winner else {
+        let winner = with_timeout(platform, timeout, poll_fn(|cx| attempts.poll(cx, &attempt)));
+        let Some((address, connected)) = winner.await.flatten() else {
             return Err(attempts.into_error(&addresses));
         };
         if addresses.len() > 1 {
-            self.winners().won(host, address, platform.mono());
+            lock(&self.winners).won(host, address, platform.mono());
         }
         Ok(connected)
     }
-
-    fn winners(&self) -> MutexGuard<'_, AddressCache> {
-        self.winners.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
-/// The attempts of one race.
+/// The concurrent connection attempts to one host.
 struct Attempts<'a, P: Platform, A> {
     platform: &'a P,
     race: ConnectRace,
     running: Vec<(SocketAddr, Pin<Box<A>>)>,
     failed: Vec<(SocketAddr, Error)>,
-    /// When the next attempt is due.
+    /// Fires when the next attempt is due.
     timer: Option<(Instant, Pin<Box<P::Sleep>>)>,
 }
 
@@ -106,7 +99,7 @@ impl<P: Platform, T, A: Future<Output = Result<T>>> Attempts<'_, P, A> {
         }
     }
 
-    /// Ends when the next attempt is due.
+    /// Resolves when the next attempt is due.
     fn poll_timer(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         let Some(due) = self.race.deadline() else { return Poll::Pending };
         let wait = due.since(self.platform.mono());
@@ -114,24 +107,19 @@ impl<P: Platform, T, A: Future<Output = Result<T>>> Attempts<'_, P, A> {
             self.timer = Some((due, Box::pin(self.platform.sleep(wait))));
         }
         let Some((_, sleep)) = &mut self.timer else { return Poll::Pending };
-        let fired = sleep.as_mut().poll(cx);
-        if fired.is_ready() {
-            self.timer = None;
-        }
-        fired
+        ready!(sleep.as_mut().poll(cx));
+        self.timer = None;
+        Poll::Ready(())
     }
-}
 
-impl<P: Platform, A> Attempts<'_, P, A> {
-    /// Describes the failures at `addresses`. If all are alike, returns the first as it is.
+    /// Describes the failures at `addresses`. If they are all the same, returns the first as is.
     fn into_error(mut self, addresses: &[SocketAddr]) -> Error {
-        let timed_out = || Error::new(ErrorKind::TimedOut, "connection timed out");
         let all_equal = |failed: &[(SocketAddr, Error)]| {
             let mut messages = failed.iter().map(|(_, error)| error.to_string());
             messages.next().is_some_and(|first| messages.all(|other| other == first))
         };
         if self.failed.is_empty() {
-            return timed_out();
+            return Error::new(ErrorKind::TimedOut, "connection timed out");
         }
         if self.race.is_lost() && all_equal(&self.failed) {
             return self.failed.remove(0).1;
@@ -163,9 +151,8 @@ mod tests {
         texts.iter().map(|text| SocketAddr::new(text.parse().unwrap(), 80)).collect()
     }
 
-    /// Connects to a host where addresses that end in 1 answer, those that end in 2 refuse, and the
-    /// others are silent. Returns the last byte of the address that answered, and those of all that
-    /// were tried.
+    /// Connects to a host whose addresses accept if they end in 1, refuse if they end in 2, and
+    /// are silent otherwise. Returns the last byte of the winning address and of all tried ones.
     async fn connect(
         dialer: &Dialer,
         texts: &[&str],

@@ -1,7 +1,7 @@
-//! Executes disk operations: keeps their order, merges syncs, and remembers failures.
+//! Executes the node's disk operations in order, merges syncs, and tracks failures.
 //!
-//! It is the same for every disk. The disk itself is a [`FileOps`]: the real file system in the
-//! daemon, a faulty one in the simulator.
+//! The executor works on any [`FileOps`]: the real file system in the daemon, or a faulty one in
+//! the simulator.
 
 mod poison;
 #[cfg(test)]
@@ -22,35 +22,35 @@ pub trait FileOps {
     /// An open file.
     type File;
 
-    /// Makes the data directory and takes its lock.
+    /// Creates the data directory and locks it.
     fn lock(&mut self) -> Result<(), DiskError>;
-    /// Makes a directory and its parents.
+    /// Creates a directory and its parents.
     fn make_dir(&mut self, path: &str) -> Result<(), DiskError>;
-    /// The entries of a directory, sorted by name; none if it is absent.
+    /// Lists the entries of a directory, sorted by name. A missing directory has none.
     fn list(&mut self, path: &str) -> Result<Vec<DirEntry>, DiskError>;
-    /// The content of a file.
+    /// Reads a whole file.
     fn read(&mut self, path: &str) -> Result<Bytes, DiskError>;
-    /// Makes a file that must not exist.
+    /// Creates a file, which must not exist yet.
     fn create(&mut self, path: &str) -> Result<Self::File, DiskError>;
-    /// Opens a file that exists.
+    /// Opens an existing file.
     fn open(&mut self, path: &str) -> Result<Self::File, DiskError>;
-    /// Makes a file at least `len` bytes long.
+    /// Extends a file to at least `len` bytes.
     fn preallocate(&mut self, file: &mut Self::File, len: u64) -> Result<(), DiskError>;
-    /// Writes all of `bytes` at `at`.
+    /// Writes all of `bytes` at offset `at`.
     fn write(&mut self, file: &mut Self::File, at: u64, bytes: &[u8]) -> Result<(), DiskError>;
-    /// Cuts a file to `len` bytes.
+    /// Truncates a file to `len` bytes.
     fn truncate(&mut self, file: &mut Self::File, len: u64) -> Result<(), DiskError>;
-    /// Makes what was written durable.
+    /// Makes the writes to a file durable.
     fn sync(&mut self, file: &mut Self::File) -> Result<(), DiskError>;
     /// Renames a file, replacing the target.
     fn rename(&mut self, from: &str, to: &str) -> Result<(), DiskError>;
-    /// Removes a file; fine if it is absent.
+    /// Removes a file. A missing file is not an error.
     fn remove(&mut self, path: &str) -> Result<(), DiskError>;
     /// Makes the entries of a directory durable.
     fn sync_dir(&mut self, path: &str) -> Result<(), DiskError>;
 }
 
-/// Carries out operations on `F`.
+/// Executes disk operations on the file system `F`.
 #[derive(Debug)]
 pub struct DiskExecutor<F: FileOps> {
     files: F,
@@ -60,17 +60,17 @@ pub struct DiskExecutor<F: FileOps> {
     pending_sync: Option<(FileId, Vec<Ticket>)>,
 }
 
-/// What an [`DiskExecutor`] does next.
+/// The next step of a [`DiskExecutor`].
 #[derive(Clone, Copy, Debug)]
 pub enum DiskStep<'a> {
-    /// The sync of a file, for all that wait for it.
+    /// The deferred sync of a file, which completes all tickets that wait for it.
     Sync,
-    /// An operation. A sync is only noted at this step, because more may join it.
+    /// An operation. A sync is only deferred at this step, so that later syncs can be merged in.
     Op(&'a Op),
 }
 
 impl<F: FileOps> DiskExecutor<F> {
-    /// An executor with no file open.
+    /// Creates an executor with no open files.
     pub const fn new(files: F) -> Self {
         Self {
             files,
@@ -81,11 +81,11 @@ impl<F: FileOps> DiskExecutor<F> {
         }
     }
 
-    /// Carries out `ops` in order, and passes the result of each that has a ticket to `report`.
+    /// Executes `ops` in order, and passes the result of each one with a ticket to `report`.
     ///
-    /// A sync waits while only writes and further syncs of the same file follow. Then one sync
-    /// answers all of them. So a caller that passes all operations that are ready gets one
-    /// fdatasync for all the proposals among them (group commit).
+    /// A sync is deferred while only writes and syncs of the same file follow. One sync then
+    /// completes all of them. So a caller that passes all ready operations gets one fdatasync for
+    /// all the proposals among them (group commit).
     pub fn run(&mut self, ops: impl IntoIterator<Item = Op>, report: &mut impl FnMut(OpResult)) {
         for op in ops {
             self.queue.push_back(op);
@@ -98,12 +98,12 @@ impl<F: FileOps> DiskExecutor<F> {
         }
     }
 
-    /// Appends `ops` to those that wait, for a caller that goes on [step by step](Self::advance).
+    /// Queues `ops`, for a caller that executes them [step by step](Self::advance).
     pub fn push(&mut self, ops: impl IntoIterator<Item = Op>) {
         self.queue.extend(ops);
     }
 
-    /// Returns the next step, or `None` if all is done.
+    /// Returns the next step, or `None` if no work is left.
     pub fn next(&self) -> Option<DiskStep<'_>> {
         let op = self.queue.front();
         match (&self.pending_sync, op) {
@@ -114,7 +114,7 @@ impl<F: FileOps> DiskExecutor<F> {
         }
     }
 
-    /// Carries out the next step.
+    /// Executes the next step.
     pub fn advance(&mut self, report: &mut impl FnMut(OpResult)) {
         match self.next() {
             Some(DiskStep::Sync) => self.flush_sync(report),
@@ -154,12 +154,6 @@ impl<F: FileOps> DiskExecutor<F> {
                 self.open.remove(&file);
                 self.poison.clear_file(file);
             }
-            other => self.execute_path_op(other, report),
-        }
-    }
-
-    fn execute_path_op(&mut self, op: Op, report: &mut impl FnMut(OpResult)) {
-        match op {
             Op::Lock { ticket } => {
                 let result = self.files.lock().map(|()| OpOutput::Nothing);
                 report(OpResult { ticket, result });
@@ -191,8 +185,6 @@ impl<F: FileOps> DiskExecutor<F> {
                 let result = self.files.remove(&path);
                 self.poison.record_paths(&[&path], result);
             }
-            // `execute` handles the operations on open files.
-            _ => {}
         }
     }
 
@@ -205,8 +197,8 @@ impl<F: FileOps> DiskExecutor<F> {
         }
     }
 
-    /// Carries out an operation without a ticket. Skips it if an earlier one on the file has
-    /// failed, because what it would write may not make sense any more.
+    /// Executes an operation that has no ticket. Skips it if an earlier operation on the file
+    /// failed, because the write may depend on that one.
     fn with_file(
         &mut self,
         file: FileId,
@@ -230,18 +222,17 @@ impl<F: FileOps> DiskExecutor<F> {
         }
         let Some(handle) = self.open.get_mut(&file) else { return Err(not_open(file)) };
         let result = self.files.preallocate(handle, len);
-        match &result {
-            Err(error) if !error.kind.is_lack() => {
-                self.poison.record_file(file, error.clone());
-            }
-            _ => {}
+        if let Err(error) = &result
+            && !error.kind.is_lack()
+        {
+            self.poison.record_file(file, error.clone());
         }
         result
     }
 
-    /// Carries out the waiting sync, if there is one, and answers all its tickets. A file whose
-    /// sync has failed stays poisoned. The system may have dropped the pages, so a second sync
-    /// could succeed without making them durable.
+    /// Executes the deferred sync, if any, and completes all its tickets. A file stays poisoned
+    /// after a failed sync: the kernel may have dropped the dirty pages, so a second sync could
+    /// succeed without making them durable.
     fn flush_sync(&mut self, report: &mut impl FnMut(OpResult)) {
         let Some((file, tickets)) = self.pending_sync.take() else { return };
         self.with_file(file, |files, handle| files.sync(handle));
@@ -255,7 +246,7 @@ impl<F: FileOps> DiskExecutor<F> {
     }
 }
 
-/// Whether the sync of `waiting` can still wait when `op` is next.
+/// Whether the sync of the file `syncing` can be deferred past `op`.
 const fn can_defer_sync(op: &Op, syncing: FileId) -> bool {
     matches!(op, Op::Write { file, .. } | Op::Sync { file, .. } if file.0 == syncing.0)
 }

@@ -1,29 +1,27 @@
-//! Fetches answers that are too long to keep in memory, for programs that call a member.
-
-use std::future::Future;
-use std::time::Duration;
+//! Streams large HTTP responses, such as backups, for tools that call a member.
 
 use quorate_core::base::http::{Call, CallResponse};
 
 use crate::outbound::send;
 use crate::platform::Platform;
 use crate::shutdown::TaskGroup;
+use crate::timer::with_timeout;
 
-/// The result of a call.
+/// The result of [`fetch`].
 #[derive(Debug)]
 pub enum FetchResult<E> {
-    /// All of the body was taken.
+    /// The whole body was passed to `on_chunk`.
     Whole,
     /// The status was not 200.
     Refused(CallResponse),
-    /// `on_chunk` has returned this error.
+    /// `on_chunk` returned this error.
     Stopped(E),
-    /// There was no answer, or it broke off; in words.
+    /// No response arrived, or it was cut off. The string describes the cause.
     Broken(String),
 }
 
-/// Makes a call, and passes the body of an answer with status 200 to `on_chunk` as it comes. The
-/// timeout of the call limits how long the other end may be silent.
+/// Makes a call and, if the status is 200, passes the body to `on_chunk` as it arrives. The call's
+/// timeout limits how long the server may be silent.
 pub async fn fetch<P: Platform, E>(
     platform: &P,
     call: &Call,
@@ -31,37 +29,29 @@ pub async fn fetch<P: Platform, E>(
 ) -> FetchResult<E> {
     let (tasks, _shutdown) = TaskGroup::new();
     let timeout = call.timeout;
+    let timed_out = || FetchResult::Broken(format!("no data arrived within {timeout:?}"));
     let mut pending = match with_timeout(platform, timeout, send(platform, &tasks, call)).await {
-        Ok(Ok(pending)) => pending,
-        Ok(Err(cause)) | Err(cause) => return FetchResult::Broken(cause),
+        Some(Ok(pending)) => pending,
+        Some(Err(cause)) => return FetchResult::Broken(cause),
+        None => return timed_out(),
     };
     if pending.head().status != 200 {
         return match with_timeout(platform, timeout, pending.collect()).await {
-            Ok(Ok(response)) => FetchResult::Refused(response),
-            Ok(Err(cause)) | Err(cause) => FetchResult::Broken(cause),
+            Some(Ok(response)) => FetchResult::Refused(response),
+            Some(Err(cause)) => FetchResult::Broken(cause),
+            None => timed_out(),
         };
     }
     loop {
         match with_timeout(platform, timeout, pending.next_chunk()).await {
-            Ok(None) => return FetchResult::Whole,
-            Ok(Some(Ok(bytes))) => {
+            Some(None) => return FetchResult::Whole,
+            Some(Some(Ok(bytes))) => {
                 if let Err(error) = on_chunk(&bytes) {
                     return FetchResult::Stopped(error);
                 }
             }
-            Ok(Some(Err(cause))) | Err(cause) => return FetchResult::Broken(cause),
+            Some(Some(Err(cause))) => return FetchResult::Broken(cause),
+            None => return timed_out(),
         }
-    }
-}
-
-async fn with_timeout<P: Platform, T>(
-    platform: &P,
-    timeout: Duration,
-    future: impl Future<Output = T>,
-) -> Result<T, String> {
-    tokio::select! {
-        biased;
-        output = future => Ok(output),
-        () = platform.sleep(timeout) => Err(format!("no data arrived within {timeout:?}")),
     }
 }

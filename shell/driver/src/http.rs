@@ -1,8 +1,8 @@
-//! HTTP for the servers and clients of this crate.
+//! The HTTP server and client that all ports and outgoing calls use.
 //!
-//! The server is made for etcd's clients, which are used to Go's: it takes what hyper's parser
-//! refuses, and says why it refuses a request. The core parses the heads. Connections over HTTP/2
-//! are served with h2, and hyper connects to other servers.
+//! The HTTP/1 server is hand-written, because etcd's clients rely on Go's server: it accepts
+//! requests that hyper's parser refuses, and explains its refusals. The core parses request heads.
+//! HTTP/2 is served with h2, and outgoing connections use hyper.
 
 mod body;
 mod buffered_stream;
@@ -16,9 +16,26 @@ mod io;
 mod log_limiter;
 mod overflow;
 mod response;
-mod serve;
 mod stall;
 mod timeout_body;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use hyper::{Response, StatusCode};
+use quorate_core::api::budget::{Budget, Reservation};
+use quorate_core::base::http::Reply;
+use quorate_core::base::time::Instant;
+use quorate_core::base::tls::HandshakeError;
+use quorate_core::config::Resources;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tracing::{debug, warn};
+
+use crate::platform::{ConnectInfo, Listener as _, PendingConnection as _, Platform};
+use crate::shutdown::TaskGroup;
+use http1::serve_http1;
+use log_limiter::LogLimiter;
+use overflow::{Overflow, Shortage};
 
 pub(crate) use body::{BodyError, BodySender, ClientBody, CollectedBody, collect_body};
 pub(crate) use client::{ClientConnection, HttpError, authority};
@@ -29,5 +46,186 @@ pub(crate) use http2::{Http2Request, RequestBody, ResponseBody};
 pub(crate) use incoming::{Incoming, ServerRequest};
 pub use io::Io;
 pub(crate) use response::{BodyStream, ServerResponse, StreamedBody};
-pub(crate) use serve::{Admission, PortLimits, Service, listen};
 pub(crate) use timeout_body::TimeoutBody;
+
+/// Memory charged for a connection and its task, including a request that arrives in one read.
+const CONNECTION_BYTES: usize = 8 << 10;
+
+/// Memory charged for the TLS buffers of a connection.
+const TLS_BYTES: usize = 32 << 10;
+
+/// Handles the requests to one port.
+pub(crate) trait Service: Clone + Send + Sync + 'static {
+    /// Handles one HTTP request. Returns `None` if the client has disconnected.
+    fn handle(
+        &self,
+        request: ServerRequest<'_>,
+        caller: &ConnectInfo,
+    ) -> impl Future<Output = Option<ServerResponse>> + Send;
+
+    /// Handles one gRPC call. The default refuses it.
+    fn handle_grpc(
+        &self,
+        _call: Http2Request,
+        _caller: &ConnectInfo,
+    ) -> impl Future<Output = Response<ResponseBody>> + Send {
+        let mut refusal = Response::new(ResponseBody::EMPTY);
+        *refusal.status_mut() = StatusCode::UNSUPPORTED_MEDIA_TYPE;
+        std::future::ready(refusal)
+    }
+}
+
+/// The limits of one port.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct PortLimits {
+    /// The name of the port in log lines.
+    pub(crate) name: &'static str,
+    /// Maximum number of open connections.
+    pub(crate) connections: usize,
+    /// Builds the response for a connection beyond that limit, given the limit.
+    pub(crate) overflow_reply: fn(usize) -> Reply,
+    /// Timeout for a request head, from its first byte.
+    pub(crate) head_timeout: Duration,
+    /// How long a connection may be idle between requests.
+    pub(crate) idle_timeout: Duration,
+    /// Maximum size of a request head.
+    pub(crate) head_bytes: usize,
+    /// Whether clients may speak HTTP/2.
+    pub(crate) http2: bool,
+    /// The resource limits for clients. `None` for no limits.
+    pub(crate) resources: Option<Resources>,
+}
+
+impl PortLimits {
+    fn send_timeout(&self) -> Option<Duration> {
+        self.resources.and_then(|resources| resources.send_timeout)
+    }
+}
+
+/// Enforces the connection and memory limits of a port, across all its addresses.
+#[derive(Clone, Debug)]
+pub(crate) struct Admission {
+    limits: PortLimits,
+    permits: Arc<Semaphore>,
+    budget: Budget,
+    overflow: Arc<Overflow>,
+    log_limiter: Arc<LogLimiter>,
+}
+
+impl Admission {
+    /// Creates an admission with a memory budget of its own.
+    pub(crate) fn new(limits: PortLimits) -> Self {
+        let limit = limits.resources.map_or(usize::MAX, |resources| resources.memory_bytes);
+        Self::with_budget(limits, Budget::new(limit))
+    }
+
+    pub(crate) fn with_budget(limits: PortLimits, budget: Budget) -> Self {
+        let permits = Arc::new(Semaphore::new(limits.connections));
+        let overflow = Arc::new(Overflow::new(&limits));
+        Self { limits, permits, budget, overflow, log_limiter: Arc::default() }
+    }
+
+    pub(crate) fn lower_limit(&self, connections: usize) {
+        self.permits.forget_permits(self.limits.connections.saturating_sub(connections));
+        self.overflow.lower_limit(connections);
+    }
+
+    /// Logs a failed TLS handshake: as a warning, or at debug level if it is a recent repeat.
+    fn log_handshake_failure(&self, now: Instant, origin: &str, failure: &HandshakeError) {
+        let port = self.limits.name;
+        if self.log_limiter.should_log(now, origin, failure) {
+            warn!(port, "refused a connection from {origin}: {failure}");
+        } else {
+            debug!(port, "refused a connection from {origin}: {failure}");
+        }
+    }
+}
+
+/// The state that the connections to one address share.
+struct Server<P, S> {
+    platform: P,
+    tasks: TaskGroup,
+    admission: Admission,
+    service: S,
+}
+
+/// Accepts and serves connections on one address until shutdown.
+pub(crate) async fn listen<P: Platform, S: Service>(
+    platform: P,
+    tasks: TaskGroup,
+    mut listener: P::Listener,
+    admission: Admission,
+    service: S,
+) {
+    let server = Arc::new(Server { platform, tasks, admission, service });
+    let Server { platform, tasks, admission, .. } = &*server;
+    loop {
+        let accepted = tokio::select! {
+            biased;
+            () = tasks.draining() => return,
+            accepted = listener.accept() => accepted,
+        };
+        let pending = match accepted {
+            Ok(pending) => pending,
+            Err(error) => {
+                admission.overflow.handle_accept_error(platform, &error).await;
+                continue;
+            }
+        };
+        let Ok(permit) = Arc::clone(&admission.permits).try_acquire_owned() else {
+            admission.overflow.reject(platform, tasks, pending, Shortage::Connections).await;
+            continue;
+        };
+        let Ok(overhead) = admission.budget.connect(CONNECTION_BYTES) else {
+            admission.overflow.reject(platform, tasks, pending, Shortage::Memory).await;
+            continue;
+        };
+        tasks.spawn(platform, serve(Arc::clone(&server), pending, permit, overhead));
+    }
+}
+
+/// Performs the TLS handshake, if any. The idle timeout applies until the client's first byte, and
+/// the head timeout after that.
+async fn establish<P: Platform, S: Service>(
+    server: &Server<P, S>,
+    pending: P::Pending,
+) -> Option<(P::Stream, ConnectInfo)> {
+    let Server { platform, tasks, admission, .. } = server;
+    let origin = pending.origin().to_owned();
+    tokio::select! {
+        biased;
+        () = pending.begins() => {}
+        () = tasks.draining() => return None,
+        () = platform.sleep(admission.limits.idle_timeout) => return None,
+    }
+    let established = tokio::select! {
+        biased;
+        established = pending.establish() => established,
+        () = tasks.draining() => return None,
+        () = platform.sleep(admission.limits.head_timeout) => return None,
+    };
+    let log = |failure: &_| admission.log_handshake_failure(platform.mono(), &origin, failure);
+    established.inspect_err(log).ok()
+}
+
+async fn serve<P: Platform, S: Service>(
+    server: Arc<Server<P, S>>,
+    pending: P::Pending,
+    _permit: OwnedSemaphorePermit,
+    mut overhead: Reservation,
+) {
+    // The handshake future is larger than the rest of this task, so it is boxed.
+    let Some((stream, caller)) = Box::pin(establish(&server, pending)).await else { return };
+    let mut reserve = |bytes| {
+        let reserved = overhead.grow(bytes).map(|()| overhead.account().requests());
+        reserved
+            .inspect_err(|_| server.admission.overflow.log(&server.platform, Shortage::Memory))
+            .ok()
+    };
+    if let Some(account) = reserve(if caller.secure { TLS_BYTES } else { 0 })
+        && let Some((stream, buffered)) = serve_http1(&server, stream, &caller, &account).await
+        && reserve(http2::CONNECTION_BYTES).is_some()
+    {
+        Box::pin(http2::serve_http2(server, stream, buffered, caller, account)).await;
+    }
+}

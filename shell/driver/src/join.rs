@@ -1,4 +1,4 @@
-//! Waits for several things at once, in one task.
+//! Awaits several futures concurrently in one task.
 
 use std::future::poll_fn;
 use std::pin::Pin;
@@ -12,14 +12,12 @@ pub async fn join_all<T>(futures: impl Iterator<Item = impl Future<Output = T>>)
         for (future, result) in &mut running {
             let Some(pending) = future else { continue };
             if let Poll::Ready(output) = pending.as_mut().poll(cx) {
-                (*future, *result) = (None, Some(output));
+                *future = None;
+                *result = Some(output);
             }
         }
-        if running.iter().all(|(future, _)| future.is_none()) {
-            Poll::Ready(())
-        } else {
-            Poll::Pending
-        }
+        let is_done = running.iter().all(|(future, _)| future.is_none());
+        if is_done { Poll::Ready(()) } else { Poll::Pending }
     })
     .await;
     running.into_iter().filter_map(|(_, result)| result).collect()

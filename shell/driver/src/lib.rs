@@ -1,10 +1,15 @@
-//! The driver of a node: carries out what the core asks for, reports what happened, decides
-//! nothing.
+//! The driver of a Quorate node. It executes the outputs of the sans-I/O core, and feeds the
+//! results back as inputs. All decisions are made in the core.
 //!
-//! Everything here is generic over [`Platform`], which stands for the machine: connections, time,
-//! tasks, names, the disk. The daemon brings the real one, the simulator its own, so the code that
-//! is simulated is the code that ships. No file of this crate names an async runtime, a socket, a
-//! clock or a file system.
+//! The crate is generic over [`Platform`], which provides connections, time, tasks, DNS and the
+//! disk. The daemon and the simulator each implement it, so the simulated code is the code that
+//! ships. This crate never uses an async runtime, socket, clock or file system directly.
+//!
+//! # Supported API
+//!
+//! The supported API consists of the items re-exported at the crate root and the modules
+//! [`platform`], [`disk`] and [`run`]. The other public modules serve the daemon and the simulator.
+//! They stay compatible, but may gain items.
 
 mod bind;
 pub mod client;
@@ -31,7 +36,7 @@ mod readiness;
 pub mod run;
 mod shared;
 mod shutdown;
-mod signer;
+mod sync;
 #[cfg(any(test, feature = "fuzzing"))]
 mod testing;
 mod timer;
@@ -49,8 +54,7 @@ pub use platform::{
 };
 pub use readiness::ReadinessListener;
 pub use run::{Driver, StateMachine};
-pub use shared::{DriverOptions, QueueSizes};
-pub use signer::Signer;
+pub use shared::{DriverOptions, QueueSizes, Signer};
 #[cfg(feature = "fuzzing")]
 #[doc(hidden)]
 pub use testing::fuzzing;

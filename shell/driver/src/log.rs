@@ -1,23 +1,24 @@
-//! Turns the notes of the node into log lines.
+//! Turns the node's [`Note`]s into log lines.
 //!
-//! The core formats no log lines. It reports typed events, and this module gives them a text and a
-//! level.
+//! The core formats no log lines. It reports typed events, and this module gives each a message and
+//! a level.
 
-mod flags;
+// A wildcard arm would let a new kind of note go unlogged.
+#![deny(clippy::wildcard_enum_match_arm)]
+
 mod names;
-mod output_logger;
 mod waiting;
 
 use quorate_core::base::id::MemberId;
 use quorate_core::base::member::display_name;
-use quorate_core::base::note::Note;
+use quorate_core::base::note::{Note, PeerUrlMismatch};
 use quorate_core::base::transfer::{TransferDirection, TransferStatus};
 use quorate_core::base::url::Url;
 use tracing::{debug, error, info, trace, warn};
 
 pub use crate::compat::log::*;
 pub(crate) use names::MemberNames;
-pub use output_logger::OutputLogger;
+pub use names::OutputLogger;
 pub(crate) use waiting::describe_wait;
 
 /// Writes one note to the log.
@@ -25,82 +26,42 @@ pub fn note(note: &Note) {
     note_with_names(note, MemberNames::default());
 }
 
-/// Writes one note to the log, with the names of the members that it is about.
+/// Writes one note to the log, using `names` to label the members that it mentions.
 pub(crate) fn note_with_names(note: &Note, names: MemberNames<'_>) {
-    match note {
-        Note::FlagIgnored { .. }
-        | Note::PeerUrlsDiffer(_)
-        | Note::AloneDespiteList { .. }
-        | Note::ListDiffers { .. }
-        | Note::ProxyNotUsed { .. } => flags::note(note),
-        Note::BootDecided { .. }
-        | Note::CertificateUnused { .. }
-        | Note::PlainPeers { .. }
-        | Note::NameIsLoopback { .. }
-        | Note::Discovered { .. }
-        | Note::DiscoveryFailed { .. }
-        | Note::WaitingForRecords { .. }
-        | Note::DiscoveryFull
-        | Note::ProxyAgain { .. }
-        | Note::ProxyPeers { .. }
-        | Note::ProxyEndpoints { .. }
-        | Note::ProxySilence { .. }
-        | Note::ProxyMisled { .. }
-        | Note::AdvertisedLocally { .. }
-        | Note::RootChanged { .. }
-        | Note::RootUnchanged { .. }
-        | Note::WaitingToForm { .. }
-        | Note::WaitingToComeLate { .. }
-        | Note::WaitingToJoin { .. }
-        | Note::Formed
-        | Note::Joined
-        | Note::Forced { .. }
-        | Note::Published { .. }
-        | Note::ClusterVersion { .. }
-        | Note::AllQuorate
-        | Note::Ready => log_boot(note, names),
-        Note::SnapshotSaved { .. }
-        | Note::SnapshotFailed { .. }
-        | Note::SnapshotInstalled { .. }
-        | Note::SnapshotSkipped { .. }
-        | Note::SegmentDamaged { .. }
-        | Note::TornTail { .. }
-        | Note::DiskFull { .. }
-        | Note::NoFiles { .. }
-        | Note::DiskRecovered
-        | Note::StoreFull { .. }
-        | Note::StoreFilling { .. }
-        | Note::StoreHasRoom => log_storage(note),
-        Note::CheckpointTransfer { direction, peer, status } => {
-            log_transfer(*direction, *peer, status, names);
-        }
-        _ => log_raft(note, names),
-    }
-}
-
-fn log_transfer(
-    direction: TransferDirection,
-    peer: MemberId,
-    status: &TransferStatus,
-    names: MemberNames<'_>,
-) {
-    let TransferStatus { index, received, total, failure, .. } = status;
-    let label = names.label(peer);
-    let subject = match direction {
-        TransferDirection::Sending => format!("sending a snapshot to {label}"),
-        TransferDirection::Receiving => format!("fetching a snapshot from {label}"),
-    };
-    match failure {
-        None => info!(%peer, index, received, total, "{subject}: {status}"),
-        Some(cause) => {
-            warn!(%peer, index, received, total, cause, "{subject}: {status}; will retry");
-        }
-    }
-}
-
-fn log_boot(note: &Note, names: MemberNames<'_>) {
     let description = describe_wait(note).unwrap_or_default();
     match note {
+        // Flags that contradict the data directory. The first message is quoted from etcd's guide.
+        Note::FlagIgnored { flag: flag @ "discovery", data_dir } => warn!(
+            flag,
+            "discovery token ignored since a cluster has already been initialized. Valid log \
+             found at {data_dir}"
+        ),
+        Note::FlagIgnored { flag, data_dir } => {
+            info!(flag, "-{flag} is ignored: the data directory {data_dir} already holds a member");
+        }
+        Note::PeerUrlsDiffer(mismatch) => log_url_mismatch(mismatch),
+        Note::AloneDespiteList { listed, data_dir } => warn!(
+            "this member is a cluster by itself: -initial-cluster also lists {}, which were never \
+             members of it. If each machine was started before it was configured, each has its own \
+             cluster. To get one cluster, stop all members, delete their data directories (here \
+             {data_dir}) and start them again. To keep the data of one member, delete only the \
+             other data directories, and add those members to it with quorate join",
+            listed.join(", ")
+        ),
+        Note::ListDiffers { listed, known, quorum } => {
+            let line = format!(
+                "-initial-cluster lists {}, but the cluster has no such member; its members are \
+                 {known}",
+                listed.join(", ")
+            );
+            if *quorum { info!("{line}") } else { warn!("{line}") }
+        }
+        Note::ProxyNotUsed { variable, url } => warn!(
+            variable,
+            "{variable} is set, but members do not use it: they connect to {url} directly"
+        ),
+
+        // Startup, discovery and proxying.
         Note::BootDecided { member, cluster, restart: true } => {
             let label = names.self_label(*member);
             info!(%member, %cluster, "restarting member {label} in cluster {cluster}");
@@ -135,8 +96,8 @@ fn log_boot(note: &Note, names: MemberNames<'_>) {
             "a proxy has used the data directory {data_dir} before: starting as a proxy, whatever \
              the flags say"
         ),
-        Note::ProxyPeers { peers } => info!("proxy: using peer urls {}", join_urls(peers)),
-        Note::ProxyEndpoints { found } => info!("proxy: endpoints found {}", join_urls(found)),
+        Note::ProxyPeers { peers } => info!("proxy: using peer urls {}", join_urls(peers, " ")),
+        Note::ProxyEndpoints { found } => info!("proxy: endpoints found {}", join_urls(found, " ")),
         Note::ProxySilence { cause } | Note::ProxyMisled { cause } => warn!(cause, "{description}"),
         Note::WaitingToForm { .. }
         | Note::WaitingToComeLate { .. }
@@ -154,7 +115,7 @@ fn log_boot(note: &Note, names: MemberNames<'_>) {
         Note::AdvertisedLocally { urls } => warn!(
             "clients and proxies on other machines cannot use {}, which this member advertises: \
              correct -advertise-client-urls",
-            join_urls(urls)
+            join_urls(urls, " ")
         ),
         Note::Formed => info!("all listed members are up: the cluster has formed"),
         Note::Joined => info!("joining the cluster: waiting for its log"),
@@ -168,26 +129,14 @@ fn log_boot(note: &Note, names: MemberNames<'_>) {
         Note::Published { member, name } => {
             info!(%member, name, "member {} has started", display_name(name, *member));
         }
-        Note::ClusterVersion { version } => {
-            info!(version, "the cluster version is {version}");
-        }
-        Note::AllQuorate => {
-            info!(
-                "all members are Quorate: from now on, new members join as learners, and get a \
-                 vote once they have caught up"
-            );
-        }
+        Note::ClusterVersion { version } => info!(version, "the cluster version is {version}"),
+        Note::AllQuorate => info!(
+            "all members are Quorate: from now on, new members join as learners, and get a vote \
+             once they have caught up"
+        ),
         Note::Ready => info!("ready to serve client requests"),
-        _ => {}
-    }
-}
 
-fn join_urls(urls: &[Url]) -> String {
-    urls.iter().map(Url::to_string).collect::<Vec<_>>().join(" ")
-}
-
-fn log_storage(note: &Note) {
-    match note {
+        // Storage.
         Note::SnapshotSaved { last } => {
             info!(index = last.index, term = last.term, "saved a snapshot at index {}", last.index);
         }
@@ -239,34 +188,20 @@ fn log_storage(note: &Note) {
             format_prefixes(largest)
         ),
         Note::StoreHasRoom => info!("the store has room again: writes are accepted"),
-        _ => {}
-    }
-}
+        Note::CheckpointTransfer { direction, peer, status } => {
+            log_transfer(*direction, *peer, status, names);
+        }
 
-/// The prefixes that take the most space, with their sizes.
-fn format_prefixes(largest: &[(String, u64)]) -> String {
-    if largest.is_empty() {
-        return "keys without a common prefix".into();
-    }
-    let parts = largest.iter().map(|(prefix, bytes)| format!("{prefix} ({bytes} bytes)"));
-    parts.collect::<Vec<_>>().join(", ")
-}
-
-fn log_raft(note: &Note, names: MemberNames<'_>) {
-    match note {
+        // Raft and membership.
         Note::BecameFollower { term, leader: Some(leader) } => {
             info!(term, %leader, "following leader {} at term {term}", names.label(*leader));
         }
-        // Without a quorum these repeat with every election timeout.
+        // Without a quorum, these repeat with every election timeout.
         Note::BecameFollower { term, leader: None } => {
             debug!(term, "became a follower at term {term}, no leader known yet");
         }
-        Note::Campaigned { term, pre: true } => {
-            debug!(term, "starting a pre-vote for term {term}");
-        }
-        Note::Campaigned { term, pre: false } => {
-            debug!(term, "campaigning for term {term}");
-        }
+        Note::Campaigned { term, pre: true } => debug!(term, "starting a pre-vote for term {term}"),
+        Note::Campaigned { term, pre: false } => debug!(term, "campaigning for term {term}"),
         Note::Voted { term, candidate } => {
             info!(term, %candidate, "voted for {} at term {term}", names.label(*candidate));
         }
@@ -276,13 +211,11 @@ fn log_raft(note: &Note, names: MemberNames<'_>) {
         Note::QuorumLost { term } => {
             warn!(term, "stepped down as the leader at term {term}: no quorum answered");
         }
-        Note::NoQuorum { served: true, .. } => warn!("{}", describe_wait(note).unwrap_or_default()),
-        // The others may not be started yet.
-        Note::NoQuorum { .. } => info!("{}", describe_wait(note).unwrap_or_default()),
+        Note::NoQuorum { served: true, .. } => warn!("{description}"),
+        // The other members may not have started yet.
+        Note::NoQuorum { .. } => info!("{description}"),
         Note::QuorumBack => info!("there is a quorum again"),
-        Note::Transferring { to } => {
-            info!(%to, "transferring leadership to {}", names.label(*to));
-        }
+        Note::Transferring { to } => info!(%to, "transferring leadership to {}", names.label(*to)),
         Note::Committed { last } => trace!(index = last.index, term = last.term, "committed"),
         Note::Applied { last, store_index } => {
             trace!(index = last.index, term = last.term, store_index, "applied");
@@ -290,6 +223,7 @@ fn log_raft(note: &Note, names: MemberNames<'_>) {
         Note::PeerRefused { peer: Some(peer), cause } => {
             warn!(%peer, cause, "refused peer {}: {cause}", names.label(*peer));
         }
+        Note::PeerRefused { peer: None, cause } => warn!(cause, "refused a peer: {cause}"),
         Note::Behind { cause } => {
             warn!(
                 cause,
@@ -298,13 +232,68 @@ fn log_raft(note: &Note, names: MemberNames<'_>) {
             );
         }
         Note::BroughtBack => info!("the leader has restored this member's data: it votes again"),
-        Note::PeerRefused { peer: None, cause } => {
-            warn!(cause, "refused a peer: {cause}");
-        }
         Note::ChangeRefused { member, cause } => {
             let label = names.label(*member);
             warn!(%member, cause, "ignored a membership change for {label}: {cause}");
         }
-        other => debug!(?other, "noted"),
     }
+}
+
+fn log_transfer(
+    direction: TransferDirection,
+    peer: MemberId,
+    status: &TransferStatus,
+    names: MemberNames<'_>,
+) {
+    let TransferStatus { index, received, total, failure, .. } = status;
+    let label = names.label(peer);
+    let subject = match direction {
+        TransferDirection::Sending => format!("sending a snapshot to {label}"),
+        TransferDirection::Receiving => format!("fetching a snapshot from {label}"),
+    };
+    match failure {
+        None => info!(%peer, index, received, total, "{subject}: {status}"),
+        Some(cause) => {
+            warn!(%peer, index, received, total, cause, "{subject}: {status}; will retry");
+        }
+    }
+}
+
+fn log_url_mismatch(mismatch: &PeerUrlMismatch) {
+    let PeerUrlMismatch { member, flags, client, quorum } = mismatch;
+    let label = display_name(&member.name, member.id);
+    let registered = join_urls(&member.peer_urls, ",");
+    let given = join_urls(flags, ",");
+    if *quorum {
+        let urls: Vec<String> = flags.iter().map(|url| format!("\"{url}\"")).collect();
+        let client = client.as_ref().map_or_else(|| "http://CLIENT-URL".into(), Url::to_string);
+        warn!(
+            "other members connect to {label} at {registered}, but the flags set {given}. The \
+             flags apply only at the first start. If this member has moved, tell the \
+             cluster: curl {client}/v2/members/{} -XPUT -H 'Content-Type: \
+             application/json' -d '{{\"peerURLs\":[{}]}}'",
+            member.id,
+            urls.join(",")
+        );
+    } else {
+        warn!(
+            "other members connect to {label} at {registered}, but the flags set {given}. Only a \
+             quorum can change addresses. If all members have moved, add the old addresses \
+             to the machines until the change is made, or start this member alone with \
+             -force-new-cluster and add the others to it"
+        );
+    }
+}
+
+fn join_urls(urls: &[Url], separator: &str) -> String {
+    urls.iter().map(Url::to_string).collect::<Vec<_>>().join(separator)
+}
+
+/// Lists the key prefixes that take the most space, with their sizes.
+pub(crate) fn format_prefixes(largest: &[(String, u64)]) -> String {
+    if largest.is_empty() {
+        return "keys without a common prefix".into();
+    }
+    let parts = largest.iter().map(|(prefix, bytes)| format!("{prefix} ({bytes} bytes)"));
+    parts.collect::<Vec<_>>().join(", ")
 }

@@ -1,12 +1,11 @@
-//! The way into the loop: what tasks send to the node, and where its answers go.
+//! The channels through which tasks send inputs to the driver loop and get responses.
 //!
-//! There are three channels, because they must not hold each other up:
-//! * *control*: completions, events and the request to stop. It is unbounded, so that the loop
-//!   never waits for a task that waits for the loop. It stays short, because each input is the
-//!   single response to an effect or a connection.
-//! * *peers*: Raft messages. When it is full, reading from the peers' connections pauses.
-//! * *clients*: requests. When it is full, requests wait on their own connections, whose number is
-//!   limited.
+//! There are three channels, so that one kind of input cannot block another:
+//! * *control*: completions, events and the stop request. It is unbounded, so the loop never waits
+//!   for a task that waits for the loop. It stays short, because each effect or connection produces
+//!   a single input.
+//! * *peers*: Raft messages. When it is full, reading from peer connections pauses.
+//! * *clients*: requests. When it is full, requests wait in their connections, which are limited.
 
 use std::sync::Arc;
 
@@ -18,12 +17,12 @@ use quorate_core::raft::Message;
 use quorate_core::state::cluster::identity::Introduction;
 use tokio::sync::{mpsc, oneshot};
 
-/// How many inputs one turn of the loop takes of the channels for control and for peers.
+/// Maximum number of inputs that are received at once from the control and peer channels.
 pub(crate) const MAX_BATCH_INPUTS: usize = 4096;
 
-/// How many requests of clients are taken at once. A turn does so before and after the other tasks have
-/// run. While the disk and the other processors are busy with them, the next turn takes more. If one turn
-/// took all, everybody else would wait for it, and then it for them.
+/// Maximum number of client requests that are received at once. A turn receives twice: before and
+/// after yielding. Small batches pipeline the work: the disk and the other CPUs process one batch
+/// while the loop takes the next. With one large batch, they would take turns being idle.
 pub(crate) const MAX_BATCH_REQUESTS: usize = 64;
 
 /// The sending ends of the loop's channels.
@@ -34,38 +33,33 @@ pub(crate) struct Mailbox {
     pub(crate) clients: mpsc::Sender<ClientRequest>,
 }
 
-/// A client's request and where its answer goes.
+/// A client's request, and the channel for its response.
 pub(crate) struct ClientRequest {
     pub(crate) id: ClientId,
-    /// Since when the client waits, if that is counted.
+    /// When the request arrived, if its latency is recorded.
     pub(crate) started: Option<Instant>,
     pub(crate) request: Request,
     pub(crate) reply: ReplyTo,
 }
 
-/// Where an answer goes.
 pub(crate) enum ReplyTo {
-    /// An answer in one piece.
     Unary(oneshot::Sender<Box<Response>>),
-    /// An answer in parts. The capacity is how far a reader may fall behind.
+    /// A streamed response. The channel's capacity limits how far the reader may lag.
     Stream(mpsc::Sender<StreamMessage>),
 }
 
-/// What a part of an answer says.
+/// One item of a streamed response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum StreamItem {
-    /// The text of an event. It is written once for all who watch. Each watcher has a queue of parts, so
-    /// they are small.
+    /// A rendered event, shared by all its watchers. The `Arc` keeps their queue slots small.
     Event(Arc<Bytes>),
-    /// Anything else.
     Other(Box<Response>),
 }
 
-/// A part of an answer.
 #[derive(Debug)]
 pub(crate) struct StreamMessage {
     pub(crate) item: StreamItem,
-    /// Whether this is the last part.
+    /// Whether this item ends the stream.
     pub(crate) last: bool,
 }
 

@@ -1,9 +1,8 @@
-//! Counters of a running node, for `/v2/stats` and for Prometheus.
+//! The metrics of a running node, for `/v2/stats` and for Prometheus.
 //!
-//! The loop reports notes, messages and disk operations. The ports report requests and bytes.
-//! Nothing here has an effect on the node.
+//! The loop records notes, messages and disk operations. The ports record requests and bytes.
+//! Metrics never affect the node's behavior.
 
-mod budget;
 mod grpc;
 mod keys;
 mod latency;
@@ -11,11 +10,17 @@ mod process;
 mod registry;
 mod store;
 
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 
+use prometheus::core::Collector;
+use prometheus::{
+    Histogram, HistogramOpts, HistogramVec, IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Opts,
+    Registry, exponential_buckets,
+};
 use quorate_core::api::budget::Budget;
 use quorate_core::base::disk::{Op, OpResult};
+use quorate_core::base::id::MemberId;
 use quorate_core::base::note::Note;
 use quorate_core::base::time::{Instant, Now};
 use quorate_core::interface::stats::{MemberStats, RecentStats};
@@ -23,14 +28,14 @@ use quorate_core::interface::{View, condition};
 use quorate_core::raft::Message;
 
 use crate::platform::ProcessStats;
+use crate::sync::lock;
 pub(crate) use grpc::CallTracker;
 use latency::{FileKind, LatencyTracker};
 pub(crate) use registry::MetricsRegistry;
 
-/// The version of the text format of Prometheus.
+/// The content type of the Prometheus text format.
 pub(crate) const METRICS_CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 
-/// The counts of one node.
 pub(crate) struct NodeMetrics {
     stats: Mutex<MemberStats>,
     latency: Mutex<LatencyTracker>,
@@ -38,12 +43,12 @@ pub(crate) struct NodeMetrics {
     pub(crate) registry: MetricsRegistry,
 }
 
-/// Values that are looked up when the metrics are requested.
+/// The values that are sampled at scrape time.
 pub(crate) struct ScrapeInput<'a> {
     pub(crate) view: &'a View,
     pub(crate) watchers: u64,
     pub(crate) process: Option<ProcessStats>,
-    /// How many bytes the store may take.
+    /// The storage quota in bytes.
     pub(crate) quota: Option<u64>,
     pub(crate) budget: &'a Budget,
 }
@@ -58,12 +63,12 @@ impl NodeMetrics {
         }
     }
 
-    /// The counts for `/v2/stats`.
+    /// Returns the statistics for `/v2/stats`.
     pub(crate) fn stats(&self) -> MemberStats {
         lock(&self.stats).clone()
     }
 
-    /// The text for Prometheus.
+    /// Renders the metrics in the Prometheus text format.
     pub(crate) fn encode(&self, input: &ScrapeInput<'_>) -> String {
         self.registry.encode(input, lock(&self.stats).leader_changes)
     }
@@ -74,19 +79,16 @@ impl NodeMetrics {
         self.registry.record_note(note);
     }
 
-    /// Counts a message that is handed to the links.
     pub(crate) fn record_sent(&self, now: Now, message: &Message) {
         lock(&self.stats).sent(now, message);
         lock(&self.latency).record_sent(now.mono, message);
     }
 
-    /// Counts a message that was lost on its way to its peer.
-    pub(crate) fn record_lost(&self, peer: quorate_core::base::id::MemberId) {
+    pub(crate) fn record_lost(&self, peer: MemberId) {
         lock(&self.stats).lost(peer);
         self.registry.record_lost(peer);
     }
 
-    /// Counts a received message.
     pub(crate) fn record_received(&self, now: Now, message: &Message) {
         lock(&self.stats).received(now, message);
         if let Some(seconds) = lock(&self.latency).record_received(now.mono, message) {
@@ -94,7 +96,6 @@ impl NodeMetrics {
         }
     }
 
-    /// Notes that the disk starts an operation.
     pub(crate) fn record_disk_start(&self, now: Now, op: &Op) {
         let written = lock(&self.latency).record_disk_start(now.mono, op);
         if written > 0 {
@@ -102,7 +103,6 @@ impl NodeMetrics {
         }
     }
 
-    /// Notes that the disk has finished an operation.
     pub(crate) fn record_disk_done(&self, now: Now, done: &OpResult) {
         if let Some((kind, seconds)) = lock(&self.latency).record_disk_done(now.mono, done.ticket) {
             self.registry.record_sync(kind, seconds);
@@ -112,8 +112,7 @@ impl NodeMetrics {
         }
     }
 
-    /// Counts the requests that wait for the node, and those that it has answered, each with the time
-    /// since when its client had waited.
+    /// Records the number of pending requests, and the latency of those that were just completed.
     pub(crate) fn record_responses(
         &self,
         now: Instant,
@@ -124,17 +123,69 @@ impl NodeMetrics {
         let mut start_times = start_times.peekable();
         if start_times.peek().is_some() {
             let mut recent = lock(&self.recent);
-            start_times.for_each(|started| recent.answered(now, now.since(started)));
+            for started in start_times {
+                recent.answered(now, now.since(started));
+            }
         }
     }
 
-    /// The last minutes.
+    /// Returns the time series of the last minutes, for the status page.
     pub(crate) fn recent(&self, now: Instant) -> condition::RecentSeries {
         lock(&self.recent).series(now)
     }
 }
 
-/// Locks a mutex. The counts stay usable after a panic.
-fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+/// Creates Prometheus metrics and registers them. Panics if a name is invalid or used twice, which
+/// would be a bug in this crate.
+pub(crate) struct MetricFactory<'a>(pub(crate) &'a Registry);
+
+impl MetricFactory<'_> {
+    fn register<M: Collector + Clone + 'static>(&self, metric: prometheus::Result<M>) -> M {
+        let metric = metric.expect("the name is valid");
+        self.0.register(Box::new(metric.clone())).expect("the name is unique");
+        metric
+    }
+
+    pub(crate) fn gauge(&self, name: &str, help: &str) -> IntGauge {
+        self.register(IntGauge::new(name, help))
+    }
+
+    fn gauges(&self, name: &str, help: &str, labels: &[&str]) -> IntGaugeVec {
+        self.register(IntGaugeVec::new(Opts::new(name, help), labels))
+    }
+
+    fn counter(&self, name: &str, help: &str) -> IntCounter {
+        self.register(IntCounter::new(name, help))
+    }
+
+    pub(crate) fn counters(&self, name: &str, help: &str, labels: &[&str]) -> IntCounterVec {
+        self.register(IntCounterVec::new(Opts::new(name, help), labels))
+    }
+
+    /// Creates a histogram with etcd's buckets for disk latency.
+    fn disk_latency(&self, name: &str, help: &str) -> Histogram {
+        let opts = HistogramOpts::new(name, help).buckets(doubling_buckets(0.001, 14));
+        self.register(Histogram::with_opts(opts))
+    }
+
+    fn histograms(
+        &self,
+        name: &str,
+        help: &str,
+        buckets: Vec<f64>,
+        labels: &[&str],
+    ) -> HistogramVec {
+        self.register(HistogramVec::new(HistogramOpts::new(name, help).buckets(buckets), labels))
+    }
+}
+
+/// Returns `count` bucket bounds that double, starting at `first` seconds, as in etcd.
+fn doubling_buckets(first: f64, count: usize) -> Vec<f64> {
+    exponential_buckets(first, 2.0, count).expect("the first bound and the count are positive")
+}
+
+/// Overwrites a counter with a total that is maintained elsewhere.
+fn set_counter(counter: &IntCounter, total: u64) {
+    counter.reset();
+    counter.inc_by(total);
 }

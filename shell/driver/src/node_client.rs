@@ -1,4 +1,4 @@
-//! Passes requests through the loop.
+//! Sends client requests to the node through the driver loop, and awaits the responses.
 
 use std::borrow::Borrow;
 use std::future::poll_fn;
@@ -14,15 +14,14 @@ use tokio::sync::{mpsc, oneshot};
 
 use crate::mailbox::{ClientRequest, Mailbox, ReplyTo, StreamItem, StreamMessage};
 
-/// Hands requests to the loop.
 #[derive(Clone)]
 pub(crate) struct NodeClient {
     mailbox: Mailbox,
     next_id: Arc<AtomicU64>,
 }
 
-/// An answer that comes in parts. Fields are dropped in order, so the channel is closed before the
-/// node hears that the client is gone.
+/// A streamed response. Fields are dropped in order, so the channel closes before the guard tells
+/// the node that the client is gone.
 pub(crate) struct ResponseReceiver {
     receiver: mpsc::Receiver<StreamMessage>,
     saw_last: bool,
@@ -30,7 +29,7 @@ pub(crate) struct ResponseReceiver {
 }
 
 impl ResponseReceiver {
-    /// Returns the first part, which is no event.
+    /// Returns the first item, which is never an event.
     pub(crate) async fn first(&mut self) -> Response {
         match poll_fn(|cx| self.poll_next(cx)).await {
             Some(StreamItem::Other(first)) => *first,
@@ -38,35 +37,28 @@ impl ResponseReceiver {
         }
     }
 
-    /// Returns the next part, or `None` after the last part or once the loop has cut the client
-    /// off.
+    /// Returns the next item, or `None` after the last one or once the loop has dropped the client.
     pub(crate) fn poll_next(&mut self, cx: &mut Context<'_>) -> Poll<Option<StreamItem>> {
         let message = self.receiver.poll_recv(cx);
         match &message {
-            Poll::Ready(None) => self.guard.disarm(),
+            Poll::Ready(None) => self.guard.disarmed = true,
             Poll::Ready(Some(message)) => self.saw_last = message.last,
             Poll::Pending => {}
         }
         message.map(|message| message.map(|message| message.item))
     }
 
-    /// Whether the answer has ended without its last part.
+    /// Whether the stream was closed before its last item.
     pub(crate) const fn is_truncated(&self) -> bool {
         !self.saw_last
     }
 }
 
-/// Tells the node that a client is gone, unless it has been answered before.
+/// Tells the node on drop that the client is gone, unless the response has arrived.
 struct CancelGuard<C: Borrow<mpsc::UnboundedSender<Input>>> {
     id: ClientId,
     control: C,
     disarmed: bool,
-}
-
-impl<C: Borrow<mpsc::UnboundedSender<Input>>> CancelGuard<C> {
-    const fn disarm(&mut self) {
-        self.disarmed = true;
-    }
 }
 
 impl<C: Borrow<mpsc::UnboundedSender<Input>>> Drop for CancelGuard<C> {
@@ -82,11 +74,11 @@ impl NodeClient {
         Self { mailbox, next_id: Arc::new(AtomicU64::new(1)) }
     }
 
-    /// Asks for an answer in one piece. `started` says since when the client waits, if that is counted.
+    /// Sends a unary request. If `started` is set, the request's latency is recorded from then.
     pub(crate) async fn request(&self, started: Option<Instant>, request: Request) -> Response {
         let mut guard = self.cancel_guard(&self.mailbox.control);
-        // Declared after the guard and so dropped before it: the channel is closed before the node
-        // hears that the client is gone.
+        // Declared after the guard and so dropped before it: the channel closes before the node
+        // learns that the client is gone.
         let (sender, receiver) = oneshot::channel();
         let clients = &self.mailbox.clients;
         let permit = match clients.try_reserve() {
@@ -94,18 +86,14 @@ impl NodeClient {
             permit => permit.ok(),
         };
         let Some(permit) = permit else { return Response::Failed(RequestFailure::Stopping) };
-        permit.send(ClientRequest {
-            id: guard.id,
-            started,
-            request,
-            reply: ReplyTo::Unary(sender),
-        });
+        let reply = ReplyTo::Unary(sender);
+        permit.send(ClientRequest { id: guard.id, started, request, reply });
         let response = receiver.await;
-        guard.disarm();
+        guard.disarmed = true;
         response.map_or(Response::Failed(RequestFailure::Stopping), |response| *response)
     }
 
-    /// Asks for an answer in parts, of which `capacity` may wait for the reader.
+    /// Sends a request with a streamed response, of which `capacity` items may be queued.
     pub(crate) async fn request_stream(
         &self,
         request: Request,
@@ -115,16 +103,13 @@ impl NodeClient {
         let (sender, receiver) = mpsc::channel(capacity);
         let queued =
             ClientRequest { id: guard.id, started: None, request, reply: ReplyTo::Stream(sender) };
-        // A loop that has ended drops the sender, which ends the answer.
+        // If the loop has exited, the sender is dropped, which ends the stream.
         let _ = self.mailbox.clients.send(queued).await;
         ResponseReceiver { receiver, saw_last: false, guard }
     }
 
     fn cancel_guard<C: Borrow<mpsc::UnboundedSender<Input>>>(&self, control: C) -> CancelGuard<C> {
-        CancelGuard {
-            id: ClientId(self.next_id.fetch_add(1, Ordering::Relaxed)),
-            control,
-            disarmed: false,
-        }
+        let id = ClientId(self.next_id.fetch_add(1, Ordering::Relaxed));
+        CancelGuard { id, control, disarmed: false }
     }
 }

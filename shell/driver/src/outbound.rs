@@ -1,4 +1,4 @@
-//! Calls to other servers on the node's behalf.
+//! Makes HTTP calls to other servers, such as members and discovery services.
 
 use std::time::Duration;
 
@@ -14,47 +14,41 @@ use quorate_core::base::url::{Scheme, split_escaped_host};
 use crate::http::{ClientBody, ClientConnection, CollectedBody, authority, collect_body};
 use crate::platform::{Endpoint, Platform};
 use crate::shutdown::TaskGroup;
+use crate::timer::with_timeout;
 
-/// The longest answer in bytes. Member lists and discovery answers are far shorter.
+/// Maximum size of a response body. Member lists and discovery responses are far smaller.
 const MAX_RESPONSE_BYTES: usize = 16 << 20;
 
-/// Makes a call over its own connection, within its timeout.
+/// Makes a call over a new connection, within the call's timeout.
 pub(crate) async fn call<P: Platform>(
     platform: &P,
     tasks: &TaskGroup,
     call: Call,
 ) -> Result<CallResponse, String> {
     let timeout = call.timeout;
-    tokio::select! {
-        biased;
-        result = attempt(platform, tasks, call) => result,
-        () = platform.sleep(timeout) => Err(format!("no answer within {timeout:?}")),
-    }
+    let calling = async { send(platform, tasks, &call).await?.collect().await };
+    with_timeout(platform, timeout, calling).await.unwrap_or_else(|| Err(no_response(timeout)))
 }
 
-async fn attempt<P: Platform>(
-    platform: &P,
-    tasks: &TaskGroup,
-    call: Call,
-) -> Result<CallResponse, String> {
-    send(platform, tasks, &call).await?.collect().await
+fn no_response(timeout: Duration) -> String {
+    format!("no answer within {timeout:?}")
 }
 
-/// A call for which the head of the answer has arrived.
+/// A response whose head has arrived.
 pub(crate) struct PendingResponse {
     response: Response<Incoming>,
-    /// The connection that brings the rest, if it is not used for more.
+    /// Keeps the connection open for the body, unless the caller owns it.
     _connection: Option<ClientConnection>,
 }
 
 impl PendingResponse {
-    /// The answer without its body.
+    /// Returns the response without its body.
     pub(crate) fn head(&self) -> CallResponse {
         let headers = self.response.headers().iter().map(|(name, value)| {
             (name.as_str().to_owned(), String::from_utf8_lossy(value.as_bytes()).into_owned())
         });
-        let (status, headers) = (self.response.status().as_u16(), headers.collect());
-        CallResponse { status, headers, body: Bytes::new() }
+        let status = self.response.status().as_u16();
+        CallResponse { status, headers: headers.collect(), body: Bytes::new() }
     }
 
     /// Returns the next bytes of the body, or `None` at its end.
@@ -63,14 +57,14 @@ impl PendingResponse {
             let frame = self.response.body_mut().frame().await?;
             match frame.map(Frame::into_data) {
                 Ok(Ok(data)) => return Some(Ok(data)),
-                // Nothing here needs trailers.
+                // Trailers are ignored.
                 Ok(Err(_)) => {}
                 Err(error) => return Some(Err(error.to_string())),
             }
         }
     }
 
-    /// The answer with its body.
+    /// Reads the body and returns the whole response.
     pub(crate) async fn collect(self) -> Result<CallResponse, String> {
         let head = self.head();
         match collect_body(self.response.into_body(), MAX_RESPONSE_BYTES).await {
@@ -83,15 +77,16 @@ impl PendingResponse {
     }
 }
 
-/// Asks one server for several paths, over one connection. `url` is the part before them. The first
-/// failure is the last answer.
+/// Gets several `paths` below the client URL `url`, over one connection. Stops at the first
+/// failure, which is then the last result.
 pub(crate) async fn get_all<P: Platform>(
     platform: &P,
     tasks: &TaskGroup,
     url: &str,
     paths: &[&str],
-    (role, timeout): (TlsRole, Duration),
+    timeout: Duration,
 ) -> Vec<Result<CallResponse, String>> {
+    let role = TlsRole::Client;
     let mut responses = Vec::new();
     let requesting = async {
         let to = RequestTarget::parse(url, role)?.endpoint;
@@ -106,16 +101,14 @@ pub(crate) async fn get_all<P: Platform>(
         }
         Ok(())
     };
-    let failure = tokio::select! {
-        biased;
-        result = requesting => result.err(),
-        () = platform.sleep(timeout) => Some(format!("no answer within {timeout:?}")),
-    };
-    responses.extend(failure.map(Err));
+    let result = with_timeout(platform, timeout, requesting).await;
+    if let Err(cause) = result.unwrap_or_else(|| Err(no_response(timeout))) {
+        responses.push(Err(cause));
+    }
     responses
 }
 
-/// Starts a call, and waits for the head of its answer however long that takes.
+/// Starts a call and waits for the response head, without a timeout.
 pub(crate) async fn send<P: Platform>(
     platform: &P,
     tasks: &TaskGroup,
@@ -133,8 +126,8 @@ pub(crate) async fn send<P: Platform>(
     Ok(PendingResponse { response, _connection: Some(connection) })
 }
 
-/// Connects through an HTTP proxy. The proxy forwards requests to `target`. If `target` uses TLS,
-/// the proxy cannot read them, so it opens a tunnel.
+/// Connects through an HTTP proxy, which forwards plain requests to `target`. If `target` uses TLS,
+/// opens a tunnel through the proxy instead.
 async fn connect_via_proxy<P: Platform>(
     platform: &P,
     tasks: &TaskGroup,
@@ -142,8 +135,8 @@ async fn connect_via_proxy<P: Platform>(
     target: &RequestTarget,
     timeout: Duration,
 ) -> Result<ClientConnection, String> {
-    let (host, port) = (via.host.clone(), via.port);
-    let proxy = Endpoint { role: TlsRole::Public, scheme: Scheme::Http, host, port };
+    let host = via.host.clone();
+    let proxy = Endpoint { role: TlsRole::Public, scheme: Scheme::Http, host, port: via.port };
     let connection = ClientConnection::open(platform, tasks, &proxy, timeout).await?;
     let Endpoint { scheme, host, port, .. } = &target.endpoint;
     if *scheme == Scheme::Http {
@@ -156,7 +149,7 @@ async fn connect_via_proxy<P: Platform>(
     ClientConnection::handshake(platform, tasks, stream).await
 }
 
-/// The server and the path in an absolute URL.
+/// The server and the path of an absolute URL.
 struct RequestTarget {
     endpoint: Endpoint,
     path: String,
@@ -164,7 +157,7 @@ struct RequestTarget {
 
 impl RequestTarget {
     fn parse(url: &str, role: TlsRole) -> Result<Self, String> {
-        // `Uri` accepts no host with escapes.
+        // `Uri` rejects percent escapes in the host.
         let escaped = split_escaped_host(url);
         let plain = escaped.as_ref().map(|(before, _, after)| format!("{before}host{after}"));
         let uri = plain.as_deref().unwrap_or(url).parse::<Uri>();
@@ -199,7 +192,7 @@ fn build_request(target: &RequestTarget, call: &Call) -> Result<Request<ClientBo
     };
     let mut request = Request::new(ClientBody::Full(call.body.clone()));
     *request.method_mut() = method;
-    // A proxy that reads the request needs the whole URL and the credentials.
+    // A forwarding proxy needs the absolute URL and the credentials.
     let proxy = call.via.as_ref().filter(|_| target.endpoint.scheme == Scheme::Http);
     let uri = if proxy.is_some() { &call.url } else { &target.path };
     *request.uri_mut() = uri.parse().map_err(|error| format!("{}: {error}", call.url))?;

@@ -1,12 +1,13 @@
-//! How members talk to each other: the peer port, and the links to the other members.
+//! The Raft transport (etcd's rafthttp): the peer port, and the links to the other members.
 //!
-//! The roles are easy to get backwards. A member *dials* a stream to *receive*: the answer to its
-//! request is an endless body of messages for it. So each member serves the streams that it writes
-//! and dials the streams that it reads, two of each for every peer. A message without a stream goes
-//! through the pipeline, as a request of its own.
+//! The roles are easy to get backwards. A member *dials* a stream to *receive*: the response is an
+//! endless body of messages for it. So each member serves the streams that it writes and dials the
+//! streams that it reads, two of each for every peer. Without a stream, a message goes through the
+//! pipeline, which sends it as a separate request.
 
 mod codec;
 mod dial;
+mod handle;
 mod incoming;
 mod links;
 mod pipeline;
@@ -14,7 +15,6 @@ mod port;
 mod registry;
 mod snapshot;
 mod stream;
-mod target;
 
 use std::time::Duration;
 
@@ -26,7 +26,7 @@ use crate::http::PortLimits;
 pub(crate) use links::Links;
 pub(crate) use port::PeerPort;
 
-/// The limits of the peer port.
+/// Returns the connection limits and timeouts of the peer port.
 pub(crate) const fn port_limits(limits: &ClientLimits) -> PortLimits {
     PortLimits {
         name: "peer",
@@ -40,18 +40,16 @@ pub(crate) const fn port_limits(limits: &ClientLimits) -> PortLimits {
     }
 }
 
-/// Workers in the pipeline of one peer, so that one slow request does not hold up the others.
+/// Pipeline workers per peer, so that one slow request does not block the others.
 pub(crate) const PIPELINE_WORKERS: usize = 4;
-/// How often a served stream carries something, at the least. Otherwise the reader gives it up.
+/// Interval of the link heartbeats that keep the reader of a stream from timing out.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(1600);
-/// A dialled stream that is silent for this long is given up.
+/// A dialed stream that is silent for this long is closed.
 const READ_TIMEOUT: Duration = Duration::from_secs(5);
-/// The pause between two attempts to dial.
 const REDIAL_DELAY: Duration = Duration::from_millis(100);
-/// The pause after a peer has said that this member was removed. It is dialled again, because it
-/// may be wrong.
+/// Delay after a peer reported that this member was removed. The peer may be wrong, so it is
+/// dialed again.
 const REFUSED_REDIAL_DELAY: Duration = Duration::from_secs(10);
-/// The timeout for connecting.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
-/// The timeout for the answer to a message of the pipeline.
+/// Timeout for a pipeline request.
 const POST_TIMEOUT: Duration = Duration::from_secs(5);

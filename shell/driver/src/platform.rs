@@ -1,12 +1,10 @@
-//! The machine that a node runs on, as the driver sees it.
+//! The traits through which the driver uses the network, the clock, tasks and the disk.
 
-use std::future::Future;
 use std::io;
 use std::net::IpAddr;
 use std::pin::Pin;
 use std::time::Duration;
 
-pub use crate::compat::platform::*;
 use quorate_core::base::disk::{Op, OpResult};
 use quorate_core::base::dns::{self, DnsQuery};
 use quorate_core::base::time::{Instant, Now, WallTime};
@@ -18,7 +16,9 @@ use quorate_core::interface::{Input, ListenError, Task, TaskResult};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::mpsc;
 
-/// Connections, time, tasks, names and the disk of one member.
+pub use crate::compat::platform::*;
+
+/// Provides connections, time, tasks, DNS and the disk to one member.
 pub trait Platform: Clone + Send + Sync + 'static {
     /// A connection, with TLS if the scheme asks for it.
     type Stream: AsyncRead + AsyncWrite + Unpin + Send + 'static;
@@ -26,33 +26,33 @@ pub trait Platform: Clone + Send + Sync + 'static {
     type Pending: PendingConnection<Stream = Self::Stream>;
     /// A bound address.
     type Listener: Listener<Pending = Self::Pending>;
-    /// Ends after a time.
+    /// A future that resolves after a duration.
     type Sleep: Future<Output = ()> + Send + Sync + 'static;
-    /// Carries out disk operations.
+    /// Executes disk operations.
     type Disk: Disk;
 
-    /// The current time.
+    /// Returns the current monotonic and wall-clock time.
     fn now(&self) -> Now;
 
-    /// The current time for intervals, without that of the wall clock.
+    /// Returns only the monotonic time.
     fn mono(&self) -> Instant {
         self.now().mono
     }
 
-    /// The current time of the wall clock alone.
+    /// Returns only the wall-clock time.
     fn wall(&self) -> WallTime {
         self.now().wall
     }
 
-    /// Ends after `duration`.
+    /// Returns a future that resolves after `duration`.
     fn sleep(&self, duration: Duration) -> Self::Sleep;
 
-    /// Runs a task in the background until it ends by itself.
+    /// Runs a task in the background until it completes.
     fn spawn(&self, task: impl Future<Output = ()> + Send + 'static);
 
-    /// Binds every local address that the host of `url` stands for, except those on which this
-    /// member already listens by the same rules. All TLS files, of any role, are checked before the
-    /// first address is bound.
+    /// Binds every local address that the host of `url` resolves to, except those on which this
+    /// member already listens with the same settings. The TLS files of all roles are checked before
+    /// the first address is bound.
     fn bind(
         &self,
         url: &Url,
@@ -66,8 +66,7 @@ pub trait Platform: Clone + Send + Sync + 'static {
         timeout: Duration,
     ) -> impl Future<Output = io::Result<Self::Stream>> + Send;
 
-    /// Does the TLS handshake with `to` within `timeout`, over a connection to a proxy that
-    /// forwards everything to it.
+    /// Performs the TLS handshake with `to` within `timeout`, over a tunnel through a proxy.
     fn secure(
         &self,
         stream: Self::Stream,
@@ -75,17 +74,17 @@ pub trait Platform: Clone + Send + Sync + 'static {
         timeout: Duration,
     ) -> impl Future<Output = io::Result<Self::Stream>> + Send;
 
-    /// Sends a query to a resolver.
+    /// Sends a query to a DNS resolver.
     fn resolve(&self, query: DnsQuery) -> impl Future<Output = dns::DnsResult> + Send;
 
-    /// Random bytes that nobody can guess.
+    /// Returns cryptographically secure random bytes.
     fn entropy(&self) -> [u8; 32];
 
-    /// Carries out a long computation without holding up other tasks.
+    /// Runs a long computation without blocking other tasks.
     fn compute(&self, task: Task) -> impl Future<Output = TaskResult> + Send;
 
-    /// Runs `work`, which takes long or may wait for the disk, on a thread that serves no connection.
-    /// The default runs it in place, which suits a simulation.
+    /// Runs `work`, which is slow or may block on the disk, on a thread that serves no connections.
+    /// The default runs it inline, which suits a simulation.
     fn run_blocking<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> T + Send + 'static,
@@ -93,21 +92,21 @@ pub trait Platform: Clone + Send + Sync + 'static {
         Box::pin(async { work() })
     }
 
-    /// Statistics of this process, if the system provides them.
+    /// Returns the statistics of this process, if the system provides them.
     fn vitals(&self) -> Option<ProcessStats> {
         None
     }
 
-    /// What the machine knows about the disks and the certificates of this member.
+    /// Returns information about this member's disks and certificates.
     fn surroundings(&self) -> impl Future<Output = HostInfo> + Send {
         std::future::ready(HostInfo::default())
     }
 
-    /// Changes the log level, if the platform can.
+    /// Changes the log level, if the platform supports that.
     fn log_at(&self, _level: Level) {}
 
-    /// Opens the data directory's executor, which reports to `reporter`. Called once; nothing on
-    /// the disk is touched before the first operation.
+    /// Creates the executor for the data directory, which reports to `reporter`. Called once. The
+    /// disk is not touched before the first operation.
     fn disk(&self, reporter: DiskReporter) -> Self::Disk;
 }
 
@@ -118,14 +117,14 @@ pub struct Endpoint {
     pub role: TlsRole,
     /// Whether the connection uses TLS.
     pub scheme: Scheme,
-    /// A name, or an address without brackets.
+    /// A host name, or an IP address without brackets.
     pub host: String,
     /// The port.
     pub port: u16,
 }
 
 impl Endpoint {
-    /// The endpoint of `url`.
+    /// Returns the endpoint of `url`.
     pub fn of(url: &Url, role: TlsRole) -> Self {
         Self { role, scheme: url.scheme(), host: url.host().to_owned(), port: url.port() }
     }
@@ -146,7 +145,7 @@ pub struct ProcessStats {
     pub virtual_bytes: u64,
     /// The limit of virtual memory.
     pub virtual_bytes_max: u64,
-    /// The start time, in seconds since 1970.
+    /// The start time, in seconds since the Unix epoch.
     pub started_seconds: f64,
 }
 
@@ -155,25 +154,25 @@ pub trait Listener: Send + 'static {
     /// An accepted connection.
     type Pending;
 
-    /// The address, if it is known.
+    /// Returns the local address, if it is known.
     fn address(&self) -> Option<IpAddr> {
         None
     }
 
-    /// Accepts the next connection, without waiting for anything that the other end has to do.
+    /// Accepts the next connection, without waiting for a handshake or any data.
     fn accept(&mut self) -> impl Future<Output = io::Result<Self::Pending>> + Send;
 }
 
-/// An incoming connection.
+/// An accepted connection before its TLS handshake.
 pub trait PendingConnection: Send + 'static {
     /// The connection once it is established.
     type Stream;
 
-    /// Where it comes from, for messages.
+    /// Returns the remote address for log lines.
     fn origin(&self) -> &str;
 
-    /// Ends once the other end has sent something, or is gone. Clients open connections in advance,
-    /// and those may be idle for long.
+    /// Resolves once the client has sent data or disconnected. Clients open connections in advance,
+    /// and those may stay idle for a long time.
     fn begins(&self) -> impl Future<Output = ()> + Send {
         std::future::ready(())
     }
@@ -181,7 +180,7 @@ pub trait PendingConnection: Send + 'static {
     /// Returns the connection itself, if it needs no handshake.
     ///
     /// # Errors
-    /// The connection, if it first has to be [established](Self::establish).
+    /// Returns `self` if the connection must first be [established](Self::establish).
     fn into_plain(self) -> Result<Self::Stream, Self>
     where
         Self: Sized,
@@ -189,39 +188,38 @@ pub trait PendingConnection: Send + 'static {
         Err(self)
     }
 
-    /// Does the TLS handshake, if the address uses TLS. There is no timeout.
+    /// Performs the TLS handshake, if the address uses TLS. The caller must apply a timeout.
     fn establish(
         self,
     ) -> impl Future<Output = Result<(Self::Stream, ConnectInfo), HandshakeError>> + Send;
 }
 
-/// The other end of an incoming connection.
+/// Information about the client of an incoming connection.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ConnectInfo {
-    /// Its address, if known.
+    /// The client's address, if known.
     pub address: Option<IpAddr>,
     /// Whether the connection uses TLS.
     pub secure: bool,
-    /// The certificate that was shown and verified, if one was demanded.
+    /// The verified client certificate, if one was required.
     pub certificate: Option<Certificate>,
 }
 
-/// Carries out disk operations, in the order in which they were submitted.
+/// Executes disk operations in the order in which they were submitted.
 pub trait Disk: Send + 'static {
-    /// Takes a batch and returns at once.
+    /// Queues a batch of operations without blocking.
     fn submit(&mut self, ops: Vec<Op>);
 
-    /// Ends after all that was submitted is carried out and the lock of the data directory is
-    /// released.
+    /// Resolves once all submitted operations are done and the data directory is unlocked.
     fn close(self) -> impl Future<Output = ()> + Send;
 }
 
-/// Where a [`Disk`] reports the end of operations. It never blocks and needs no runtime.
+/// Reports the results of a [`Disk`] to the node. It never blocks and needs no runtime.
 #[derive(Clone, Debug)]
 pub struct DiskReporter(pub(crate) mpsc::UnboundedSender<Input>);
 
 impl DiskReporter {
-    /// Reports the end of one operation. Does nothing after the node has halted.
+    /// Reports the result of one operation. Does nothing after the node has halted.
     pub fn done(&self, done: OpResult) {
         let _ = self.0.send(Input::Disk(done));
     }

@@ -1,17 +1,18 @@
-//! Forwards requests to members instead of answering them.
+//! Proxy mode: forwards client requests to the members of a cluster.
 //!
-//! [`quorate_core::node::proxy`] decides which members are tried, and whether a request may go to another
-//! one. This module forwards the bodies as they come.
+//! [`quorate_core::node::proxy`] decides which members are tried, and whether a request may be
+//! retried on another one. This module streams the bodies in both directions.
 
 mod pipe;
 
 use std::sync::Arc;
 
 use bytes::Bytes;
-use hyper::body::{Body as _, Incoming};
+use hyper::Request;
+use hyper::body::Body as _;
 use hyper::header::{CONNECTION, CONTENT_LENGTH, HOST, HeaderMap, HeaderValue};
 use hyper::http::request::Parts;
-use hyper::{Request, Response};
+use hyper::http::response;
 use quorate_core::api::limits;
 use quorate_core::api::v2::keys;
 use quorate_core::base::http::Reply;
@@ -22,7 +23,7 @@ use quorate_core::node::proxy::{FORWARDED_FOR, forwarded_for, is_end_to_end, is_
 use tracing::debug;
 
 use crate::http::{
-    self, BodySender, ClientBody, ClientConnection, MAX_URI_BYTES, ServerResponse, StreamedBody,
+    self, ClientBody, ClientConnection, MAX_URI_BYTES, ServerResponse, StreamedBody, TimeoutBody,
     authority,
 };
 use crate::mailbox::Mailbox;
@@ -30,7 +31,6 @@ use crate::platform::{ConnectInfo, Endpoint, Platform};
 use crate::shutdown::TaskGroup;
 use pipe::{ForwardError, ProxyBody, forward_body};
 
-/// Forwards requests.
 #[derive(Clone)]
 pub(crate) struct Forwarder<P: Platform> {
     pub(crate) platform: P,
@@ -43,14 +43,14 @@ enum AttemptResult {
     Responded(ServerResponse),
     /// The connection failed, so nothing was sent.
     NotSent,
-    /// The connection broke off, or the answer took too long. The body is used up.
+    /// The connection broke or the response timed out. The request body is consumed.
     Lost,
-    /// The client has cut off its request, so no member is to blame.
+    /// The client aborted its request, so the member is not at fault.
     Truncated,
 }
 
 impl<P: Platform> Forwarder<P> {
-    /// Forwards a client's request, and returns the answer of a member.
+    /// Forwards a client's request, and returns a member's response.
     pub(crate) async fn forward(
         &self,
         routes: &Arc<Routes>,
@@ -67,7 +67,8 @@ impl<P: Platform> Forwarder<P> {
         add_forwarded_for(&mut parts.headers, caller);
         let has_body = !request.body.is_end_stream();
         let can_retry = is_retryable(request.head.method, has_body);
-        let (mut attempts, mut sent) = (0, false);
+        let mut attempts = 0;
+        let mut sent = false;
         for url in &urls {
             if sent && !can_retry {
                 break;
@@ -114,7 +115,7 @@ impl<P: Platform> Forwarder<P> {
                 let platform = &self.platform;
                 match forward_body(platform, &mut request.body, sender, limits.write_timeout).await
                 {
-                    // The answer tells why the member wants no more.
+                    // If the member stops reading, its response explains why.
                     Ok(()) | Err(ForwardError::MemberClosed) => {}
                     Err(stopped) => return stopped,
                 }
@@ -138,10 +139,10 @@ impl<P: Platform> Forwarder<P> {
         };
         match result {
             Ok(response) => {
-                let long_poll = keys::is_watch(&request.head);
-                AttemptResult::Responded(
-                    self.relay_response(routes, response, connection, sender, long_poll),
-                )
+                let (head, body) = response.into_parts();
+                let body = TimeoutBody::new(body, self.platform.clone(), limits.read_timeout);
+                let body = ProxyBody { body, _connection: connection, _request: sender };
+                AttemptResult::Responded(relay_response(&head, body, keys::is_watch(&request.head)))
             }
             Err(cause) => {
                 debug!(%url, cause, "a member gave no answer");
@@ -149,31 +150,24 @@ impl<P: Platform> Forwarder<P> {
             }
         }
     }
+}
 
-    fn relay_response(
-        &self,
-        routes: &Routes,
-        response: Response<Incoming>,
-        connection: ClientConnection,
-        sender: Option<BodySender>,
-        long_poll: bool,
-    ) -> ServerResponse {
-        let (parts, body) = response.into_parts();
-        let mut headers = forwarded_headers(&parts.headers);
-        let declared = headers.remove(CONTENT_LENGTH);
-        let declared = declared.and_then(|length| length.to_str().ok()?.parse().ok());
-        let length = body.size_hint().exact().filter(|length| *length > 0).or(declared);
-        let proxied_headers = headers
-            .iter()
-            .map(|(name, value)| (name.as_str().to_owned(), value.as_bytes().to_owned()));
-        let timeout = routes.proxying.read_timeout;
-        let pipe = ProxyBody::new(self.platform.clone(), body, timeout, connection, sender);
-        ServerResponse {
-            v2_keys: None,
-            reply: Reply { status: parts.status.as_u16(), headers: Vec::new(), body: Bytes::new() },
-            proxied_headers: proxied_headers.collect(),
-            streamed: Some(StreamedBody { chunks: Box::new(pipe), length, long_poll }),
-        }
+fn relay_response<P: Platform>(
+    head: &response::Parts,
+    body: ProxyBody<P>,
+    long_poll: bool,
+) -> ServerResponse {
+    let mut headers = forwarded_headers(&head.headers);
+    let declared = headers.remove(CONTENT_LENGTH);
+    let declared = declared.and_then(|length| length.to_str().ok()?.parse().ok());
+    let length = body.body.size_hint().exact().filter(|length| *length > 0).or(declared);
+    let proxied_headers =
+        headers.iter().map(|(name, value)| (name.as_str().to_owned(), value.as_bytes().to_owned()));
+    ServerResponse {
+        v2_keys: None,
+        reply: Reply { status: head.status.as_u16(), headers: Vec::new(), body: Bytes::new() },
+        proxied_headers: proxied_headers.collect(),
+        streamed: Some(StreamedBody { chunks: Box::new(body), length, long_poll }),
     }
 }
 
@@ -194,7 +188,7 @@ fn add_forwarded_for(headers: &mut HeaderMap, caller: &ConnectInfo) {
     }
 }
 
-/// The headers that are forwarded.
+/// Returns the end-to-end headers.
 fn forwarded_headers(headers: &HeaderMap) -> HeaderMap {
     let connection = || headers.get_all(CONNECTION).iter().filter_map(|value| value.to_str().ok());
     let mut forwarded = HeaderMap::with_capacity(headers.len());

@@ -1,4 +1,4 @@
-//! The view that readers see, or the routes by which a proxy forwards them.
+//! The latest view that the node has published for readers, and the routes of a proxy.
 
 mod listeners;
 
@@ -10,20 +10,21 @@ use quorate_core::api::v3::caller::AuthVersion;
 use quorate_core::interface::{Routes, View};
 
 use crate::platform::Platform;
+use crate::timer::with_timeout;
 use crate::watch_channel::{WatchSender, watch_channel};
 pub(crate) use listeners::{KeyListener, KeyListeners};
 
-/// The last view that the node has published.
+/// Shares the latest view with the connection tasks, and lets them wait for changes.
 #[derive(Debug)]
 pub(crate) struct PublishedView {
     view: ArcSwapOption<View>,
     routes: ArcSwapOption<Routes>,
     state: WatchSender<MemberState>,
-    /// Who waits for changes of keys of the v3 API.
+    /// The tasks that wait for changes of v3 keys.
     pub(crate) listeners: KeyListeners,
 }
 
-/// The states of a member that tasks wait for.
+/// The properties of a member that tasks wait for.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct MemberState {
     started: bool,
@@ -49,63 +50,62 @@ impl PublishedView {
         let has_leader = view.leader.is_some();
         let state =
             MemberState { started: true, is_identified, ready: view.ready, has_leader, is_proxy };
-        let (keys, rules) = (view.keys.clone(), AuthVersion::of(&view));
+        let keys = view.keys.clone();
+        let auth_version = AuthVersion::of(&view);
         let before = self.view.swap(Some(view));
         self.state.set(state);
         self.listeners.notify(&keys);
-        if before.is_some_and(|before| !rules.is_current(&before)) {
-            // Some may not go on.
+        if before.is_some_and(|before| !auth_version.is_current(&before)) {
+            // Some listeners may have lost their permissions.
             self.listeners.wake_all();
         }
     }
 
-    /// Makes this a proxy that forwards by `routes`.
+    /// Switches to proxy mode, forwarding by `routes`.
     pub(crate) fn set_routes(&self, routes: Arc<Routes>) {
         self.routes.store(Some(routes));
         let before = self.state.subscribe().get();
         self.state.set(MemberState { is_proxy: true, ..before });
     }
 
-    /// Ends once this is a proxy.
+    /// Resolves once this node is a proxy.
     pub(crate) async fn wait_for_proxy(&self) {
-        // `self` holds the changer, so this wait ends only once the condition holds.
+        // `self` holds the sender, so the wait cannot end early with a closed channel.
         self.state.subscribe().wait_for(|state| state.is_proxy).await;
     }
 
-    /// How requests are forwarded, if this is a proxy.
+    /// Returns the routes if this node is a proxy.
     pub(crate) fn routes(&self) -> Option<Arc<Routes>> {
         self.routes.load_full()
     }
 
-    /// The last published view.
     pub(crate) fn view(&self) -> Option<Arc<View>> {
         self.view.load_full()
     }
 
-    /// What `look` sees in the last published view, if there is one. Cheaper than the view itself.
+    /// Calls `f` with the latest view, if there is one. This is cheaper than [`Self::view`].
     pub(crate) fn with_view<T>(&self, f: impl FnOnce(&View) -> T) -> Option<T> {
         self.view.load().as_deref().map(f)
     }
 
-    /// The view, once it names this member and its cluster.
+    /// Waits for a view that has the member ID and the cluster ID.
     pub(crate) async fn wait_identified(&self) -> Arc<View> {
         self.wait_for(|view| view.member.is_some() && view.cluster_id.is_some()).await
     }
 
-    /// Ends once there has been no leader for `timeout`.
+    /// Resolves once there has been no leader for `timeout`.
     pub(crate) async fn wait_leaderless<P: Platform>(&self, platform: &P, timeout: Duration) {
         let state = self.state.subscribe();
         loop {
             state.wait_for(|state| !state.has_leader).await;
-            tokio::select! {
-                biased;
-                () = state.wait_for(|state| state.has_leader) => {}
-                () = platform.sleep(timeout) => return,
+            let elected = state.wait_for(|state| state.has_leader);
+            if with_timeout(platform, timeout, elected).await.is_none() {
+                return;
             }
         }
     }
 
-    /// Waits for a view for which `predicate` is true.
+    /// Waits for a view that satisfies `predicate`.
     pub(crate) async fn wait_for(&self, predicate: impl Fn(&View) -> bool) -> Arc<View> {
         loop {
             if let Some(view) = self.view().filter(|view| predicate(view)) {

@@ -1,7 +1,7 @@
-//! The loop: takes the inputs that are ready, passes them to the node, and carries out its outputs.
+//! The driver loop: passes the ready inputs to the node, and executes its outputs.
 //!
-//! Nothing else touches the node. The loop waits only for its next input or deadline. Slow work is
-//! done by tasks, by the disk and by the links to peers, and its results come back as inputs.
+//! Each iteration is called a *turn*. Only the loop touches the node, and it waits only for inputs
+//! and deadlines. Tasks, the disk and the peer links do the slow work, and report back as inputs.
 
 mod effects;
 mod inbox;
@@ -38,11 +38,11 @@ pub use crate::compat::run::*;
 pub use crate::control::Stopper;
 pub use crate::shared::DriverOptions;
 
-/// What the loop drives: a [`Node`], or its substitute in a test.
+/// The state machine that the loop drives: a [`Node`], or a substitute in tests.
 pub trait StateMachine: Send + 'static {
-    /// As [`Node::handle`].
+    /// See [`Node::handle`].
     fn handle(&mut self, now: Now, input: Input, out: &mut Vec<Output>);
-    /// As [`Node::deadline`].
+    /// See [`Node::deadline`].
     fn deadline(&self) -> Option<(Instant, Timer)>;
 }
 
@@ -70,22 +70,24 @@ pub struct Driver<P: Platform, M> {
 }
 
 impl<P: Platform, M: StateMachine> Driver<P, M> {
-    /// A driver for a machine that has not begun.
+    /// Creates a driver for a state machine that has not started yet.
     pub fn new(platform: P, machine: M, options: DriverOptions) -> Self {
         let (mailbox, inbox) = inbox::channels(options.queues.inputs);
-        let (probe, listener) = (LivenessProbe::new(mailbox.control.clone()), None);
-        let (exposure, resources) = Default::default();
+        let probe = LivenessProbe::new(mailbox.control.clone());
+        let exposure = Arc::default();
+        let resources = Resources::default();
+        let listener = None;
         Self { platform, machine, options, exposure, resources, inbox, mailbox, probe, listener }
     }
 
-    /// Serves only what [`Config::exposure`](quorate_core::Config::exposure) allows, instead of what the
-    /// default flags do.
+    /// Serves only what [`Config::exposure`](quorate_core::Config::exposure) allows. The default is
+    /// that of the flags.
     #[must_use]
     pub fn exposing(self, exposure: Exposure) -> Self {
         Self { exposure: Arc::new(exposure), ..self }
     }
 
-    /// Limits what clients may cost. Without this call, the defaults of the flags hold.
+    /// Sets the resource limits for clients. The default is that of the flags.
     #[must_use]
     pub fn with_resources(self, resources: Resources) -> Self {
         Self { resources, ..self }
@@ -96,17 +98,17 @@ impl<P: Platform, M: StateMachine> Driver<P, M> {
         self.listener = Some(listener);
     }
 
-    /// Returns a handle that tells whether the loop still turns. It can be used from anywhere.
+    /// Returns a handle that detects a hung loop. It can be used from any thread.
     pub fn pulse(&self) -> LivenessProbe {
         self.probe.clone()
     }
 
-    /// Returns a handle that asks this node to stop. It can be used from anywhere.
+    /// Returns a handle that stops this node. It can be used from any thread.
     pub fn stopper(&self) -> Stopper {
         Stopper::new(self.mailbox.control.clone())
     }
 
-    /// Runs the node until it halts, then ends its tasks and closes its disk.
+    /// Runs the node until it halts, then shuts down its tasks and closes its disk.
     pub async fn run(self) -> Exit {
         let Self {
             platform,
@@ -122,15 +124,15 @@ impl<P: Platform, M: StateMachine> Driver<P, M> {
         let (tasks, mut shutdown) = TaskGroup::new();
         let disk = platform.disk(DiskReporter(mailbox.control.clone()));
         let metrics = Arc::new(NodeMetrics::new(platform.now()));
-        let (node, published) = (NodeClient::new(mailbox.clone()), Arc::new(PublishedView::new()));
+        let node = NodeClient::new(mailbox.clone());
+        let published = Arc::new(PublishedView::new());
         let budget = Budget::new(resources.memory_bytes);
         let shared =
             Shared { options, exposure, resources, budget, mailbox, node, published, metrics };
         let mut effects = Effects::new(platform.clone(), tasks, shared, disk, listener);
         let exit = run_loop(&platform, &mut machine, &mut inbox, &mut effects, &probe).await;
         let disk = effects.into_disk();
-        // Nothing reads the inbox any more, and tasks that wait for room in it must not wait
-        // forever.
+        // Close the channels, so that tasks blocked on a full one do not wait forever.
         drop(inbox);
         shutdown.shutdown(&platform).await;
         disk.close().await;
@@ -158,7 +160,8 @@ async fn run_loop<P: Platform, M: StateMachine>(
         probe.record_turn();
         if !effects.has_feedback() {
             timer.set(machine.deadline().map(|(at, _)| at));
-            let (mut due, mut yielded) = (false, false);
+            let mut due = false;
+            let mut yielded = false;
             poll_fn(|cx| {
                 let has_input = inbox.poll_batch(cx, &mut batch) || effects.has_backlog();
                 due = due || !has_input && timer.poll(platform, cx).is_ready();
@@ -168,8 +171,8 @@ async fn run_loop<P: Platform, M: StateMachine>(
                 if yielded {
                     return Poll::Ready(());
                 }
-                // Other tasks run first. They read the parts of answers, and what they ask for joins
-                // this batch: one sync for many writes.
+                // Yield once, so that other tasks can read their responses and add requests to this
+                // batch. Many writes then share one sync.
                 yielded = true;
                 cx.waker().wake_by_ref();
                 Poll::Pending

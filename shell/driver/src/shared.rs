@@ -1,5 +1,6 @@
-//! What the loop shares with the tasks around it.
+//! The driver's options, and the state that the loop shares with its tasks.
 
+use std::fmt::Debug;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,23 +11,23 @@ use quorate_core::api::v3;
 use quorate_core::base::http::gate::OriginPolicy;
 use quorate_core::base::url::Url;
 use quorate_core::config::{ClientLimits, Exposure, Resources};
+use quorate_core::state::v3::auth::jwt::JwtOptions;
 
 use crate::mailbox::Mailbox;
 use crate::metrics::NodeMetrics;
 use crate::node_client::NodeClient;
 use crate::published::PublishedView;
-use crate::signer::Signer;
 
-/// How long a request may take, in addition to two election timeouts, as in etcd.
+/// The request timeout is this plus two election timeouts, as in etcd.
 const REQUEST_TIMEOUT_BASE: Duration = Duration::from_secs(5);
 
-/// What the loop shares with the tasks around it.
+/// The state that the loop shares with the ports and the peer links.
 #[derive(Clone)]
 pub(crate) struct Shared {
     pub(crate) options: DriverOptions,
     pub(crate) exposure: Arc<Exposure>,
     pub(crate) resources: Resources,
-    /// The memory of the clients.
+    /// The memory budget of all clients.
     pub(crate) budget: Budget,
     pub(crate) mailbox: Mailbox,
     pub(crate) node: NodeClient,
@@ -34,14 +35,14 @@ pub(crate) struct Shared {
     pub(crate) metrics: Arc<NodeMetrics>,
 }
 
-/// How much may wait in the driver's queues.
+/// The capacities of the driver's queues.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct QueueSizes {
-    /// Messages of peers, and requests of clients, that wait for the loop.
+    /// Peer messages, and separately client requests, that may wait for the loop.
     pub inputs: usize,
-    /// Messages that wait for one stream to a peer.
+    /// Messages that may wait for one stream to a peer.
     pub stream: usize,
-    /// Messages that wait for the pipeline of one peer.
+    /// Messages that may wait for the pipeline of one peer.
     pub pipeline: usize,
 }
 
@@ -56,28 +57,28 @@ impl Default for QueueSizes {
 pub struct DriverOptions {
     /// The name of this member, for its log.
     pub name: String,
-    /// How long a client waits for an answer before it gets an error.
+    /// How long a client waits for a response before it gets an error.
     pub request_timeout: Duration,
-    /// Decides which clients are accepted.
+    /// Decides which origins and hosts are accepted.
     pub gate: Arc<OriginPolicy>,
     /// The limits for clients.
     pub limits: ClientLimits,
     /// Additional URLs that serve metrics and health, and nothing else.
     pub metrics_urls: Arc<[Url]>,
-    /// Set if this is a public discovery service. Then clients get nothing else.
+    /// Set if this is a public discovery service. The client port then serves nothing else.
     pub tokens: Option<Arc<ServiceConfig>>,
     /// The command line of the process, without secrets.
     pub command_line: Arc<[String]>,
     /// The settings of the v3 API.
     pub v3: v3::V3Settings,
-    /// The keys for signed tokens, if clients get such: [`DriverOptions::signing`].
+    /// The JWT keys, if clients get signed tokens. See [`DriverOptions::signing`].
     pub signer: Option<Arc<dyn Signer>>,
-    /// How much may wait. The simulator sets less, so that short runs fill the queues.
+    /// The queue capacities. The simulator lowers them, so that short runs fill the queues.
     pub queues: QueueSizes,
 }
 
 impl DriverOptions {
-    /// The options that go with a configuration.
+    /// Derives the options from a configuration.
     pub fn of(config: &Config) -> Self {
         let elections = config.election_timeout.saturating_mul(2);
         Self {
@@ -94,11 +95,23 @@ impl DriverOptions {
         }
     }
 
-    /// The same options, with signed tokens.
+    /// Enables signed tokens (JWT).
     #[must_use]
     pub fn signing(mut self, signer: Arc<dyn Signer>) -> Self {
         self.v3.signed_tokens = Some(signer.terms());
         self.signer = Some(signer);
         self
     }
+}
+
+/// Signs and verifies the JWTs of the v3 API.
+pub trait Signer: Debug + Send + Sync {
+    /// Returns the options with which this member issues tokens.
+    fn terms(&self) -> JwtOptions;
+
+    /// Signs `text`. Returns `None` if this member has no signing key.
+    fn sign(&self, text: &[u8]) -> Option<Vec<u8>>;
+
+    /// Whether `signature` is valid for `text`.
+    fn verifies(&self, text: &[u8], signature: &[u8]) -> bool;
 }

@@ -1,25 +1,24 @@
-//! The life of a node's tasks: serving, draining, ended.
+//! Tracks a node's tasks, and shuts them down gracefully.
 //!
 //! When a node halts, its connections may finish their current request. Then all remaining tasks
-//! are dropped, so that several nodes can live and die in one process.
+//! are dropped, so that several nodes can start and stop in one process.
 
 use std::convert::Infallible;
-use std::future::Future;
 use std::time::Duration;
 
 use tokio::sync::mpsc;
 use tracing::error;
 
 use crate::platform::Platform;
+use crate::timer::with_timeout;
 use crate::watch_channel::{WaitFor, WatchReceiver, WatchSender, watch_channel};
 
-/// How long connections may take to end once the node has halted.
+/// How long connections may take to finish once the node has halted.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Ends when no further work may begin. It can be polled again after that.
+/// Resolves when shutdown begins. It can be polled again after that.
 pub(crate) type Draining<'a> = WaitFor<'a, ShutdownPhase, fn(&ShutdownPhase) -> bool>;
 
-/// How far the end of a node has come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum ShutdownPhase {
     Serving,
@@ -27,14 +26,14 @@ pub(crate) enum ShutdownPhase {
     Aborted,
 }
 
-/// Held by every task.
+/// Spawns tasks that take part in the shutdown. Every such task holds a clone.
 #[derive(Clone, Debug)]
 pub(crate) struct TaskGroup {
     phase: WatchReceiver<ShutdownPhase>,
     alive: mpsc::Sender<Infallible>,
 }
 
-/// Ends the tasks.
+/// Shuts down the tasks of a [`TaskGroup`].
 #[derive(Debug)]
 pub(crate) struct ShutdownHandle {
     phase: WatchSender<ShutdownPhase>,
@@ -48,14 +47,14 @@ impl TaskGroup {
         (Self { phase: phase_rx, alive }, ShutdownHandle { phase, alive: alive_rx })
     }
 
-    /// Runs a task that is dropped when the node ends.
+    /// Spawns a task that is dropped if it outlasts the drain timeout.
     pub(crate) fn spawn<P: Platform>(
         &self,
         platform: &P,
         task: impl Future<Output = ()> + Send + 'static,
     ) {
         let tasks = self.clone();
-        // Without the box, the block below would have room for the task twice.
+        // Without the box, the async block below would reserve space for the future twice.
         let task = Box::pin(task);
         platform.spawn(async move {
             let Self { phase, alive } = tasks;
@@ -68,8 +67,8 @@ impl TaskGroup {
         });
     }
 
-    /// Runs a task that ends soon after another one, which was [spawned](Self::spawn). So it is
-    /// not dropped when the node ends, only waited for.
+    /// Spawns a task that shutdown waits for, but does not drop. It must finish soon after some
+    /// task that was started with [`Self::spawn`].
     pub(crate) fn spawn_tracked<P: Platform>(
         &self,
         platform: &P,
@@ -82,42 +81,22 @@ impl TaskGroup {
         });
     }
 
-    /// Ends when no further work may begin.
+    /// Resolves when shutdown begins, after which no new work may start.
     pub(crate) fn draining(&self) -> Draining<'_> {
         self.phase.wait_for(|phase| *phase >= ShutdownPhase::Draining)
     }
 }
 
 impl ShutdownHandle {
-    pub(crate) fn drain(&self) {
-        self.phase.set(ShutdownPhase::Draining);
-    }
-
-    /// Drops the tasks that still run.
-    pub(crate) fn abort(&self) {
-        self.phase.set(ShutdownPhase::Aborted);
-    }
-
-    /// Ends when every task has ended.
-    pub(crate) async fn join(&mut self) {
-        while self.alive.recv().await.is_some() {}
-    }
-
     /// Lets the tasks finish, and drops those that take too long.
     pub(crate) async fn shutdown<P: Platform>(&mut self, platform: &P) {
-        self.drain();
-        let timed_out = tokio::select! {
-            biased;
-            () = self.join() => false,
-            () = platform.sleep(DRAIN_TIMEOUT) => true,
-        };
-        if timed_out {
-            self.abort();
-            // Dropped tasks end at their next turn. The timeout only guards against a bug.
-            tokio::select! {
-                biased;
-                () = self.join() => {}
-                () = platform.sleep(DRAIN_TIMEOUT) => error!("tasks are still running after the stop"),
+        self.phase.set(ShutdownPhase::Draining);
+        // Nothing is ever sent on `alive`: `recv` returns once all tasks have dropped their sender.
+        if with_timeout(platform, DRAIN_TIMEOUT, self.alive.recv()).await.is_none() {
+            self.phase.set(ShutdownPhase::Aborted);
+            // Aborted tasks finish at their next poll. This timeout only guards against a bug.
+            if with_timeout(platform, DRAIN_TIMEOUT, self.alive.recv()).await.is_none() {
+                error!("tasks are still running after the stop");
             }
         }
     }

@@ -1,5 +1,5 @@
-//! A machine that exists only in memory, for the tests of this crate: paused time, connections
-//! that are pipes, and a disk that forgets.
+//! An in-memory [`Platform`] for this crate's tests: paused time, pipes as connections, and a disk
+//! that stores nothing.
 
 #![allow(clippy::unwrap_used, reason = "test code, which the fuzzer uses too")]
 #![cfg_attr(not(test), allow(dead_code, reason = "the fuzzer uses only a part"))]
@@ -8,7 +8,6 @@
 pub mod fuzzing;
 
 use std::collections::BTreeMap;
-use std::future::Future;
 use std::io;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -32,19 +31,17 @@ const PIPE_BYTES: usize = 64 << 10;
 /// How long it takes to verify a password.
 pub(crate) const HASH_TIME: Duration = Duration::from_millis(50);
 
-/// The network that machines share: all ports with a listener.
+/// The network that test platforms share: a map of all listening addresses.
 #[derive(Clone, Default)]
 pub(crate) struct Network(Arc<Mutex<BTreeMap<HostPort, AcceptQueue>>>);
 
-/// Host and port.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct HostPort(String, u16);
 
-/// Connections on their way to a listener.
+/// Connections that a listener has not accepted yet.
 #[derive(Clone)]
 struct AcceptQueue(mpsc::Sender<DuplexStream>);
 
-/// One machine.
 #[derive(Clone)]
 pub(crate) struct MemoryPlatform {
     pub(crate) network: Network,
@@ -56,7 +53,7 @@ pub(crate) struct MemoryListener(mpsc::Receiver<DuplexStream>);
 /// A pipe needs no handshake.
 pub(crate) struct MemoryConnection(pub(crate) DuplexStream);
 
-/// Carries out everything at once and finds nothing.
+/// Completes every operation at once, and stores nothing.
 pub(crate) struct NullDisk(DiskReporter);
 
 impl MemoryPlatform {

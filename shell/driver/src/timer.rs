@@ -1,35 +1,45 @@
-//! A deadline that moves.
-//!
-//! Deadlines move later all the time: each heartbeat postpones the election, and each request the end
-//! of an idle connection. So a sleep that is set for an earlier moment is kept, and extended when it
-//! ends.
+//! Timeouts and resettable deadlines on the platform's clock.
 
-use std::future::Future as _;
 use std::pin::Pin;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
 
 use quorate_core::base::time::Instant;
 
 use crate::platform::Platform;
 
-/// A deadline, and the sleep that watches over it.
+/// Awaits `future` for at most `timeout`. Returns `None` if the timeout elapses first.
+pub(crate) async fn with_timeout<T>(
+    platform: &impl Platform,
+    timeout: Duration,
+    future: impl Future<Output = T>,
+) -> Option<T> {
+    tokio::select! {
+        biased;
+        output = future => Some(output),
+        () = platform.sleep(timeout) => None,
+    }
+}
+
+/// A deadline that is cheap to postpone.
+///
+/// Each heartbeat postpones the election, and each request the idle timeout. So a sleep that ends
+/// too early is kept, and replaced only when it fires.
 pub(crate) struct DeadlineTimer<P: Platform> {
     deadline: Option<Instant>,
     sleep: Option<(Instant, Pin<Box<P::Sleep>>)>,
 }
 
 impl<P: Platform> DeadlineTimer<P> {
-    /// An alarm without a deadline.
     pub(crate) const fn new() -> Self {
         Self { deadline: None, sleep: None }
     }
 
-    /// Moves the deadline.
     pub(crate) const fn set(&mut self, deadline: Option<Instant>) {
         self.deadline = deadline;
     }
 
-    /// Ends at the deadline.
+    /// Resolves at the deadline. Stays pending if there is none.
     pub(crate) fn poll(&mut self, platform: &P, cx: &mut Context<'_>) -> Poll<()> {
         let Some(deadline) = self.deadline else { return Poll::Pending };
         loop {
@@ -38,7 +48,7 @@ impl<P: Platform> DeadlineTimer<P> {
                 _ => {
                     let remaining = deadline.since(platform.mono());
                     if remaining.is_zero() {
-                        // Timers count milliseconds, and would end later.
+                        // Timers have millisecond resolution, so a zero sleep would fire late.
                         return Poll::Ready(());
                     }
                     let sleep = Box::pin(platform.sleep(remaining));
@@ -46,9 +56,7 @@ impl<P: Platform> DeadlineTimer<P> {
                     (*until, sleep)
                 }
             };
-            if sleep.as_mut().poll(cx).is_pending() {
-                return Poll::Pending;
-            }
+            ready!(sleep.as_mut().poll(cx));
             self.sleep = None;
             if until >= deadline {
                 return Poll::Ready(());

@@ -1,28 +1,27 @@
-//! A value that changes, and tasks that wait until it meets their condition.
+//! A deterministic replacement for tokio's `watch` channel.
 //!
-//! The tasks are woken in the order in which they began to wait. tokio's `watch` wakes them in a
-//! random order that no seed controls, so no simulation could be repeated with it.
+//! Tasks are woken in the order in which they started waiting. tokio's channel wakes them in a
+//! random order that no seed controls, which would make simulations unrepeatable.
 
 use std::collections::BTreeMap;
-use std::future::Future;
 use std::mem;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, Waker};
 
-/// The end that changes the value.
+use crate::sync::lock;
+
 #[derive(Debug)]
 pub(crate) struct WatchSender<T>(Arc<Channel<T>>);
 
-/// The end that waits.
 #[derive(Debug)]
 pub(crate) struct WatchReceiver<T>(Arc<Channel<T>>);
 
 #[derive(Debug)]
 struct Channel<T> {
     state: Mutex<ChannelState<T>>,
-    /// Counts the changes. Written only under the lock.
+    /// Incremented by each change. Written only under the lock.
     version: AtomicU64,
 }
 
@@ -30,13 +29,11 @@ struct Channel<T> {
 struct ChannelState<T> {
     value: T,
     closed: bool,
-    /// The tasks that wait, by when they began.
+    /// The waiting tasks. IDs increase, so they are in FIFO order.
     waiters: BTreeMap<u64, Waker>,
-    /// How many have ever waited.
     last_id: u64,
 }
 
-/// Creates a value, with the end that changes it and one that waits.
 pub(crate) fn watch_channel<T>(value: T) -> (WatchSender<T>, WatchReceiver<T>) {
     let state = ChannelState { value, closed: false, waiters: BTreeMap::new(), last_id: 0 };
     let channel = Arc::new(Channel { state: Mutex::new(state), version: AtomicU64::new(0) });
@@ -44,7 +41,7 @@ pub(crate) fn watch_channel<T>(value: T) -> (WatchSender<T>, WatchReceiver<T>) {
 }
 
 impl<T: Clone + PartialEq> WatchSender<T> {
-    /// Changes the value. Wakes no task if it stays the same.
+    /// Sets the value. Wakes no task if it is unchanged.
     pub(crate) fn set(&self, value: T) {
         self.0.modify(|state| {
             let changed = state.value != value;
@@ -53,14 +50,13 @@ impl<T: Clone + PartialEq> WatchSender<T> {
         });
     }
 
-    /// Returns another end that waits.
     pub(crate) fn subscribe(&self) -> WatchReceiver<T> {
         WatchReceiver(Arc::clone(&self.0))
     }
 }
 
 impl<T> Drop for WatchSender<T> {
-    /// Ends all waits, because the value will not change again.
+    /// Resolves all waits, because the value will not change again.
     fn drop(&mut self) {
         self.0.modify(|state| {
             state.closed = true;
@@ -70,19 +66,18 @@ impl<T> Drop for WatchSender<T> {
 }
 
 impl<T: Clone> WatchReceiver<T> {
-    /// The current value.
     pub(crate) fn get(&self) -> T {
-        self.0.lock().value.clone()
+        lock(&self.0.state).value.clone()
     }
 }
 
 impl<T> WatchReceiver<T> {
-    /// Ends when `predicate` is true for the value, or when the value cannot change any more.
+    /// Resolves when the value satisfies `predicate`, or when the sender is dropped.
     pub(crate) fn wait_for<F: Fn(&T) -> bool>(&self, predicate: F) -> WaitFor<'_, T, F> {
         WaitFor { channel: &self.0, predicate, waiter: None }
     }
 
-    /// Ends when the value cannot change any more.
+    /// Resolves when the sender is dropped.
     pub(crate) async fn closed(&self) {
         self.wait_for(|_| false).await;
     }
@@ -94,18 +89,18 @@ impl<T> Clone for WatchReceiver<T> {
     }
 }
 
-/// Waits for a condition. Each connection has such waits, and polls them with every request. So a
-/// poll costs one atomic read as long as nothing has changed.
+/// The future of [`WatchReceiver::wait_for`]. Every connection polls one with each request, so a
+/// poll costs only an atomic read while nothing has changed.
 pub(crate) struct WaitFor<'a, T, F> {
     channel: &'a Channel<T>,
     predicate: F,
     waiter: Option<Waiter>,
 }
 
-/// The place of a task that waits.
+/// The registration of a waiting task.
 struct Waiter {
     id: u64,
-    /// The changes that it has seen.
+    /// The channel's version at the last poll.
     version: u64,
     waker: Waker,
 }
@@ -122,10 +117,12 @@ impl<T, F: Fn(&T) -> bool> Future for WaitFor<'_, T, F> {
         if self.waiter.as_ref().is_some_and(unchanged) {
             return Poll::Pending;
         }
-        let mut state = channel.lock();
+        let mut state = lock(&channel.state);
         let before = self.waiter.take().map(|waiter| waiter.id);
         if state.closed || (self.predicate)(&state.value) {
-            before.map(|id| state.waiters.remove(&id));
+            if let Some(id) = before {
+                state.waiters.remove(&id);
+            }
             return Poll::Ready(());
         }
         let id = before.unwrap_or_else(|| {
@@ -141,33 +138,30 @@ impl<T, F: Fn(&T) -> bool> Future for WaitFor<'_, T, F> {
     }
 }
 
-// Nothing points into the wait.
+// No field is pinned.
 impl<T, F> Unpin for WaitFor<'_, T, F> {}
 
 impl<T, F> Drop for WaitFor<'_, T, F> {
     fn drop(&mut self) {
         if let Some(waiter) = &self.waiter {
-            self.channel.lock().waiters.remove(&waiter.id);
+            lock(&self.channel.state).waiters.remove(&waiter.id);
         }
     }
 }
 
 impl<T> Channel<T> {
-    /// No code panics while it holds this lock, so the data is always valid.
-    fn lock(&self) -> MutexGuard<'_, ChannelState<T>> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// Changes the state, and wakes all that wait if `change` returns true.
+    /// Changes the state, and wakes all waiters if `change` returns true.
     fn modify(&self, change: impl FnOnce(&mut ChannelState<T>) -> bool) {
-        let mut state = self.lock();
+        let mut state = lock(&self.state);
         if !change(&mut state) {
             return;
         }
         self.version.fetch_add(1, Ordering::Release);
         let waiters = mem::take(&mut state.waiters);
         drop(state);
-        waiters.into_values().for_each(Waker::wake);
+        for waker in waiters.into_values() {
+            waker.wake();
+        }
     }
 }
 
@@ -179,7 +173,7 @@ mod tests {
 
     use super::*;
 
-    /// Records when it was woken.
+    /// Records its position in the wake order.
     struct OrderWaker {
         counter: Arc<AtomicUsize>,
         position: AtomicUsize,

@@ -1,7 +1,7 @@
-//! Verifies passwords, and changes users and roles.
+//! Authenticates clients, queues password hashing, and serves `/v2/auth`.
 
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use quorate_core::api::password_queue::{PasswordQueue, Requester};
@@ -15,12 +15,13 @@ use quorate_core::state::v2::auth::{
 };
 use tokio::sync::oneshot;
 
-use super::port::ClientPort;
+use super::ClientPort;
 use crate::http::Incoming;
 use crate::platform::{ConnectInfo, Platform};
 use crate::shutdown::TaskGroup;
+use crate::sync::lock;
 
-/// The verified passwords, and the queue of those that wait for verification.
+/// Caches verification results, and queues the passwords that still need hashing.
 pub(super) struct PasswordVerifier {
     state: Mutex<PasswordState>,
     tasks: TaskGroup,
@@ -31,30 +32,24 @@ struct PasswordState {
     queue: PasswordQueue<HashWaiter>,
 }
 
-/// A client that waits for a hash.
+/// A client that is waiting for a hash computation.
 struct HashWaiter {
-    /// The user that it claims to be. Empty if it only needs the hash of a new password.
+    /// The claimed user name. Empty if the client only needs the hash of a new password.
     user: String,
     sender: oneshot::Sender<TaskResult>,
 }
 
 impl PasswordVerifier {
     pub(super) fn new(key: [u8; 32], tasks: TaskGroup) -> Self {
-        let (verified, queue) = (
-            PasswordCache::new(key),
-            PasswordQueue::new(|client: &HashWaiter| client.sender.is_closed()),
-        );
+        let verified = PasswordCache::new(key);
+        let queue = PasswordQueue::new(|client: &HashWaiter| client.sender.is_closed());
         Self { state: Mutex::new(PasswordState { verified, queue }), tasks }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, PasswordState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl PasswordState {
-    /// Ends a hash, and tells the clients that wait for it. The result is remembered even if none is
-    /// left: a client with a short timeout comes again, and would never get in otherwise.
+    /// Finishes a hash job and notifies its waiters. The result is cached even if they have all
+    /// given up: otherwise a client with a short timeout would retry and never log in.
     fn complete(&mut self, job_id: u64, claim: Option<(String, String)>, computed: &TaskResult) {
         let clients = self.queue.end(job_id);
         if let (Some((password, hash)), TaskResult::Verified(is_match)) = (claim, computed) {
@@ -72,12 +67,12 @@ impl PasswordState {
     }
 }
 
-/// The name in the certificate of a caller.
-fn common_name(caller: &ConnectInfo) -> Option<&str> {
+/// Returns the common name in the client's certificate.
+pub(super) fn common_name(caller: &ConnectInfo) -> Option<&str> {
     caller.certificate.as_ref().and_then(|certificate| certificate.common_name.as_deref())
 }
 
-/// The password and the hash that a task compares.
+/// Returns the password and the hash that a verification task compares.
 fn password_and_hash(task: &Task) -> Option<(String, String)> {
     match task {
         Task::VerifyPassword { password, hash } => Some((password.clone(), hash.clone())),
@@ -86,7 +81,7 @@ fn password_and_hash(task: &Task) -> Option<(String, String)> {
 }
 
 impl<P: Platform> ClientPort<P> {
-    /// Whether the last published view admits requests, and grants this one without a password.
+    /// Whether this member is ready and grants `access` without verifying a password.
     pub(super) fn is_allowed_without_password(
         &self,
         head: &RequestHead,
@@ -102,7 +97,7 @@ impl<P: Platform> ClientPort<P> {
         self.shared.published.with_view(granted) == Some(true)
     }
 
-    /// Whether the caller has the access that its request needs.
+    /// Whether the caller has `access`. Verifies its password if necessary.
     pub(super) async fn has_access(
         &self,
         head: &RequestHead,
@@ -116,7 +111,7 @@ impl<P: Platform> ClientPort<P> {
         self.is_granted(caller, view, authorize).await
     }
 
-    /// Whether the caller is root in the v3 API, or that has authentication off.
+    /// Whether the caller is the v3 root user, or v3 authentication is disabled.
     pub(super) async fn is_v3_root(
         &self,
         head: &RequestHead,
@@ -127,20 +122,21 @@ impl<P: Platform> ClientPort<P> {
         self.is_granted(caller, view, authorize).await
     }
 
-    /// Verifies the password that the verdict of `authorize` depends on.
+    /// Evaluates `authorize`, and verifies the password if the verdict depends on one.
     async fn is_granted(
         &self,
         caller: &ConnectInfo,
         view: &View,
         authorize: impl Fn(&View) -> AuthVerdict + Send,
     ) -> Result<bool, Reply> {
-        let (mut view, mut latest) = (view, None);
+        let mut view = view;
+        let mut latest = None;
         loop {
             let (user, password, hash) = match authorize(view) {
                 AuthVerdict::Granted => return Ok(true),
                 AuthVerdict::Refused => return Ok(false),
                 AuthVerdict::Password { user, password, hash, granted } => {
-                    let state = self.passwords.lock();
+                    let state = lock(&self.passwords.state);
                     if state.verified.knows(&user, &password, &hash) {
                         return Ok(granted);
                     }
@@ -151,12 +147,12 @@ impl<P: Platform> ClientPort<P> {
                 }
             };
             self.verify_password(caller.address, user, password, hash).await?;
-            // The password may have been changed while this client waited for its turn.
+            // The password may have changed while this client was queued.
             view = latest.insert(self.wait_for_view(|_| true).await?);
         }
     }
 
-    /// Refuses callers without root access. Judges by the first view for which `predicate` is true.
+    /// Refuses callers without root access, according to the first view that satisfies `predicate`.
     pub(super) async fn require_root(
         &self,
         head: &RequestHead,
@@ -171,8 +167,8 @@ impl<P: Platform> ClientPort<P> {
         }
     }
 
-    /// Whether the password of a user fits its hash. The queue and the memory for passwords tell users
-    /// apart by their names.
+    /// Whether the claimed password matches its hash. The queue and the cache distinguish users by
+    /// name only.
     pub(super) async fn password_matches(
         &self,
         address: Option<IpAddr>,
@@ -180,7 +176,7 @@ impl<P: Platform> ClientPort<P> {
     ) -> Result<bool, Reply> {
         let PasswordClaim { user, password, hash } = claim;
         {
-            let state = self.passwords.lock();
+            let state = lock(&self.passwords.state);
             let known = state.verified.knows(&user, &password, &hash);
             if known || state.verified.refuses(&password, &hash) {
                 return Ok(known);
@@ -198,8 +194,7 @@ impl<P: Platform> ClientPort<P> {
         let mut salt = [0; 16];
         salt.copy_from_slice(&self.platform.entropy()[..16]);
         let cost = self.shared.options.v3.password_cost;
-        // Without a user name it has its own queue. So clients that guess a user's password do not
-        // delay it.
+        // The empty user name selects a separate queue, so password guessing cannot delay this.
         let task = Task::HashPasswordAt { cost, password, salt };
         match self.compute_queued(address, String::new(), task).await? {
             TaskResult::Hashed(hash) => Ok(hash),
@@ -207,7 +202,7 @@ impl<P: Platform> ClientPort<P> {
         }
     }
 
-    /// Checks a password against the stored hash. The result is remembered.
+    /// Checks a password against the stored hash, and caches the result.
     async fn verify_password(
         &self,
         address: Option<IpAddr>,
@@ -220,7 +215,7 @@ impl<P: Platform> ClientPort<P> {
         Ok(matches!(computed, TaskResult::Verified(true)))
     }
 
-    /// Computes outside the loop, once it is the turn of this address and user.
+    /// Runs `task` outside the loop, queued fairly by client address and user name.
     async fn compute_queued(
         &self,
         address: Option<IpAddr>,
@@ -229,31 +224,32 @@ impl<P: Platform> ClientPort<P> {
     ) -> Result<TaskResult, Reply> {
         let (sender, receiver) = oneshot::channel();
         let client = HashWaiter { user: user.clone(), sender };
-        // A client without a place in the queue notices that its channel has closed.
-        drop(self.passwords.lock().queue.add(Requester::new(address, user), task, client));
+        // If the queue is full, the waiter is dropped, which closes its channel.
+        drop(lock(&self.passwords.state).queue.add(Requester::new(address, user), task, client));
         self.spawn_worker();
         receiver.await.map_err(|_| auth::busy())
     }
 
-    /// Starts a worker if one is free.
+    /// Starts a hashing worker, unless the maximum number is already running.
     fn spawn_worker(&self) {
-        let mut job = self.passwords.lock().queue.begin();
+        let mut job = lock(&self.passwords.state).queue.begin();
         if job.is_none() {
             return;
         }
-        let (platform, passwords) = (self.platform.clone(), Arc::clone(&self.passwords));
+        let platform = self.platform.clone();
+        let passwords = Arc::clone(&self.passwords);
         self.passwords.tasks.spawn(&self.platform, async move {
-            while let Some((name, task)) = job {
+            while let Some((job_id, task)) = job {
                 let claim = password_and_hash(&task);
                 let computed = platform.compute(task).await;
-                let mut state = passwords.lock();
-                state.complete(name, claim, &computed);
+                let mut state = lock(&passwords.state);
+                state.complete(job_id, claim, &computed);
                 job = state.queue.begin();
             }
         });
     }
 
-    /// `/v2/auth`
+    /// Handles `/v2/auth`.
     pub(super) async fn handle_auth(
         &self,
         head: &RequestHead,
@@ -288,13 +284,12 @@ impl<P: Platform> ClientPort<P> {
                 AuthStep::Answer(reply) => return Ok(reply),
                 AuthStep::Ask(request) => {
                     let response = self.send_to_node(Request::Keys(request)).await;
-                    // The change was published before the answer was sent.
+                    // The node publishes the change before it responds.
                     let view = self.wait_for_view(|_| true).await?;
                     change.answered(&response, &view)
                 }
                 AuthStep::Compute(task) => {
-                    // Without a user name it has its own queue. So clients that guess a user's
-                    // password do not delay it.
+                    // The empty user name selects a separate queue, as in `hash_new_password`.
                     let computed = self.compute_queued(caller.address, String::new(), task).await?;
                     let TaskResult::Hashed(hash) = computed else {
                         return Err(auth::busy());

@@ -1,4 +1,4 @@
-//! Streams a backup of this member.
+//! Streams a backup of this member's state to a client.
 
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -11,20 +11,19 @@ use quorate_core::base::http::{Reply, RequestHead};
 use quorate_core::interface::{self, Request};
 use quorate_core::state::cluster::record::MEMBERS_DIR;
 use quorate_core::state::v2::store::{Command, Verb};
-use quorate_core::tools::backup::{self, BackupHeader as Label, BackupWriter};
+use quorate_core::tools::backup::{self, BackupHeader, BackupWriter};
 use tokio::sync::OwnedSemaphorePermit;
 use tracing::info;
 
+use super::ClientPort;
 use super::pinned::HistoryPin;
-use super::port::ClientPort;
 use super::read_ahead::ReadAhead;
-use crate::http::{BodyError, BodyStream, ServerResponse, StreamedBody};
+use crate::http::{BodyError, BodyStream, ServerResponse};
 use crate::platform::{ConnectInfo, Platform};
 
-/// How many backups may run at a time. Each keeps the keys as they were when it began.
+/// Maximum number of concurrent backups. Each pins the version of the keys that it started with.
 pub(super) const MAX_BACKUPS: usize = 1;
 
-/// A backup as parts of a body.
 struct BackupBody<P> {
     chunks: ReadAhead<P, BackupWriter>,
     pinned: HistoryPin,
@@ -42,8 +41,8 @@ impl<P: Platform> BodyStream for BackupBody<P> {
 }
 
 impl<P: Platform> ClientPort<P> {
-    /// `/quorate/backup`: what this member has applied. Unless the request is local, this includes
-    /// everything that was acknowledged before it.
+    /// Handles `/quorate/backup`. The backup holds this member's applied state. Unless the request
+    /// is local, that includes every write acknowledged before the request.
     pub(super) async fn handle_backup(
         &self,
         head: &RequestHead,
@@ -57,30 +56,26 @@ impl<P: Platform> ClientPort<P> {
             let quorum_read = Command::new(Verb::Get, MEMBERS_DIR);
             let response = self.send_to_node(Request::Keys(quorum_read)).await;
             if matches!(response, interface::Response::Failed(_)) {
-                return Err(self.render_reply(&response, self.cluster_id(), false));
+                return Err(self.render_reply(&response));
             }
         }
         let view = self.wait_for_view(admit).await?;
-        // It has the keys of both APIs.
+        // A backup contains the keys of both APIs.
         if !self.is_v3_root(head, caller, &view).await? {
             return Err(backup::both_roots_response());
         }
         let pinned =
             HistoryPin::new(&self.shared.published, PinnedHistory::of(&view.keys), account);
-        let (state, taken_at) = (backup::state(&view), self.platform.wall());
-        let label = Label::of(&view, 0, self.platform.entropy(), taken_at);
-        let label = label.ok_or_else(backup::no_id_response)?;
+        let state = backup::state(&view);
+        let taken_at = self.platform.wall();
+        let header = BackupHeader::of(&view, 0, self.platform.entropy(), taken_at);
+        let header = header.ok_or_else(backup::no_id_response)?;
         let to = caller.address.map(|address| address.to_string()).unwrap_or_default();
-        info!(to, "sending {label}");
+        info!(to, "sending {header}");
         let chunks =
-            self.platform.run_blocking(move || BackupWriter::streaming(label, state)).await;
+            self.platform.run_blocking(move || BackupWriter::streaming(header, state)).await;
         let chunks = ReadAhead::new(self.platform.clone(), chunks);
-        let streamed = StreamedBody {
-            chunks: Box::new(BackupBody { chunks, pinned, _permit: permit }),
-            length: None,
-            long_poll: false,
-        };
         let head = Reply { status: 200, headers: backup::headers(), body: Bytes::new() };
-        Ok(ServerResponse { streamed: Some(streamed), ..head.into() })
+        Ok(ServerResponse::streaming(head, BackupBody { chunks, pinned, _permit: permit }))
     }
 }

@@ -1,24 +1,26 @@
-//! Requests for keys and members, from the body to the answer.
+//! Serves `/v2/keys` and the membership changes of `/v2/members`.
 
 use bytes::Bytes;
 use quorate_core::api::exposure::v2_keys_closed;
 use quorate_core::api::v2::keys;
 use quorate_core::api::v2::members::change;
 use quorate_core::api::v2::read::admit;
-use quorate_core::api::{KeyAction, KeyTarget, LocalRead};
+use quorate_core::api::v2::render;
+use quorate_core::api::{KeyAction, KeyTarget, LocalRead, RenderContext};
 use quorate_core::base::http::{Reply, RequestHead};
+use quorate_core::base::id::ClusterId;
 use quorate_core::base::time::Instant;
-use quorate_core::interface::{Request, View};
+use quorate_core::interface::{Request, Response, View};
 use quorate_core::state::v2::auth::Access;
 use quorate_core::state::v2::store::Verb;
 
-use super::port::{ClientPort, ReadBodyError};
 use super::watch::start_watch;
-use crate::http::{Incoming, ServerResponse};
+use super::{ClientPort, ReadBodyError, into_reply};
+use crate::http::{Incoming, ServerResponse, buffers};
 use crate::platform::{ConnectInfo, Platform};
 
 impl<P: Platform> ClientPort<P> {
-    /// `/v2/keys`
+    /// Handles `/v2/keys`.
     pub(super) async fn handle_keys(
         &self,
         head: &RequestHead,
@@ -54,12 +56,12 @@ impl<P: Platform> ClientPort<P> {
             parse(buffered)?
         } else {
             Box::pin(self.limit_anonymous(head, caller, body)).await;
-            let read = self.try_read_body(body, limit).await;
+            let read = self.read_body(body, limit).await;
             parse(&read.map_err(|error| self.body_error_reply(error))?)?
         };
         body.release();
         let access = target.access(head.method, &parsed);
-        // As long as nobody needs a password, the shared view need not be held.
+        // The fast path needs no password, and avoids cloning the shared view.
         if !self.is_allowed_without_password(head, caller, access) {
             let view = self.wait_for_view(admit).await?;
             let needed = self.shared.exposure.needed(&view, access);
@@ -82,7 +84,8 @@ impl<P: Platform> ClientPort<P> {
                     Some(found) => found,
                     None => read_from(&*self.wait_for_view(admit).await?),
                 }?;
-                Ok(self.keys_response(&found, cluster, false))
+                let no_value_on_success = false;
+                Ok(self.keys_response(&found, cluster, no_value_on_success))
             }
             KeyAction::Command { command, no_value_on_success } => {
                 if command.verb == Verb::Get {
@@ -102,7 +105,22 @@ impl<P: Platform> ClientPort<P> {
         }
     }
 
-    /// The answer to a request whose body was not read.
+    fn keys_response(
+        &self,
+        response: &Response,
+        cluster: Option<ClusterId>,
+        no_value_on_success: bool,
+    ) -> ServerResponse {
+        let now = || self.cluster_time();
+        match render::success(response, cluster, no_value_on_success, now, buffers::acquire) {
+            Some(success) => success.into(),
+            None => {
+                let context = RenderContext { cluster, now: now(), no_value_on_success };
+                into_reply(render::render(response, context)).into()
+            }
+        }
+    }
+
     fn body_error_reply(&self, error: ReadBodyError) -> Reply {
         match error {
             ReadBodyError::TooLong(_) => keys::body_too_long(self.cluster_id()),
@@ -111,7 +129,7 @@ impl<P: Platform> ClientPort<P> {
         }
     }
 
-    /// Changes the membership.
+    /// Handles the requests to `/v2/members` that change the membership.
     pub(super) async fn handle_members(
         &self,
         head: &RequestHead,
@@ -132,7 +150,7 @@ impl<P: Platform> ClientPort<P> {
     }
 }
 
-/// Reserves the memory for the response to a read, before it is built.
+/// Reserves memory for the response to a read before building it.
 fn reserve_listing(read: &LocalRead, view: &View, request: &mut Incoming<'_>) -> Result<(), Reply> {
     let cost = read.cost(view, request.reservation.account().share());
     request.reservation.grow(cost).map_err(|exhausted| exhausted.reply())

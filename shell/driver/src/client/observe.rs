@@ -1,4 +1,4 @@
-//! What a member reports about itself: statistics, metrics, the state of the process, its log.
+//! Serves the operational endpoints: statistics, metrics, process state and the log level.
 
 use quorate_core::api::status::{self, ProcessInfo};
 use quorate_core::api::v2::stats::{StatsResource, StatsSources};
@@ -7,24 +7,25 @@ use quorate_core::base::http::{Reply, RequestHead};
 use quorate_core::interface::condition::MemberCondition;
 use quorate_core::interface::{Request, Response, View};
 
-use super::port::ClientPort;
+use super::ClientPort;
 use crate::http::Incoming;
 use crate::metrics::{METRICS_CONTENT_TYPE, ScrapeInput};
 use crate::platform::{ConnectInfo, Platform};
 
 impl<P: Platform> ClientPort<P> {
-    /// `/v2/stats`
+    /// Handles `/v2/stats`.
     pub(super) async fn handle_stats(&self, resource: StatsResource) -> Result<Reply, Reply> {
         let view = self.wait_for_view(|_| true).await?;
         let stats = self.shared.metrics.stats();
-        let (watchers, now) = (self.open_watches(), self.platform.now());
+        let watchers = self.open_watches();
+        let now = self.platform.now();
         Ok(resource.reply(StatsSources { view: &view, stats: &stats, watchers, now }))
     }
 
-    /// `/quorate/members`
+    /// Handles `/quorate/members`.
     pub(super) async fn handle_progress(&self) -> Result<Reply, Reply> {
         let view = self.wait_for_view(|_| true).await?;
-        // Others have no answer. A member that waits for its cluster would keep the client waiting.
+        // Only the leader knows the progress. A node that is still booting would block the client.
         let is_leader = view.leader.is_some() && view.leader == view.member;
         let response = if is_leader {
             self.send_to_node(Request::Progress).await
@@ -35,27 +36,25 @@ impl<P: Platform> ClientPort<P> {
         Ok(progress::reply(&response, &view, &self.shared.metrics.stats()))
     }
 
-    /// `/metrics`
+    /// Handles `/metrics`.
     pub(super) async fn handle_metrics(&self) -> Result<Reply, Reply> {
         let view = self.wait_for_view(|_| true).await?;
         let headers = vec![("Content-Type", METRICS_CONTENT_TYPE.to_owned())];
         Ok(Reply { status: 200, headers, body: self.metrics_text(&view).into() })
     }
 
-    /// The metrics as text.
+    /// Renders the metrics in the Prometheus text format.
     pub(crate) fn metrics_text(&self, view: &View) -> String {
-        let (watchers, process) = (self.open_watches(), self.platform.vitals());
-        let quota = self.shared.options.v3.quota;
         self.shared.metrics.encode(&ScrapeInput {
             view,
-            watchers,
-            process,
-            quota,
+            watchers: self.open_watches(),
+            process: self.platform.vitals(),
+            quota: self.shared.options.v3.quota,
             budget: &self.shared.budget,
         })
     }
 
-    /// `/debug/vars`
+    /// Handles `/debug/vars`.
     pub(super) async fn handle_debug_vars(&self) -> Result<Reply, Reply> {
         let view = self.wait_for_view(|_| true).await?;
         let stats = self.platform.vitals().unwrap_or_default();
@@ -73,14 +72,14 @@ impl<P: Platform> ClientPort<P> {
         Ok(status::variables_with_openings(&view, process, Some(&condition), &openings))
     }
 
-    /// `/config/local/log`
+    /// Handles `/config/local/log`.
     pub(super) async fn handle_log_level(
         &self,
         head: &RequestHead,
         caller: &ConnectInfo,
         body: &mut Incoming<'_>,
     ) -> Result<Reply, Reply> {
-        // The member need not be ready: the log level may be needed because it finds no quorum.
+        // This does not wait for readiness: an operator may be debugging a lost quorum.
         self.require_root(head, caller, View::knows_users).await?;
         let body = self.read_body(body, log_level::BODY_LIMIT).await?;
         self.platform.log_at(log_level::parse(&body)?);

@@ -1,4 +1,4 @@
-//! The status page, and the survey of all members that it shows.
+//! Serves the status page, and surveys all members for its report.
 
 use std::sync::Arc;
 
@@ -7,26 +7,25 @@ use quorate_core::api::page::{self, MAX_SURVEY_URLS, PageResource, REPORT_TTL, S
 use quorate_core::api::{Route, discovery_service, route};
 use quorate_core::base::http::{CallResponse, Method, Reply, RequestHead};
 use quorate_core::base::time::Instant;
-use quorate_core::base::tls::TlsRole;
 use quorate_core::interface::View;
 use quorate_core::state::v2::auth::Access;
 use tokio::sync::Mutex;
 
-use super::port::ClientPort;
+use super::ClientPort;
 use crate::join;
 use crate::outbound::get_all;
 use crate::platform::{ConnectInfo, Platform};
 
-/// The last report, and when it was made. It is locked during a survey, so that all pages wait for
-/// the same one.
+/// The latest report and its creation time. The lock is held during a survey, so that concurrent
+/// requests share one survey.
 #[derive(Clone, Default)]
 pub(super) struct ReportCache(Arc<Mutex<Option<(Instant, Reply)>>>);
 
 impl<P: Platform> ClientPort<P> {
-    /// `/` for browsers, and `/quorate/status`
+    /// Handles `/quorate/status`, and `/` for browsers.
     pub(super) async fn handle_status_page(
         &self,
-        part: PageResource,
+        resource: PageResource,
         head: &RequestHead,
         caller: &ConnectInfo,
     ) -> Result<Reply, Reply> {
@@ -34,20 +33,20 @@ impl<P: Platform> ClientPort<P> {
             return Err(page::disabled());
         }
         let view = self.wait_for_view(View::knows_users).await?;
-        // The page is about what both APIs share, so the root of either may see it.
+        // The page shows cluster state common to both APIs, so either root user may see it.
         if page::needs_root(&view)
             && !self.is_v3_root(head, caller, &view).await?
             && !self.has_access(head, caller, &view, Access::Root).await?
         {
             return Err(page::unauthorized());
         }
-        match part {
+        match resource {
             PageResource::Page => Ok(page::page()),
             PageResource::Report => Ok(self.status_report().await),
         }
     }
 
-    /// The last report, or a new one if that is too old.
+    /// Returns the cached report, or a new one if it has expired.
     async fn status_report(&self) -> Reply {
         loop {
             let mut last = Arc::clone(&self.report_cache.0).lock_owned().await;
@@ -55,7 +54,7 @@ impl<P: Platform> ClientPort<P> {
             if let Some((_, reply)) = last.as_ref().filter(|(at, _)| now.since(*at) < REPORT_TTL) {
                 return reply.clone();
             }
-            // The survey goes on if this client gives up, since others may wait for it.
+            // The survey continues if this client disconnects, because others may wait for it.
             let port = self.clone();
             self.tasks.spawn(&self.platform, async move {
                 let reply = port.survey().await;
@@ -64,7 +63,7 @@ impl<P: Platform> ClientPort<P> {
         }
     }
 
-    /// Asks all members, at the same time. This member answers without a connection.
+    /// Queries all members concurrently. The local member is queried without a connection.
     async fn survey(&self) -> Reply {
         let view = self.shared.published.view();
         let self_urls = view.as_deref().map(local_urls).unwrap_or_default();
@@ -82,14 +81,7 @@ impl<P: Platform> ClientPort<P> {
                 if self_urls.contains(url) {
                     return self.local_responses().await;
                 }
-                get_all(
-                    &self.platform,
-                    &self.tasks,
-                    url,
-                    &SURVEY_PATHS,
-                    (TlsRole::Client, SURVEY_TIMEOUT),
-                )
-                .await
+                get_all(&self.platform, &self.tasks, url, &SURVEY_PATHS, SURVEY_TIMEOUT).await
             });
             let responses = join::join_all(queries).await;
             for (url, response) in urls.iter().zip(responses) {
@@ -98,12 +90,16 @@ impl<P: Platform> ClientPort<P> {
         }
     }
 
-    /// What this member answers itself.
+    /// Returns this member's responses to the survey requests.
     async fn local_responses(&self) -> Vec<Result<CallResponse, String>> {
         let mut responses = Vec::new();
         for path in SURVEY_PATHS {
-            let (path, query) = (path.to_owned(), String::new());
-            let head = RequestHead { method: Method::Get, path, query, headers: Vec::new() };
+            let head = RequestHead {
+                method: Method::Get,
+                path: path.to_owned(),
+                query: String::new(),
+                headers: Vec::new(),
+            };
             let responding = async {
                 match route(&head) {
                     Route::Resource(resource) => {
@@ -122,7 +118,7 @@ impl<P: Platform> ClientPort<P> {
     }
 }
 
-/// The URLs that this member advertises to clients. Before it has done so, any name will do.
+/// Returns this member's advertised client URLs, or a placeholder if it has none yet.
 fn local_urls(view: &View) -> Vec<String> {
     let member = view.member.and_then(|id| view.cluster.members.get(&id));
     let advertised = member.iter().flat_map(|member| &member.client_urls);

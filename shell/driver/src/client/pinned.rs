@@ -1,4 +1,4 @@
-//! Reserves the history that a slow reader keeps in memory after it was compacted.
+//! Charges a slow reader for the compacted history that it keeps in memory.
 
 use std::sync::Arc;
 
@@ -7,7 +7,7 @@ use quorate_core::api::v3::cost::PinnedHistory;
 
 use crate::published::PublishedView;
 
-/// The claim of one reader.
+/// The memory reservation for the history that one reader pins.
 pub(super) struct HistoryPin {
     published: Arc<PublishedView>,
     history: PinnedHistory,
@@ -23,10 +23,10 @@ impl HistoryPin {
         Self { published: Arc::clone(published), history, reservation: account.charge(0) }
     }
 
-    /// Reserves what compactions have freed for all others.
+    /// Resizes the reservation to the pinned history that has been compacted so far.
     ///
     /// # Errors
-    /// It does not fit. The reader must be dropped.
+    /// The client's budget is exhausted. The reader must then be dropped.
     pub(super) fn check_budget(&mut self) -> Result<(), BudgetExhausted> {
         let bytes = self.published.with_view(|view| self.history.bytes(&view.keys));
         self.reservation.resize(bytes.unwrap_or(0))

@@ -1,7 +1,7 @@
 //! Produces the chunks of a long response on another thread, one batch ahead of the client.
 //!
-//! A chunk of stored values may wait for the disk. On a thread that serves connections, that would delay
-//! other clients and the loop.
+//! Reading stored values may block on the disk. On a thread that serves connections, that would
+//! delay other clients and the loop.
 
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
@@ -9,13 +9,13 @@ use std::vec;
 
 use crate::platform::Platform;
 
-/// Chunks in a batch. With chunks of 32 or 64 KiB, the change of threads costs little beside the work.
+/// Chunks per batch. With chunks of 32 or 64 KiB, this amortizes the thread switch.
 const BATCH_CHUNKS: usize = 16;
 
-/// A batch that is being produced, and the iterator after it.
+/// Resolves to the next batch, and to the iterator unless it is exhausted.
 type BatchFuture<I> = Pin<Box<dyn Future<Output = (Vec<<I as Iterator>::Item>, Option<I>)> + Send>>;
 
-/// The items of an iterator, of which at most two batches are in memory.
+/// Polls a blocking iterator. At most two batches of its items are in memory.
 pub(super) struct ReadAhead<P, I: Iterator> {
     platform: P,
     ready: vec::IntoIter<I::Item>,
@@ -36,7 +36,7 @@ impl<P: Platform, I: Iterator<Item: Send> + Send + 'static> ReadAhead<P, I> {
         let (batch, rest) = ready!(next.as_mut().poll(cx));
         self.ready = batch.into_iter();
         self.next = rest.map(|rest| produce(&self.platform, rest));
-        // Other tasks get their turn between batches, even if the client is never slow.
+        // Yield to other tasks between batches, even if the client always keeps up.
         cx.waker().wake_by_ref();
         Poll::Pending
     }

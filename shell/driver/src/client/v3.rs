@@ -1,23 +1,18 @@
-//! The v3 API: as JSON at the gateway, and as gRPC.
+//! Serves the v3 API, over gRPC and through the JSON gateway.
 //!
-//! Requests with one answer are calls ([`quorate_core::api::v3::call`]), which `unary.rs` carries
-//! out. The others have a stream of [`ResponseStream`].
+//! `unary.rs` executes the calls that have a single response ([`quorate_core::api::v3::call`]).
+//! Streaming calls implement [`ResponseStream`].
 
 mod caller;
-mod closer;
 mod gateway;
 mod grpc;
-mod health;
-mod jwt;
 mod keep_alive;
 mod large_response;
-mod observe;
 mod outbox;
-mod passwords;
-mod range_stream;
 mod requests;
 mod rng;
 mod snapshot;
+mod streams;
 mod throttle;
 mod unary;
 mod watch;
@@ -38,52 +33,46 @@ use quorate_core::api::v3::{
 };
 use quorate_core::base::time::Instant;
 
-use super::port::{ClientPort, with_body_timeout};
+use super::{ClientPort, with_body_timeout};
 use crate::platform::Platform;
 use crate::timer::DeadlineTimer;
-pub(super) use caller::ActiveSessions;
-use closer::StreamCloser;
-pub(super) use jwt::TokenCache;
+pub(super) use caller::{ActiveSessions, TokenCache};
 use keep_alive::KeepAliveStream;
-use observe::ObserveStream;
 use outbox::Outbox;
-use range_stream::IterStream;
 use requests::RequestStream;
 pub(super) use rng::IdRng;
-pub(super) use snapshot::MAX_SNAPSHOTS as SNAPSHOTS;
+pub(super) use snapshot::MAX_SNAPSHOTS;
+use streams::{IterStream, ObserveStream, StreamCloser};
 use unary::UnaryResponse;
 use watch::WatchCall;
 
-/// What is known of a client besides its requests.
+/// The client's identity and the options of one call.
 #[derive(Clone, Debug)]
 struct CallMetadata {
-    /// Whether it wants an error if there is no leader.
+    /// Whether the client wants an error if there is no leader.
     needs_leader: bool,
-    /// Its address, if known.
     address: Option<IpAddr>,
-    /// Who it is.
     caller: Caller,
-    /// When its call ends, if it has sent a timeout.
+    /// Set if the client has sent `grpc-timeout`.
     deadline: Option<Instant>,
-    /// Where its requests are reserved.
+    /// The budget account that the call's requests are charged to.
     account: Account,
-    /// Whether it should have logged in, and has not.
+    /// Whether authentication is enabled and the client has not logged in.
     is_anonymous: bool,
 }
 
-/// Answers that become known one after the other.
+/// The responses of a streaming call.
 trait ResponseStream: Send {
-    /// Returns the next answer, or `None` at the end. An error is the last one.
+    /// Returns the next response, or `None` at the end. An error terminates the stream.
     fn poll_response(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<RpcResponse, Status>>>;
 
-    /// The history that the remaining answers keep in memory, if they are read from one version of the store.
+    /// The history that the stream pins in memory, if it reads from one version of the store.
     fn pinned_history(&self) -> Option<PinnedHistory> {
         None
     }
 }
 
 impl<P: Platform> ClientPort<P> {
-    /// Begins a call whose answers are streamed.
     async fn start_stream(
         &self,
         method: RpcMethod,
@@ -105,14 +94,14 @@ impl<P: Platform> ClientPort<P> {
                 let request =
                     self.receive_request(first).await?.ok_or_else(requests::missing_request)?;
                 let responses = Box::pin(self.server_stream(request, metadata, closer)).await?;
-                // The answers may keep the keys of the request, so its memory stays reserved.
+                // The responses may share the request's keys, so its memory stays reserved.
                 Box::new(WithRequests { responses, _requests: requests })
             }
         };
         Ok(Outbox::new(self, metadata, responses))
     }
 
-    /// The streamed answers to a single request.
+    /// Starts a call that has one request and a stream of responses.
     async fn server_stream(
         &self,
         request: RpcRequest,
@@ -142,7 +131,7 @@ impl<P: Platform> ClientPort<P> {
         })
     }
 
-    /// Limits the time for receiving a request.
+    /// Applies the body timeout to receiving a request.
     async fn receive_request<T>(
         &self,
         request: impl Future<Output = Result<T, Status>>,
@@ -153,12 +142,12 @@ impl<P: Platform> ClientPort<P> {
         })?
     }
 
-    /// When a call ends whose header `grpc-timeout` has this value.
+    /// Converts the value of the `grpc-timeout` header to a deadline.
     fn parse_deadline(&self, value: Option<&str>) -> Result<Option<Instant>, Status> {
         Ok(value.map(timeout::parse).transpose()?.map(|timeout| self.platform.mono() + timeout))
     }
 
-    /// Gives up `call` at the client's deadline.
+    /// Cancels `call` at the client's deadline.
     async fn with_deadline<T>(
         &self,
         deadline: Option<Instant>,
@@ -174,7 +163,7 @@ impl<P: Platform> ClientPort<P> {
     }
 }
 
-/// Answers, and the requests whose memory they use.
+/// A response stream that keeps the memory of its requests reserved.
 struct WithRequests {
     responses: Box<dyn ResponseStream>,
     _requests: RequestStream,

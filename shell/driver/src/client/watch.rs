@@ -1,4 +1,4 @@
-//! Watches: answers that begin at once and end when something has happened, or never.
+//! Serves v2 watches as long polls: the head is sent at once, and events follow in the body.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -12,41 +12,30 @@ use quorate_core::interface::Request;
 use quorate_core::state::v2::store::Watch;
 use tokio::sync::OwnedSemaphorePermit;
 
+use super::ClientPort;
 use super::WATCH_QUEUE_LEN;
-use super::port::ClientPort;
 use crate::http::{BodyError, BodyStream, ServerResponse};
 use crate::mailbox::StreamItem;
 use crate::node_client::ResponseReceiver;
 use crate::platform::Platform;
 
-/// The events of a watch as parts of a body.
 struct WatchBody<P: Platform> {
     events: ResponseReceiver,
     port: ClientPort<P>,
-    /// Events that were taken from the queue while the client did not read, and their memory.
+    /// Events that were dequeued while the client was not reading. `reservation` covers them.
     backlog: VecDeque<StreamItem>,
     reservation: Reservation,
-    abort_reason: Option<AbortReason>,
+    /// Set if the response must be aborted, which makes the client try the next member. Client
+    /// libraries would mistake a regular end for an event, or for the complete history.
+    abort_reason: Option<fn() -> BodyError>,
     _permit: OwnedSemaphorePermit,
-}
-
-/// Why an answer is broken off. The client then asks the next member. If the answer simply ended,
-/// libraries would take it for an event, or for all that has happened.
-#[derive(Clone, Copy)]
-enum AbortReason {
-    TooSlow,
-    Stopping,
 }
 
 impl<P: Platform> BodyStream for WatchBody<P> {
     fn poll_chunk(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Bytes, BodyError>>> {
         loop {
-            match self.abort_reason {
-                Some(AbortReason::TooSlow) => return Poll::Ready(Some(Err(BodyError::too_slow()))),
-                Some(AbortReason::Stopping) => {
-                    return Poll::Ready(Some(Err(BodyError::stopping())));
-                }
-                None => {}
+            if let Some(reason) = self.abort_reason {
+                return Poll::Ready(Some(Err(reason())));
             }
             let next = match self.backlog.pop_front() {
                 Some(event) => {
@@ -59,26 +48,26 @@ impl<P: Platform> BodyStream for WatchBody<P> {
                 if !self.events.is_truncated() {
                     return Poll::Ready(None);
                 }
-                return self.abort(AbortReason::TooSlow, cx);
+                return self.abort(BodyError::too_slow, cx);
             };
             let other = match event {
                 StreamItem::Event(text) => return Poll::Ready(Some(Ok(Bytes::clone(&text)))),
                 StreamItem::Other(other) => other,
             };
-            match self.port.render(&other, self.port.cluster_id(), false) {
+            match self.port.render(&other) {
                 Rendered::Part(bytes) => return Poll::Ready(Some(Ok(bytes))),
-                // An error after the head has gone out. Its body says what is wrong.
+                // The head is already sent, so only the body can report the error.
                 Rendered::Whole(reply) => return Poll::Ready(Some(Ok(reply.body))),
-                Rendered::End => return self.abort(AbortReason::Stopping, cx),
-                // Only the first answer has a head, which has gone out already.
+                Rendered::End => return self.abort(BodyError::stopping, cx),
+                // Only the first response has a head.
                 Rendered::Head(_) => {}
             }
         }
     }
 
-    /// The queue is short, but its events can be large.
+    /// Moves queued events into the budget. The queue is short, but its events can be large.
     fn check_budget(&mut self) -> Result<(), BodyError> {
-        // The task polls the queue again before it waits for it.
+        // A no-op waker is safe: the task polls the queue again before it waits.
         let mut cx = Context::from_waker(Waker::noop());
         while let Poll::Ready(Some(event)) = self.events.poll_next(&mut cx) {
             self.reservation.grow(text_bytes(&event))?;
@@ -93,9 +82,9 @@ impl<P: Platform> BodyStream for WatchBody<P> {
 }
 
 impl<P: Platform> WatchBody<P> {
-    /// Breaks the answer off at the next turn, so that the parts before are sent first.
-    fn abort<T>(&mut self, abort_reason: AbortReason, cx: &Context<'_>) -> Poll<T> {
-        self.abort_reason = Some(abort_reason);
+    /// Aborts the response at the next poll, so that the preceding events are sent first.
+    fn abort<T>(&mut self, reason: fn() -> BodyError, cx: &Context<'_>) -> Poll<T> {
+        self.abort_reason = Some(reason);
         cx.waker().wake_by_ref();
         Poll::Pending
     }
@@ -108,7 +97,7 @@ fn text_bytes(event: &StreamItem) -> usize {
     }
 }
 
-/// Starts a watch. The head goes out as soon as the node has accepted it.
+/// Starts a watch. The head is sent as soon as the node has accepted the watch.
 pub(super) async fn start_watch<P: Platform>(
     port: &ClientPort<P>,
     watch: Watch,
@@ -120,22 +109,14 @@ pub(super) async fn start_watch<P: Platform>(
     };
     let mut events = port.node.request_stream(Request::Watch(watch), WATCH_QUEUE_LEN).await;
     let first = events.first().await;
-    match port.render(&first, port.cluster_id(), false) {
-        Rendered::Head(head) => {
-            let (port, backlog, reservation) =
-                (port.clone(), VecDeque::new(), account.responses().charge(0));
-            ServerResponse::long_poll(
-                head,
-                WatchBody {
-                    events,
-                    port,
-                    backlog,
-                    reservation,
-                    abort_reason: None,
-                    _permit: permit,
-                },
-            )
-        }
-        _ => port.render_reply(&first, port.cluster_id(), false).into(),
-    }
+    let Rendered::Head(head) = port.render(&first) else { return port.render_reply(&first).into() };
+    let body = WatchBody {
+        events,
+        port: port.clone(),
+        backlog: VecDeque::new(),
+        reservation: account.responses().charge(0),
+        abort_reason: None,
+        _permit: permit,
+    };
+    ServerResponse::long_poll(head, body)
 }

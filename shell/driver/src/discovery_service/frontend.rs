@@ -1,4 +1,4 @@
-//! A discovery service that stores nothing itself: a port in front of another cluster.
+//! A stateless discovery service, which stores its tokens in another cluster.
 
 use std::sync::Arc;
 
@@ -13,7 +13,7 @@ use tokio::sync::mpsc;
 use super::remote::RemoteStore;
 use super::{DiscoveryHandler, DiscoveryPort};
 use crate::bind::bind;
-use crate::client::port_limits;
+use crate::client::{Audience, port_limits};
 use crate::control::Stopper;
 use crate::http::{self, Admission};
 use crate::platform::Platform;
@@ -27,7 +27,7 @@ pub struct DiscoveryFrontend<P: Platform> {
     listen: Vec<Url>,
     options: DriverOptions,
     resources: Resources,
-    rules: Arc<ServiceConfig>,
+    config: Arc<ServiceConfig>,
     backend: Backend,
     stop: mpsc::UnboundedSender<Input>,
     stopped: mpsc::UnboundedReceiver<Input>,
@@ -35,51 +35,52 @@ pub struct DiscoveryFrontend<P: Platform> {
 }
 
 impl<P: Platform> DiscoveryFrontend<P> {
-    /// A service at `listen` that has not begun.
+    /// Creates a service that will listen on `listen` once it is [run](Self::run).
     pub fn new(
         platform: P,
         listen: Vec<Url>,
         options: DriverOptions,
-        rules: ServiceConfig,
+        config: ServiceConfig,
         backend: Backend,
     ) -> Self {
         let (stop, stopped) = mpsc::unbounded_channel();
-        let (rules, listener) = (Arc::new(rules), None);
+        let config = Arc::new(config);
         let resources = Resources::default();
-        Self { platform, listen, options, resources, rules, backend, stop, stopped, listener }
+        let listener = None;
+        Self { platform, listen, options, resources, config, backend, stop, stopped, listener }
     }
 
-    /// Limits what clients may cost. Without this call, the defaults of the flags hold.
+    /// Sets the resource limits for clients. The default is that of the flags.
     #[must_use]
     pub fn with_resources(self, resources: Resources) -> Self {
         Self { resources, ..self }
     }
 
-    /// Reports to `listener` when this service is ready.
+    /// Registers `listener`, which is called when this service is ready.
     pub fn on_readiness(&mut self, listener: ReadinessListener) {
         self.listener = Some(listener);
     }
 
-    /// Returns a handle that asks this service to stop. It can be used from anywhere.
+    /// Returns a handle that stops this service. It can be used from any thread.
     pub fn stopper(&self) -> Stopper {
         Stopper::new(self.stop.clone())
     }
 
-    /// Serves until it is asked to stop, or cannot listen.
+    /// Serves until it is stopped, or fails to bind its addresses.
     pub async fn run(mut self) -> Exit {
         let (tasks, mut shutdown) = TaskGroup::new();
         let listeners = match bind(&self.platform, &self.listen, TlsRole::Client).await {
             Ok(listeners) => listeners,
             Err(error) => return Exit::Refused(error.into()),
         };
-        let handler = DiscoveryHandler::new(self.rules);
         let store = RemoteStore::new(self.platform.clone(), tasks.clone(), Arc::new(self.backend));
-        tasks.spawn(&self.platform, handler.clone().sweep(self.platform.clone(), store.clone()));
+        let handler = DiscoveryHandler::new(self.platform.clone(), store, self.config);
+        tasks.spawn(&self.platform, handler.clone().sweep());
         let admission = Admission::new(port_limits(&self.options.limits, self.resources));
         admission.lower_limit(self.options.limits.forwarded);
-        let port = DiscoveryPort::new(self.platform.clone(), self.options, handler, store);
+        let port = DiscoveryPort { options: self.options, handler, audience: Audience::Clients };
         for listener in listeners {
-            let (platform, tasks) = (self.platform.clone(), tasks.clone());
+            let platform = self.platform.clone();
             let serve =
                 http::listen(platform, tasks.clone(), listener, admission.clone(), port.clone());
             tasks.spawn(&self.platform, serve);

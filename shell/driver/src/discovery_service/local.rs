@@ -1,32 +1,32 @@
-//! Tokens in the store of this process's own member.
+//! Stores discovery tokens in the member that runs in this process.
 
-use bytes::Bytes;
 use std::future::poll_fn;
 use std::time::Duration;
 
+use bytes::Bytes;
 use quorate_core::api::health::HealthQuery;
 use quorate_core::api::v2::read::admit;
 use quorate_core::api::{LocalRead, Rendered, discovery_service as service};
 use quorate_core::base::http::{CallResponse, Reply};
-use quorate_core::interface::{self, Request};
+use quorate_core::interface::Request;
 use quorate_core::state::v2::store::{Command, Watch};
 
 use super::{TokenStore, WaitResult, store_index};
 use crate::client::{ClientPort, WATCH_QUEUE_LEN};
 use crate::mailbox::StreamItem;
 use crate::platform::Platform;
+use crate::timer::with_timeout;
 
 impl<P: Platform> TokenStore for ClientPort<P> {
     async fn read(&self, read: &LocalRead) -> CallResponse {
-        let read = match self.wait_for_view(admit).await {
-            Ok(view) => to_reply(self, &read.answer(&view)),
+        service::to_response(match self.wait_for_view(admit).await {
+            Ok(view) => self.render_reply(&read.answer(&view)),
             Err(timed_out) => timed_out,
-        };
-        service::to_response(read)
+        })
     }
 
     async fn write(&self, request: Command) -> CallResponse {
-        service::to_response(to_reply(self, &self.send_to_node(Request::Keys(request)).await))
+        service::to_response(self.render_reply(&self.send_to_node(Request::Keys(request)).await))
     }
 
     async fn watch(&self, watch: &Watch, timeout: Duration) -> WaitResult {
@@ -36,23 +36,22 @@ impl<P: Platform> TokenStore for ClientPort<P> {
         let mut events =
             self.node.request_stream(Request::Watch(watch.clone()), WATCH_QUEUE_LEN).await;
         let first = events.first().await;
-        let Rendered::Head(reply) = self.render(&first, self.cluster_id(), false) else {
-            return WaitResult::Response(service::to_response(to_reply(self, &first)));
+        let Rendered::Head(reply) = self.render(&first) else {
+            return WaitResult::Response(service::to_response(self.render_reply(&first)));
         };
         let mut response = service::to_response(reply);
-        let event = tokio::select! {
-            biased;
-            event = poll_fn(|cx| events.poll_next(cx)) => event,
-            () = self.platform.sleep(timeout) => return WaitResult::TimedOut(store_index(&response)),
+        let next = poll_fn(|cx| events.poll_next(cx));
+        let Some(event) = with_timeout(&self.platform, timeout, next).await else {
+            return WaitResult::TimedOut(store_index(&response));
         };
         match event {
             Some(StreamItem::Event(text)) => response.body = Bytes::clone(&text),
-            Some(StreamItem::Other(other)) => match self.render(&other, self.cluster_id(), false) {
+            Some(StreamItem::Other(other)) => match self.render(&other) {
                 Rendered::Part(text) => response.body = text,
                 Rendered::Whole(reply) => response.body = reply.body,
                 Rendered::Head(_) | Rendered::End => return WaitResult::Interrupted,
             },
-            // This member stops, or the watch has fallen behind and missed events.
+            // This member is shutting down, or the watch has fallen behind and missed events.
             None => return WaitResult::Interrupted,
         }
         WaitResult::Response(response)
@@ -65,13 +64,6 @@ impl<P: Platform> TokenStore for ClientPort<P> {
     }
 
     async fn metrics(&self) -> String {
-        match self.wait_for_view(|_| true).await {
-            Ok(view) => self.metrics_text(&view),
-            Err(_) => String::new(),
-        }
+        self.wait_for_view(|_| true).await.map(|view| self.metrics_text(&view)).unwrap_or_default()
     }
-}
-
-fn to_reply<P: Platform>(port: &ClientPort<P>, response: &interface::Response) -> Reply {
-    port.render_reply(response, port.cluster_id(), false)
 }

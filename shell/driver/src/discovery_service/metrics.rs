@@ -1,20 +1,18 @@
-//! The metrics of a discovery service, for Prometheus.
+//! The Prometheus metrics of a discovery service.
 
-use prometheus::{IntCounterVec, IntGauge, Opts, Registry, TextEncoder};
+use prometheus::{IntCounterVec, IntGauge, Registry, TextEncoder};
 use quorate_core::api::discovery_service::{ServiceRequest, TokenOp};
 use quorate_core::base::http::Reply;
 
-use crate::metrics::METRICS_CONTENT_TYPE;
+use crate::metrics::{METRICS_CONTENT_TYPE, MetricFactory};
 
-/// The metrics of one service.
 pub(super) struct DiscoveryMetrics {
     registry: Registry,
     requests: IntCounterVec,
-    /// Polls that are open.
+    /// Open long polls.
     pub(super) polls: IntGauge,
 }
 
-/// The label under which a request is counted.
 pub(super) const fn request_label(request: &ServiceRequest) -> &'static str {
     match request {
         ServiceRequest::Answer(_) => "refused",
@@ -29,22 +27,16 @@ pub(super) const fn request_label(request: &ServiceRequest) -> &'static str {
 }
 
 impl DiscoveryMetrics {
-    /// # Panics
-    /// If a name is invalid. Both are written here.
     pub(super) fn new() -> Self {
-        let opts = Opts::new(
+        let registry = Registry::new();
+        let factory = MetricFactory(&registry);
+        let requests = factory.counters(
             "quorate_discovery_requests_total",
             "Requests to the discovery service, by kind and status code.",
+            &["asked", "code"],
         );
-        let requests = IntCounterVec::new(opts, &["asked", "code"]).expect("the name is valid");
-        let polls = IntGauge::new(
-            "quorate_discovery_polls",
-            "Members that are waiting for others to register.",
-        );
-        let polls = polls.expect("the name is valid");
-        let registry = Registry::new();
-        registry.register(Box::new(requests.clone())).expect("the name is unique");
-        registry.register(Box::new(polls.clone())).expect("the name is unique");
+        let polls = factory
+            .gauge("quorate_discovery_polls", "Members that are waiting for others to register.");
         Self { registry, requests, polls }
     }
 
@@ -52,7 +44,7 @@ impl DiscoveryMetrics {
         self.requests.with_label_values(&[label, &status.to_string()]).inc();
     }
 
-    /// All metrics as text, after those in `prefix`.
+    /// Returns a response with `prefix`, followed by these metrics.
     pub(super) fn reply(&self, prefix: &str) -> Reply {
         let mut text = prefix.to_owned();
         // Writing to memory does not fail.

@@ -1,4 +1,4 @@
-//! The port of the discovery service.
+//! The HTTP port of the discovery service.
 
 use quorate_core::api::discovery_service as service;
 use quorate_core::api::v2::keys;
@@ -9,31 +9,12 @@ use crate::http::{ServerRequest, ServerResponse, Service};
 use crate::platform::{ConnectInfo, Platform};
 use crate::shared::DriverOptions;
 
-/// Answers requests for tokens.
+/// Admits and parses client requests, and passes them to the handler.
 #[derive(Clone)]
-pub(crate) struct DiscoveryPort<P: Platform, K> {
-    platform: P,
-    options: DriverOptions,
-    handler: DiscoveryHandler,
-    store: K,
-    audience: Audience,
-}
-
-impl<P: Platform, K: TokenStore> DiscoveryPort<P, K> {
-    pub(crate) const fn new(
-        platform: P,
-        options: DriverOptions,
-        handler: DiscoveryHandler,
-        store: K,
-    ) -> Self {
-        Self { platform, options, handler, store, audience: Audience::Clients }
-    }
-
-    /// The same port for another audience.
-    pub(crate) fn with_audience(mut self, audience: Audience) -> Self {
-        self.audience = audience;
-        self
-    }
+pub(crate) struct DiscoveryPort<P, K> {
+    pub(crate) options: DriverOptions,
+    pub(crate) handler: DiscoveryHandler<P, K>,
+    pub(crate) audience: Audience,
 }
 
 impl<P: Platform, K: TokenStore> Service for DiscoveryPort<P, K> {
@@ -47,17 +28,17 @@ impl<P: Platform, K: TokenStore> Service for DiscoveryPort<P, K> {
             Ok(cors) => cors,
             Err(refusal) => return Some(refusal.into()),
         };
-        let read = read_request(&self.platform, &self.options, body, service::BODY_LIMIT).await;
-        let reply = match read {
+        let platform = &self.handler.platform;
+        let reply = match read_request(platform, &self.options, body, service::BODY_LIMIT).await {
             Ok(form) => {
                 let parsed = service::parse(head, &form);
                 tokio::select! {
                     biased;
-                    reply = self.handler.handle(&self.platform, &self.store, parsed, caller) => reply,
+                    reply = self.handler.handle(parsed, caller) => reply,
                     () = body.closed(), if keys::is_watch(head) => return None,
                 }
             }
-            Err(refusal) => refusal,
+            Err(error) => error.into(),
         };
         let mut response = ServerResponse::from(reply);
         response.reply.headers.extend(cors.headers());

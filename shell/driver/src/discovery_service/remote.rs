@@ -1,8 +1,8 @@
-//! Keeps tokens in another cluster.
+//! Stores discovery tokens in another cluster.
 //!
-//! Each request begins with a read. The member that answers it also gets the rest of the request. A
-//! write that may have been carried out is never repeated: the client would be told that its own
-//! registration belongs to another.
+//! Each request starts with a read, and the member that responds also gets the request's writes. A
+//! write that may have been applied is never retried: the client would be told that its own
+//! registration belongs to another member.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -18,17 +18,18 @@ use super::{TokenStore, WaitResult, store_index};
 use crate::outbound;
 use crate::platform::Platform;
 use crate::shutdown::TaskGroup;
+use crate::timer::with_timeout;
 
-/// How long the head of a poll may take.
+/// Timeout for the response head of a watch.
 const HEADER_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// A client of that cluster.
+/// A client of the cluster that stores the tokens.
 #[derive(Clone)]
 pub(super) struct RemoteStore<P: Platform> {
     platform: P,
     tasks: TaskGroup,
     backend: Arc<Backend>,
-    /// The member that has answered last.
+    /// The index of the member that responded last.
     preferred: Arc<AtomicUsize>,
 }
 
@@ -41,8 +42,8 @@ impl<P: Platform> RemoteStore<P> {
         outbound::call(&self.platform, &self.tasks, call).await
     }
 
-    /// Sends `call` to one member after the other, and returns the first answer that is no server
-    /// error. If there is none, returns the last error.
+    /// Tries `call` on each member in turn. Returns the first response that is not a server error,
+    /// or else the last error.
     async fn try_members(&self, call: impl Fn(usize) -> Call) -> CallResponse {
         let start = self.preferred.load(Ordering::Relaxed);
         let mut failed = None;
@@ -82,22 +83,17 @@ impl<P: Platform> TokenStore for RemoteStore<P> {
     async fn watch(&self, watch: &Watch, timeout: Duration) -> WaitResult {
         let member = self.preferred.load(Ordering::Relaxed);
         let call = self.backend.wait(member, watch, HEADER_TIMEOUT);
-        let pending = tokio::select! {
-            biased;
-            pending = outbound::send(&self.platform, &self.tasks, &call) => pending,
-            () = self.platform.sleep(HEADER_TIMEOUT) => return WaitResult::Interrupted,
+        let sending = outbound::send(&self.platform, &self.tasks, &call);
+        let Some(Ok(pending)) = with_timeout(&self.platform, HEADER_TIMEOUT, sending).await else {
+            return WaitResult::Interrupted;
         };
-        let Ok(pending) = pending else { return WaitResult::Interrupted };
         let head = pending.head();
-        tokio::select! {
-            biased;
-            result = pending.collect() => match result {
-                // A member that stops ends a poll like this.
-                Ok(response) if response.status == 200 && response.body.is_empty() => WaitResult::Interrupted,
-                Ok(response) if response.status < 500 => WaitResult::Response(response),
-                Ok(_) | Err(_) => WaitResult::Interrupted,
-            },
-            () = self.platform.sleep(timeout) => WaitResult::TimedOut(store_index(&head)),
+        match with_timeout(&self.platform, timeout, pending.collect()).await {
+            // A member that shuts down ends its watches with an empty body.
+            Some(Ok(end)) if end.status == 200 && end.body.is_empty() => WaitResult::Interrupted,
+            Some(Ok(response)) if response.status < 500 => WaitResult::Response(response),
+            Some(_) => WaitResult::Interrupted,
+            None => WaitResult::TimedOut(store_index(&head)),
         }
     }
 

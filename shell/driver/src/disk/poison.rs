@@ -1,10 +1,10 @@
-//! Keeps failures of operations without a ticket, and reports them to the next one with a ticket.
+//! Defers the error of a disk operation without a ticket to the next operation that has one.
 
 use std::collections::BTreeMap;
 
 use quorate_core::base::disk::{DiskError, FileId};
 
-/// The failures that were not reported yet.
+/// Errors that have not been reported yet.
 #[derive(Debug)]
 pub(super) struct DeferredErrors {
     files: BTreeMap<FileId, DiskError>,
@@ -16,7 +16,7 @@ impl DeferredErrors {
         Self { files: BTreeMap::new(), paths: BTreeMap::new() }
     }
 
-    /// Poisons a file until it is closed. Its first failure is the one that is reported.
+    /// Poisons a file until it is closed. Only its first error is kept.
     pub(super) fn record_file(&mut self, file: FileId, error: DiskError) {
         self.files.entry(file).or_insert(error);
     }
@@ -29,8 +29,8 @@ impl DeferredErrors {
         self.files.remove(&file);
     }
 
-    /// A failed change of directory entries poisons the paths and their parent directories, because
-    /// the next operation with a ticket is usually the sync of such a directory.
+    /// If `result` is an error, poisons the paths and their parent directories. The next operation
+    /// with a ticket is usually the sync of such a directory.
     pub(super) fn record_paths(&mut self, paths: &[&str], result: Result<(), DiskError>) {
         let Err(error) = result else { return };
         for path in paths {
@@ -40,7 +40,7 @@ impl DeferredErrors {
         }
     }
 
-    /// Reports a failure of `path` once. Then the path may be tried again.
+    /// Returns the error of `path` once. After that, the path can be retried.
     pub(super) fn take_path_error(&mut self, path: &str) -> Result<(), DiskError> {
         self.paths.remove(path).map_or(Ok(()), Err)
     }

@@ -62,7 +62,7 @@ impl FileOps for MockFiles {
     }
 }
 
-/// A ticket, and which operation failed, if one did.
+/// A ticket, and the name of the failed operation, if any.
 #[derive(Debug, PartialEq, Eq)]
 struct TicketResult(u64, Result<(), String>);
 

@@ -1,4 +1,4 @@
-//! Bodies of requests that this program sends, and bodies that it reads.
+//! Outgoing request bodies, body errors, and reading a whole body into memory.
 
 use std::fmt;
 use std::pin::Pin;
@@ -10,45 +10,39 @@ use hyper::body::{Frame, SizeHint};
 use quorate_core::api::budget::BudgetExhausted;
 use tokio::sync::mpsc;
 
-/// The body of a request that this program sends.
+/// The body of an outgoing request.
 pub(crate) enum ClientBody {
-    /// All of it is known.
     Full(Bytes),
-    /// It is passed on as it comes.
+    /// Forwarded chunk by chunk from a [`BodySender`].
     Channel(mpsc::Receiver<BodyChunk>),
 }
 
-/// A piece of a body that is passed on.
 pub(crate) enum BodyChunk {
     Data(Bytes),
-    /// The body is complete. Without this piece, it counts as broken off.
+    /// Marks the body as complete. Without it, a closed channel means that the body is truncated.
     End,
 }
 
 /// Feeds a [`ClientBody`].
 pub(crate) struct BodySender(mpsc::Sender<BodyChunk>);
 
-/// Why a body breaks off.
+/// Why a body was aborted.
 #[derive(Debug)]
 pub(crate) struct BodyError(String);
 
 impl BodyError {
-    /// Nothing came for too long.
     pub(crate) fn timed_out() -> Self {
         Self("no data arrived in time".to_owned())
     }
 
-    /// The other end has not sent all of it.
     pub(crate) fn truncated() -> Self {
         Self("the connection was closed before the end of the body".to_owned())
     }
 
-    /// The reader does not keep up with the events.
     pub(crate) fn too_slow() -> Self {
         Self("the client reads too slowly".to_owned())
     }
 
-    /// This server stops.
     pub(crate) fn stopping() -> Self {
         Self("this server is stopping".to_owned())
     }
@@ -85,7 +79,6 @@ impl ClientBody {
         Self::Full(Bytes::new())
     }
 
-    /// A body that is passed on, and its source.
     pub(crate) fn channel() -> (BodySender, Self) {
         let (sender, chunks) = mpsc::channel(1);
         (BodySender(sender), Self::Channel(chunks))
@@ -93,14 +86,14 @@ impl ClientBody {
 }
 
 impl BodySender {
-    /// Passes data on, once the last piece is taken. Returns false if no more is wanted.
+    /// Sends a chunk once the previous one was consumed. Returns false if the receiver is gone.
     pub(crate) async fn send(&self, data: Bytes) -> bool {
         self.0.send(BodyChunk::Data(data)).await.is_ok()
     }
 
     /// Completes the body.
     pub(crate) async fn finish(&self) {
-        // If no more is wanted, the end is not missed either.
+        // A receiver that is gone does not need the end marker.
         let _ = self.0.send(BodyChunk::End).await;
     }
 }
@@ -136,13 +129,12 @@ impl hyper::body::Body for ClientBody {
     }
 }
 
-/// The result of reading a whole body.
+/// The result of [`collect_body`].
 pub(crate) enum CollectedBody {
-    /// All of it.
     Bytes(Bytes),
-    /// It is longer than allowed. This is the allowed part.
+    /// The body exceeds the limit. Holds the bytes up to the limit.
     TooLong(Bytes),
-    /// The connection failed before its end.
+    /// The connection failed before the end of the body.
     Failed(String),
 }
 
@@ -155,13 +147,13 @@ where
     if body.is_end_stream() {
         return CollectedBody::Bytes(Bytes::new());
     }
-    // Most bodies come in one piece, which is then passed on as it is.
+    // Most bodies arrive in one frame, which is returned without copying.
     let mut first: Option<Bytes> = None;
     let mut rest = BytesMut::new();
     while let Some(frame) = body.frame().await {
         let mut data = match frame.map(Frame::into_data) {
             Ok(Ok(data)) => data,
-            // Nothing here needs trailers.
+            // Trailers are ignored.
             Ok(Err(_)) => continue,
             Err(error) => return CollectedBody::Failed(error.to_string()),
         };

@@ -1,4 +1,4 @@
-//! The connection of a client, with what it has sent and was not processed yet.
+//! Buffers an HTTP/1 client connection, and splits its input into request heads and bodies.
 
 use std::io;
 use std::mem::{self, MaybeUninit};
@@ -16,44 +16,42 @@ use super::body::BodyError;
 use super::buffers;
 use super::incoming::RequestSource;
 
-/// The most bytes that one read takes. They are read to the stack and copied from there. So a
-/// connection that waits for its next request holds no buffer.
+/// Maximum size of one read. Reads go to the stack and are copied from there, so an idle connection
+/// holds no buffer.
 const READ_BYTES: usize = 8 * 1024;
 
-/// The most bytes of chunk extensions and trailers, as in Go (RFC 9112, 7.1.1).
+/// Maximum size of chunk extensions and trailers, as in Go (RFC 9112, 7.1.1).
 const MAX_FRAMING_BYTES: usize = 16 * 1024;
 
-/// What a client sends to let it begin with the body.
+/// The interim response to `Expect: 100-continue`.
 const CONTINUE_RESPONSE: &[u8] = b"HTTP/1.1 100 Continue\r\n\r\n";
 
-/// What clients send first that speak HTTP/2.
+/// The start of the HTTP/2 connection preface.
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\n";
 
-/// A connection.
+/// A connection and its unprocessed input.
 pub(super) struct BufferedStream<S> {
     stream: S,
-    /// The head of the current request, if there is one, and all that came after it.
+    /// The head of the current request, if any, and all bytes received after it.
     buffer: Vec<u8>,
-    /// The length of that head.
     head_len: usize,
-    /// How much of an incomplete head was searched for its end.
+    /// How many bytes of an incomplete head were already searched for its end.
     searched: usize,
-    /// What is left of the body of the current request.
+    /// The remaining body of the current request.
     body: BodyFraming,
-    /// What is left of [`CONTINUE_RESPONSE`].
+    /// The part of [`CONTINUE_RESPONSE`] that is still to be written.
     unsent_continue: &'static [u8],
-    /// Bytes of chunk extensions and trailers that the content of the body does not make up for.
+    /// Bytes of chunk extensions and trailers beyond the overhead that the content justifies.
     framing: usize,
     /// Whether the client has closed its sending side.
     closed: bool,
 }
 
-/// What an answer depends on besides the request itself.
+/// The properties of a request that affect how its response is framed.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct RequestOptions {
-    /// Whether the client speaks HTTP/1.0.
     pub(super) is_http10: bool,
-    /// Whether the client wants to send another request.
+    /// Whether the connection stays open for another request.
     pub(super) keep_alive: bool,
 }
 
@@ -71,27 +69,26 @@ impl<S> BufferedStream<S> {
         }
     }
 
-    /// Whether a part of the next head has arrived.
+    /// Whether part of the next head has arrived.
     pub(super) const fn has_buffered(&self) -> bool {
         !self.buffer.is_empty()
     }
 
-    /// Bytes of the buffer beyond one read. Only a long head makes it grow.
+    /// Returns the buffer capacity beyond its normal size. Only a long head makes it grow.
     pub(super) const fn grown_bytes(&self) -> usize {
         self.buffer.capacity().saturating_sub(2 * READ_BYTES)
     }
 
-    /// Whether the client speaks HTTP/2. The next head is then none.
+    /// Whether the input starts with the HTTP/2 preface instead of a request head.
     pub(super) fn is_http2(&self) -> bool {
         self.buffer.starts_with(PREFACE)
     }
 
-    /// The connection, and what has arrived.
     pub(super) fn into_parts(self) -> (S, Vec<u8>) {
         (self.stream, self.buffer)
     }
 
-    /// Returns the next request, or the answer to what is none. `None` if the head is incomplete.
+    /// Parses the next head, or returns the error response for it. `None` if it is incomplete.
     pub(super) fn parse_head(
         &mut self,
         limit: usize,
@@ -117,7 +114,8 @@ impl<S> BufferedStream<S> {
         }
         Some(match RawHead::parse(text) {
             Ok(received) => {
-                (self.body, self.framing) = (received.body, 0);
+                self.body = received.body;
+                self.framing = 0;
                 self.unsent_continue = if received.waits_to_send { CONTINUE_RESPONSE } else { &[] };
                 let options =
                     RequestOptions { is_http10: received.early, keep_alive: received.persistent };
@@ -127,8 +125,8 @@ impl<S> BufferedStream<S> {
         })
     }
 
-    /// Forgets the current request. Returns false if a part of its body is still to come, so that
-    /// the next request cannot be found.
+    /// Discards the current request. Returns false if part of its body is still outstanding, in
+    /// which case the start of the next request is unknown.
     pub(super) fn finish_request(&mut self) -> bool {
         let read = self.body.take(&self.buffer[self.head_len..]);
         let is_complete = read.is_ok() && self.body.is_over();
@@ -140,12 +138,12 @@ impl<S> BufferedStream<S> {
         is_complete
     }
 
-    /// Lets other connections use the memory of what has arrived.
+    /// Returns the buffer to the pool.
     fn release_buffer(&mut self) {
         buffers::release(mem::take(&mut self.buffer));
     }
 
-    /// Whether the body of the current request has arrived.
+    /// Whether the whole body of the current request has arrived.
     pub(super) fn has_full_body(&self) -> bool {
         let mut remaining = self.body;
         remaining.take(&self.buffer[self.head_len..]).is_ok() && remaining.is_over()
@@ -153,8 +151,7 @@ impl<S> BufferedStream<S> {
 }
 
 impl<S: AsyncRead + Unpin> BufferedStream<S> {
-    /// Reads once. Returns false if the client has closed its sending side, or the connection has
-    /// failed.
+    /// Reads once. Returns false if the client has closed its sending side or the read failed.
     pub(super) fn poll_read(&mut self, cx: &mut Context<'_>) -> Poll<bool> {
         if self.closed {
             return Poll::Ready(false);
@@ -170,7 +167,7 @@ impl<S: AsyncRead + Unpin> BufferedStream<S> {
         Poll::Ready(!self.closed)
     }
 
-    /// Returns what the client sends after an upgrade to another protocol, or `None` at the end.
+    /// Returns the client's next bytes after a protocol upgrade, or `None` at the end.
     pub(super) fn poll_upgraded(&mut self, cx: &mut Context<'_>) -> Poll<Option<Bytes>> {
         self.buffer.drain(..mem::take(&mut self.head_len));
         if self.buffer.is_empty() && !ready!(self.poll_read(cx)) {
@@ -181,8 +178,8 @@ impl<S: AsyncRead + Unpin> BufferedStream<S> {
         Poll::Ready(Some(data))
     }
 
-    /// Reads and forgets what the client still sends, until it has closed the connection. If the
-    /// connection were closed first, the system would reset it, and the answer might be lost.
+    /// Discards input until the client closes the connection. If the server closed it first, the
+    /// kernel would reset it, and the response might be lost.
     pub(super) fn poll_drain(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         while ready!(self.poll_read(cx)) {
             self.buffer.clear();
@@ -192,7 +189,7 @@ impl<S: AsyncRead + Unpin> BufferedStream<S> {
 }
 
 impl<S: AsyncWrite + Unpin> BufferedStream<S> {
-    /// Writes `bytes`, and removes from them what was written.
+    /// Writes `bytes`, advancing the slice past the written part.
     pub(super) fn poll_write(
         &mut self,
         cx: &mut Context<'_>,
@@ -216,7 +213,7 @@ impl<S: AsyncWrite + Unpin> BufferedStream<S> {
         Pin::new(&mut self.stream).poll_shutdown(cx)
     }
 
-    /// Lets the client send its body, if it waits for that.
+    /// Sends `100 Continue` if the client is waiting for it.
     fn poll_continue(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         if self.unsent_continue.is_empty() {
             return Poll::Ready(Ok(()));
@@ -253,7 +250,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> RequestSource for BufferedStream<
 
     fn release(&mut self) {
         if self.buffered().is_some_and(|body| self.head_len + body.len() == self.buffer.len()) {
-            (self.head_len, self.body) = (0, BodyFraming::NONE);
+            self.head_len = 0;
+            self.body = BodyFraming::NONE;
             self.release_buffer();
         }
     }
@@ -261,7 +259,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> RequestSource for BufferedStream<
     fn poll_chunk(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Bytes, BodyError>>> {
         while !self.body.is_over() {
             if self.buffer.len() > self.head_len {
-                // The client has begun without waiting.
+                // The client has started its body without waiting for `100 Continue`.
                 self.unsent_continue = &[];
                 let mut content = Vec::new();
                 let sent = &self.buffer[self.head_len..];
@@ -269,7 +267,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> RequestSource for BufferedStream<
                 else {
                     return Poll::Ready(Some(Err(BodyError::truncated())));
                 };
-                // A chunk of one byte has five around it.
+                // A one-byte chunk takes six bytes on the wire.
                 self.framing = (self.framing + read).saturating_sub(6 * content.len());
                 if self.framing > MAX_FRAMING_BYTES {
                     return Poll::Ready(Some(Err(BodyError::truncated())));
@@ -293,11 +291,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> RequestSource for BufferedStream<
     }
 
     fn poll_closed(&mut self, cx: &mut Context<'_>) -> Poll<()> {
-        // Further requests have arrived, so the client is still there.
+        // Unread input means that the client is still connected.
         if !self.body.is_over() || self.buffer.len() > self.head_len {
             return Poll::Pending;
         }
-        // The text of the head has done its service, and such requests wait for long.
+        // The raw head is no longer needed, and long polls can wait a long time.
         self.release_buffer();
         self.head_len = 0;
         if ready!(self.poll_read(cx)) { Poll::Pending } else { Poll::Ready(()) }

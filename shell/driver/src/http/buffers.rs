@@ -1,25 +1,24 @@
-//! Buffers for requests and answers.
+//! A thread-local pool of request and response buffers.
 //!
-//! A processor waits long for memory that it has not used lately. So each thread keeps a few buffers, and
-//! uses the last one again first.
+//! The pool is a stack, because the most recently used buffer is likely still in the CPU cache.
 
 use std::cell::RefCell;
 
-/// How many buffers a thread keeps.
+/// Maximum number of pooled buffers per thread.
 const MAX_POOLED: usize = 8;
-/// The largest buffer that is kept, in bytes.
+/// Larger buffers are freed instead of pooled.
 const MAX_BUFFER_BYTES: usize = 16 * 1024;
 
 thread_local! {
     static BUFFERS: RefCell<Vec<Vec<u8>>> = const { RefCell::new(Vec::new()) };
 }
 
-/// An empty buffer.
+/// Returns an empty buffer, from the pool if possible.
 pub(crate) fn acquire() -> Vec<u8> {
     BUFFERS.with_borrow_mut(Vec::pop).unwrap_or_default()
 }
 
-/// Keeps a buffer for others.
+/// Returns a buffer to the pool.
 pub(crate) fn release(mut buffer: Vec<u8>) {
     if buffer.capacity() == 0 || buffer.capacity() > MAX_BUFFER_BYTES {
         return;
@@ -49,7 +48,9 @@ mod tests {
 
     #[test]
     fn pool_size_is_bounded() {
-        (0..2 * MAX_POOLED).for_each(|_| release(vec![1; 10]));
+        for _ in 0..2 * MAX_POOLED {
+            release(vec![1; 10]);
+        }
         assert_eq!((0..2 * MAX_POOLED).filter(|_| acquire().capacity() > 0).count(), MAX_POOLED);
     }
 }

@@ -1,4 +1,4 @@
-//! One connection to another server.
+//! An outgoing HTTP/1 connection, to a peer, a proxy or a discovery service.
 
 use std::time::Duration;
 
@@ -11,16 +11,16 @@ use super::{ClientBody, Io};
 use crate::platform::{Endpoint, Platform};
 use crate::shutdown::TaskGroup;
 
-/// Why there is no answer, in words.
+/// A description of why a request got no response.
 pub(crate) type HttpError = String;
 
-/// A connection over which requests go one after the other.
+/// A connection that sends one request at a time.
 pub(crate) struct ClientConnection {
     sender: http1::SendRequest<ClientBody>,
 }
 
 impl ClientConnection {
-    /// Connects within `timeout`. A task of its own drives the connection until it is dropped.
+    /// Connects within `timeout`. A background task drives the connection until it is dropped.
     pub(crate) async fn open<P: Platform>(
         platform: &P,
         tasks: &TaskGroup,
@@ -39,13 +39,13 @@ impl ClientConnection {
     ) -> Result<Self, HttpError> {
         let (sender, connection) = http1::handshake(Io::new(stream)).await.map_err(describe)?;
         tasks.spawn(platform, async move {
-            // The request that was under way reports the failure.
+            // The request in flight reports any failure.
             let _ = connection.with_upgrades().await;
         });
         Ok(Self { sender })
     }
 
-    /// Sends a request and waits for the head of the answer.
+    /// Sends a request and waits for the response head.
     pub(crate) async fn send(
         &mut self,
         request: Request<ClientBody>,
@@ -54,8 +54,8 @@ impl ClientConnection {
         self.sender.send_request(request).await.map_err(describe)
     }
 
-    /// Asks the HTTP proxy at the other end to connect to `target`, which is `HOST:PORT`, and to
-    /// forward everything from then on (RFC 9110, 9.3.6).
+    /// Asks the HTTP proxy at the other end for a tunnel to `target`, which is `HOST:PORT`
+    /// (RFC 9110, 9.3.6).
     pub(crate) async fn tunnel<P: Platform>(
         mut self,
         target: &str,
@@ -84,21 +84,19 @@ impl ClientConnection {
         Ok(parts.io.into_inner())
     }
 
-    /// Whether the connection can take another request.
     pub(crate) fn is_open(&self) -> bool {
         !self.sender.is_closed()
     }
 }
 
-/// `host:port` for the Host header. It has no IPv6 zone, because that only has a meaning on this
-/// machine.
+/// Formats `host:port` for the Host header. Omits the IPv6 zone, which is only meaningful locally.
 pub(crate) fn authority(host: &str, port: u16) -> String {
     let host = host.split_once('%').map_or(host, |(address, _)| address);
     if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
 }
 
 fn describe(error: impl std::error::Error) -> HttpError {
-    // hyper keeps the interesting part in the source.
+    // hyper puts the useful detail in the error's source.
     match error.source() {
         Some(source) => format!("{error}: {source}"),
         None => error.to_string(),

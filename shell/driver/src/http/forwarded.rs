@@ -1,4 +1,4 @@
-//! The head of a request for another server, in hyper's types.
+//! Converts a received request head to hyper's types, so that a proxy can forward it.
 
 use hyper::header::{CONTENT_LENGTH, HOST, HeaderMap, HeaderName, HeaderValue};
 use hyper::http::request::Parts;
@@ -10,7 +10,7 @@ use quorate_core::base::http::head::{RawHead, escape};
 /// The longest path and query that a [`Uri`] can hold.
 pub(crate) const MAX_URI_BYTES: usize = u16::MAX as usize - 1;
 
-/// The head that was read from `text`. `None` if path and query are too long for a [`Uri`].
+/// Parses the raw head in `text`. Returns `None` if path and query are too long for a [`Uri`].
 pub(super) fn parse_parts(text: &[u8]) -> Option<Parts> {
     let received = RawHead::parse(text).ok()?;
     let (mut parts, ()) = Request::new(()).into_parts();
@@ -29,7 +29,7 @@ fn headers(received: &RawHead<'_>) -> HeaderMap {
     for (name, value) in &received.fields {
         let name = HeaderName::from_bytes(name.as_bytes());
         let (Ok(name), Ok(value)) = (name, HeaderValue::from_bytes(value)) else { continue };
-        // One length is enough, and chunked bodies need none.
+        // Keep a single Content-Length, and none for a chunked body.
         if name != CONTENT_LENGTH || !(chunked || headers.contains_key(CONTENT_LENGTH)) {
             headers.append(name, value);
         }
@@ -40,7 +40,7 @@ fn headers(received: &RawHead<'_>) -> HeaderMap {
     headers
 }
 
-/// Characters that every URL parser leaves unchanged. All others are escaped, which means the same.
+/// Whether every URL parser leaves `byte` unchanged. Escaping the others keeps the URL's meaning.
 fn is_url_safe(byte: &u8) -> bool {
     byte.is_ascii_graphic() && !b"\"#<>\\^`{|}".contains(byte)
 }

@@ -1,6 +1,6 @@
-//! Serves the requests of one connection, one after the other.
+//! Serves the requests of one HTTP/1 connection, in order.
 
-use std::future::{Future as _, poll_fn};
+use std::future::poll_fn;
 use std::io;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
@@ -13,66 +13,63 @@ use quorate_core::base::http::{Method, Reply, RequestHead};
 use tracing::debug;
 
 use super::buffered_stream::{BufferedStream, RequestOptions};
-use super::buffers;
 use super::incoming::{Incoming, RequestSource as _, ServerRequest};
 use super::response::{
     BodyStream, DateCache, ServerResponse, StreamedBody, write_chunk, write_chunk_size,
 };
-use super::serve::{Server, Service};
 use super::stall::StallTimer;
+use super::{Server, Service, buffers};
 use crate::platform::{ConnectInfo, Platform};
 use crate::shutdown::Draining;
-use crate::timer::DeadlineTimer;
+use crate::timer::{DeadlineTimer, with_timeout};
 
-/// Parts of a body that are known together are sent together, up to about this many bytes.
+/// Chunks that are ready at the same time are sent as one batch of up to about this size.
 const MAX_BATCH_BYTES: usize = 64 * 1024;
 
-/// Bytes of a body that the memory of its connection covers.
+/// Bodies up to this size are covered by the connection's own reservation.
 const SMALL_BODY_BYTES: usize = 2048;
 
-/// How long the last answer on a connection may take to arrive.
+/// How long a closing connection discards input, so that its last response is not lost.
 const LINGER_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// What comes next on a connection.
 enum NextRequest {
     Request(RequestHead, RequestOptions),
-    /// Something that is no request, and its answer.
+    /// The input is not an acceptable request. Holds the error response.
     Refused(Reply),
-    /// HTTP/2 begins.
     Http2,
     Closed,
 }
 
-/// What follows the gathered parts of a body.
+/// What follows a batch of body chunks.
 enum BatchEnd {
-    /// More parts.
     More,
-    /// A part that is not worth copying.
+    /// A chunk that is too large to copy into the batch.
     LargeChunk(Bytes),
     End(AfterResponse),
 }
 
-/// What happens after an answer.
+/// What happens to the connection after a response.
 #[derive(Clone, Copy)]
 enum AfterResponse {
     KeepAlive,
     Close {
-        /// Whether the client may still be sending what nothing reads any more.
+        /// Whether the client may still be sending data that will not be read.
         linger: bool,
     },
-    /// The client is gone, or must notice that the answer has broken off.
+    /// The client is gone, or must notice that the response is incomplete.
     Abort,
 }
 
-/// Serves a connection until it ends. If the client speaks HTTP/2, returns the connection with what
-/// has arrived.
+/// Serves a connection until it closes. If the client speaks HTTP/2, returns the connection and the
+/// bytes already read from it.
 pub(super) async fn serve_http1<P: Platform, S: Service>(
     server: &Server<P, S>,
     stream: P::Stream,
     caller: &ConnectInfo,
     account: &Account,
 ) -> Option<(P::Stream, Vec<u8>)> {
-    let (io, date) = (BufferedStream::new(stream), DateCache::default());
+    let io = BufferedStream::new(stream);
+    let date = DateCache::default();
     let mut conn =
         Connection { server, io, buffer: account.charge(0), timer: DeadlineTimer::new(), date };
     let mut draining = server.tasks.draining();
@@ -82,7 +79,8 @@ pub(super) async fn serve_http1<P: Platform, S: Service>(
             NextRequest::Http2 => return Some(conn.io.into_parts()),
             NextRequest::Refused(reply) => {
                 let options = RequestOptions { is_http10: false, keep_alive: false };
-                let sent = conn.send(reply.into(), options, false, false).await;
+                let omit_body = false;
+                let sent = conn.send(reply.into(), options, omit_body).await;
                 sent.map(|_| AfterResponse::Close { linger: true })
             }
             NextRequest::Request(head, options) => {
@@ -100,7 +98,7 @@ pub(super) async fn serve_http1<P: Platform, S: Service>(
                     && !close_delimited
                     && conn.io.has_full_body();
                 let omit_body = omit_body || response.forbids_body() && !response.is_upgrade();
-                conn.send(response, options, keep_alive, omit_body).await
+                conn.send(response, RequestOptions { keep_alive, ..options }, omit_body).await
             }
         };
         match after {
@@ -118,19 +116,18 @@ pub(super) async fn serve_http1<P: Platform, S: Service>(
     }
 }
 
-/// A connection, and the clock that limits it.
 struct Connection<'a, P: Platform, S> {
     server: &'a Server<P, S>,
     io: BufferedStream<P::Stream>,
-    /// The memory of a long head.
+    /// Covers the memory of a long head.
     buffer: Reservation,
     timer: DeadlineTimer<P>,
     date: DateCache,
 }
 
 impl<P: Platform, S: Service> Connection<'_, P, S> {
-    /// Waits for the next request. The connection may be idle before it. Once begun, a head may only
-    /// take so long.
+    /// Waits for the next request. The idle timeout applies until its first byte, and the head
+    /// timeout after that.
     async fn next_request(&mut self, draining: &mut Draining<'_>) -> NextRequest {
         let mut timer_for_head = None;
         poll_fn(|cx| self.poll_request(cx, draining, &mut timer_for_head)).await
@@ -142,12 +139,13 @@ impl<P: Platform, S: Service> Connection<'_, P, S> {
         draining: &mut Draining<'_>,
         timer_for_head: &mut Option<bool>,
     ) -> Poll<NextRequest> {
-        let (platform, port_limits) = (&self.server.platform, &self.server.admission.limits);
+        let platform = &self.server.platform;
+        let port_limits = &self.server.admission.limits;
         loop {
             if port_limits.http2 && self.io.is_http2() {
                 return Poll::Ready(NextRequest::Http2);
             }
-            // The parsed head is a copy.
+            // Charge twice, because the parsed head is a copy.
             if let Err(exhausted) = self.buffer.resize(2 * self.io.grown_bytes()) {
                 return Poll::Ready(NextRequest::Refused(exhausted.reply()));
             }
@@ -185,19 +183,17 @@ impl<P: Platform, S: Service> Connection<'_, P, S> {
         }
     }
 
-    /// Sends an answer. `keep_alive` says whether another request may follow.
     async fn send(
         &mut self,
         mut response: ServerResponse,
         options: RequestOptions,
-        keep_alive: bool,
         omit_body: bool,
     ) -> io::Result<AfterResponse> {
         let mut stall = StallTimer::new(self.server.admission.limits.send_timeout());
         let mut out = buffers::acquire();
         out.reserve(256 + response.body().len().min(MAX_BATCH_BYTES));
         let date = self.date.get(self.server.platform.wall());
-        response.write_head(options, keep_alive, date, &mut out);
+        response.write_head(options, options.keep_alive, date, &mut out);
         let after = match response.streamed.take().filter(|_| !omit_body) {
             Some(streamed) => {
                 let chunked =
@@ -216,7 +212,9 @@ impl<P: Platform, S: Service> Connection<'_, P, S> {
                     self.write(body, &mut stall, None).await?;
                 }
                 buffers::release(out);
-                response.v2_keys.into_iter().for_each(|(_, body)| buffers::release(body));
+                if let Some((_, body)) = response.v2_keys {
+                    buffers::release(body);
+                }
                 AfterResponse::KeepAlive
             }
         };
@@ -225,14 +223,14 @@ impl<P: Platform, S: Service> Connection<'_, P, S> {
         }
         let body_consumed = self.io.finish_request();
         let linger = !body_consumed || self.io.has_buffered();
-        Ok(if keep_alive && body_consumed {
+        Ok(if options.keep_alive && body_consumed {
             AfterResponse::KeepAlive
         } else {
             AfterResponse::Close { linger }
         })
     }
 
-    /// Sends `out`, and the parts of a body as they become known.
+    /// Sends `out`, and then the chunks of the body as they become ready.
     async fn send_streamed(
         &mut self,
         mut streamed: StreamedBody,
@@ -249,7 +247,7 @@ impl<P: Platform, S: Service> Connection<'_, P, S> {
                 .then(|| self.buffer.account().responses().charge(large.len()));
             let _batch_memory = self.buffer.account().responses().charge(out.len());
             self.write(&out, stall, Some(chunks)).await?;
-            // Most streams are silent for long, and there may be many.
+            // Hold no buffer while waiting: there may be many streams, and most are idle.
             buffers::release(std::mem::take(&mut out));
             match &batch_end {
                 BatchEnd::More => {}
@@ -262,7 +260,7 @@ impl<P: Platform, S: Service> Connection<'_, P, S> {
         }
     }
 
-    /// Appends the short parts to `out` that are known. Waits for one if `out` is empty.
+    /// Appends the small chunks that are ready to `out`. Waits for a chunk only if `out` is empty.
     fn fill_batch(
         &mut self,
         cx: &mut Context<'_>,
@@ -335,21 +333,17 @@ impl<P: Platform, S: Service> Connection<'_, P, S> {
         .await
     }
 
-    /// Closes the connection so that the last answer arrives.
+    /// Closes the connection without losing the last response.
     async fn close(&mut self, linger: bool) {
         let mut stall = StallTimer::new(self.server.admission.limits.send_timeout());
-        // TLS has a last message, which a client that does not read can block.
+        // TLS sends a close_notify, which blocks if the client does not read.
         let closed = poll_fn(|cx| match self.io.poll_shutdown(cx) {
             Poll::Ready(closed) => Poll::Ready(closed.is_ok()),
             Poll::Pending => stall.poll(&self.server.platform, cx, None).map(|_| false),
         });
-        if !closed.await || !linger {
-            return;
-        }
-        tokio::select! {
-            biased;
-            () = poll_fn(|cx| self.io.poll_drain(cx)) => {}
-            () = self.server.platform.sleep(LINGER_TIMEOUT) => {}
+        if closed.await && linger {
+            let drained = poll_fn(|cx| self.io.poll_drain(cx));
+            with_timeout(&self.server.platform, LINGER_TIMEOUT, drained).await;
         }
     }
 }

@@ -1,13 +1,14 @@
-//! Serves connections over HTTP/2, which gRPC needs.
+//! Serves HTTP/2 connections, which gRPC needs.
 //!
-//! The h2 crate speaks the protocol. Requests that are not gRPC get the same responses as over HTTP/1,
-//! because with TLS most clients choose HTTP/2 if they can.
+//! The h2 crate implements the protocol. Requests other than gRPC get the same responses as over
+//! HTTP/1, because most TLS clients negotiate HTTP/2 if they can.
 //!
-//! Memory is limited by the client's budget, and not by the connection's flow-control window. A window
-//! that streams share would let one stalled stream stop all others.
+//! Memory is limited by the client's budget, not by the connection's flow-control window. With a
+//! shared window, one stalled stream could block all others.
 
 mod authority;
 mod coalesce;
+mod frame;
 mod huffman;
 mod liveness;
 mod metered;
@@ -16,7 +17,7 @@ mod outgoing;
 mod request_body;
 mod stream;
 
-use std::future::{Future as _, poll_fn};
+use std::future::poll_fn;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
@@ -25,8 +26,7 @@ use h2::server::{Builder, Connection};
 use quorate_core::api::budget::{Account, Reservation};
 use tracing::debug;
 
-use super::BodyError;
-use super::serve::{PortLimits, Server, Service};
+use super::{BodyError, PortLimits, Server, Service};
 use crate::platform::{ConnectInfo, Platform};
 use crate::timer::DeadlineTimer;
 use authority::AuthorityRewriter;
@@ -39,35 +39,34 @@ use outgoing::ReservedChunk;
 pub(crate) use outgoing::ResponseBody;
 pub(crate) use request_body::RequestBody;
 
-/// A call as it comes over HTTP/2.
 pub(crate) type Http2Request = hyper::Request<RequestBody>;
 
-/// Bytes of the buffers and header tables of a connection.
+/// Memory charged for the buffers and header tables of a connection.
 pub(super) const CONNECTION_BYTES: usize = 48 << 10;
 
-/// Calls that a client may have cancelled before they are looked at. A client that gives up many
-/// calls at once is no attacker.
+/// Maximum number of calls that a client may cancel before the server accepts them. Legitimate
+/// clients cancel many calls at once.
 const MAX_RESET_STREAMS: usize = 20_000;
 
 /// The flow-control window of a stream, in bytes.
 const STREAM_WINDOW: u32 = 1 << 20;
 
-/// The flow-control window of a connection, in bytes. No budget lets streams fill it.
+/// The flow-control window of a connection, in bytes. The budget runs out before it fills.
 const CONNECTION_WINDOW: u32 = i32::MAX as u32;
 
-/// h2 ends a connection if unread DATA frames, at 256 bytes each, exceed this. Go's client sends each lease
-/// renewal in its own frame of 8 bytes or more, and a window of those must fit.
+/// h2 closes a connection if its unread DATA frames, counted at 256 bytes each, exceed this. Go's
+/// client sends each lease renewal as a frame of 8 bytes or more, and a window of those must fit.
 const SMALL_FRAME_BYTES: usize = STREAM_WINDOW as usize / 8 * 256;
 
-/// Bytes that h2 may keep for a stream whose response waits for the socket.
+/// Memory that h2 may hold for a stream whose response is waiting for the socket.
 const QUEUED_STREAM_BYTES: usize = 1024;
 
-/// So many written bytes are taken to complete one such stream.
+/// Estimate of how many written bytes complete one such stream.
 const WRITTEN_BYTES_PER_STREAM: usize = 256;
 
 type Socket<P> = CoalescingStream<AuthorityRewriter<MeteredStream<<P as Platform>::Stream>>>;
 
-/// Serves a connection until it ends. `buffered` was read from it already.
+/// Serves a connection until it closes. `buffered` holds the bytes already read from it.
 pub(super) async fn serve_http2<P: Platform, S: Service>(
     server: Arc<Server<P, S>>,
     stream: P::Stream,
@@ -98,7 +97,8 @@ pub(super) async fn serve_http2<P: Platform, S: Service>(
             queued: account.responses().charge(0),
             account,
         };
-        let (mut draining, mut is_draining) = (tasks.draining(), false);
+        let mut draining = tasks.draining();
+        let mut is_draining = false;
         poll_fn(|cx| {
             if !is_draining && Pin::new(&mut draining).poll(cx).is_ready() {
                 is_draining = true;
@@ -127,7 +127,7 @@ fn builder(limits: &PortLimits) -> Builder {
     builder
 }
 
-/// One connection, without its streams: each of those has a task.
+/// The connection-level state. Each stream runs in a task of its own.
 struct Http2Connection<P: Platform, S> {
     connection: Connection<Socket<P>, ReservedChunk>,
     pings: Option<h2::PingPong>,
@@ -136,9 +136,9 @@ struct Http2Connection<P: Platform, S> {
     liveness: Liveness,
     timer: DeadlineTimer<P>,
     account: Account,
-    /// The memory of a request head that has begun to arrive.
+    /// Covers a partially received request head.
     partial_head: Reservation,
-    /// The memory of responses without a body that wait for the socket. Their tasks have ended.
+    /// Covers bodiless responses that wait for the socket after their tasks have finished.
     queued: Reservation,
 }
 
@@ -162,7 +162,7 @@ impl<P: Platform, S: Service> Http2Connection<P, S> {
             match next.map(|(_, action)| action) {
                 Some(TimeoutAction::Ping) => {
                     if let Some(pings) = &mut self.pings {
-                        // h2 sends no ping while the last pong is unread, or still to come.
+                        // h2 sends no ping while the previous pong is unread or outstanding.
                         let _ = pings.poll_pong(cx);
                         let _ = pings.send_ping(h2::Ping::opaque());
                     }
@@ -180,7 +180,7 @@ impl<P: Platform, S: Service> Http2Connection<P, S> {
         }
     }
 
-    /// Reserves what h2 holds outside of any stream's task.
+    /// Reserves the memory that h2 holds outside of any stream's task.
     fn reserve(&mut self, traffic: &Traffic, accepted: usize) -> Result<(), BodyError> {
         // Headers are compressed on the wire, and each has overhead in memory.
         let head_bytes = self.client.0.admission.limits.head_bytes.saturating_mul(4);

@@ -1,4 +1,4 @@
-//! Requests as services get them.
+//! The request that a [`Service`](super::Service) receives, over either HTTP version.
 
 use std::future::poll_fn;
 use std::pin::Pin;
@@ -13,51 +13,48 @@ use quorate_core::base::http::RequestHead;
 use super::body::BodyError;
 use super::forwarded::parse_parts;
 
-/// A request.
 pub(crate) struct ServerRequest<'a> {
-    /// Its head.
     pub(crate) head: RequestHead,
-    /// Its body.
     pub(crate) body: Incoming<'a>,
 }
 
-/// The body of a request. It is read from the connection as it is asked for.
+/// The body of a request, which is read from the connection on demand.
 pub(crate) struct Incoming<'a> {
     source: &'a mut dyn RequestSource,
-    /// The memory of the request, until its response is known.
+    /// Covers the request's memory until its response is ready.
     pub(crate) reservation: Reservation,
 }
 
-/// The connection that brings a request.
+/// The HTTP/1 connection or HTTP/2 stream that a request is read from.
 pub(super) trait RequestSource: Send {
-    /// The head of the request, as it came.
+    /// Returns the raw request head.
     fn head(&self) -> &[u8];
 
-    /// How many bytes of the body are left; `None` if the client has not said that.
+    /// Returns the number of unread body bytes, or `None` if the length is unknown.
     fn remaining(&self) -> Option<u64>;
 
-    /// The whole body, if it has arrived as it is.
+    /// See [`Incoming::buffered`].
     fn buffered(&self) -> Option<&[u8]> {
         None
     }
 
-    /// As [`Incoming::can_upgrade`].
+    /// See [`Incoming::can_upgrade`].
     fn can_upgrade(&self) -> bool {
         false
     }
 
-    /// Forgets the request if nothing else has arrived.
+    /// Frees the buffer, unless it also holds a later request.
     fn release(&mut self) {}
 
-    /// As [`Incoming::make_anonymous`], for what the connection buffers.
+    /// Like [`Incoming::make_anonymous`], for the data that the source buffers.
     fn make_anonymous(&mut self) -> Result<(), BudgetExhausted> {
         Ok(())
     }
 
-    /// Returns the next part of the body, or `None` at its end.
+    /// Returns the next chunk of the body, or `None` at its end.
     fn poll_chunk(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Bytes, BodyError>>>;
 
-    /// Ends when the client has closed its sending side. Polled after the end of the body.
+    /// Resolves when the client has closed its sending side. Polled after the end of the body.
     fn poll_closed(&mut self, cx: &mut Context<'_>) -> Poll<()>;
 }
 
@@ -66,37 +63,37 @@ impl<'a> Incoming<'a> {
         Self { source, reservation }
     }
 
-    /// Moves the request into the share of clients without a login.
+    /// Moves the request into the budget share of anonymous clients.
     ///
     /// # Errors
-    /// It does not fit there.
+    /// That share is exhausted.
     pub(crate) fn make_anonymous(&mut self) -> Result<(), BudgetExhausted> {
         self.source.make_anonymous()?;
         self.reservation.make_anonymous()
     }
 
-    /// The head of the request for another server. `None` if path and query are too long for one.
+    /// Returns the head for forwarding, or `None` if path and query are too long for that.
     pub(crate) fn forwarded_head(&self) -> Option<Parts> {
         parse_parts(self.source.head())
     }
 
-    /// Whether another protocol can follow on the connection: it is HTTP/1, and no body is to come.
+    /// Whether the connection can switch protocols: it is HTTP/1, and no body is outstanding.
     pub(crate) fn can_upgrade(&self) -> bool {
         self.source.can_upgrade()
     }
 
-    /// The whole body, if it has arrived already and need not be put together.
+    /// Returns the whole body, if it has already arrived and is not chunked.
     pub(crate) fn buffered(&self) -> Option<&[u8]> {
         self.source.buffered()
     }
 
-    /// Says that neither the head nor the body is needed any more, if the body has arrived already.
+    /// Frees the buffered head and body, if the whole body has arrived.
     pub(crate) fn release(&mut self) {
         self.source.release();
     }
 
-    /// Ends when the client has closed its sending side. A client that is gone gives no other sign,
-    /// so nothing that may never happen is waited for after that.
+    /// Resolves when the client has closed its sending side. That is the only sign of a vanished
+    /// client, so unbounded waits must stop at this point.
     pub(crate) async fn closed(&mut self) {
         poll_fn(|cx| self.source.poll_closed(cx)).await;
     }
@@ -110,7 +107,7 @@ impl Body for Incoming<'_> {
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, BodyError>>> {
-        self.source.poll_chunk(cx).map(|chunk| chunk.map(|chunk| chunk.map(Frame::data)))
+        self.source.poll_chunk(cx).map_ok(Frame::data)
     }
 
     fn is_end_stream(&self) -> bool {

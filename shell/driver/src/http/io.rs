@@ -1,4 +1,4 @@
-//! Connects hyper to a connection of the platform.
+//! Adapts a platform connection to hyper's I/O traits.
 
 use std::io;
 use std::pin::Pin;
@@ -7,8 +7,7 @@ use std::task::{Context, Poll, ready};
 use hyper::rt;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-/// The most bytes that one read takes. Requests and answers are small; large bodies take several
-/// reads.
+/// Maximum size of one read. Most messages are small, and large bodies take several reads.
 const READ_BYTES: usize = 8 * 1024;
 
 /// Lets hyper read and write a stream. Skips a flush if nothing was written since the last one:
@@ -91,7 +90,7 @@ mod tests {
 
     use super::*;
 
-    /// Takes everything and counts flushes.
+    /// Accepts all writes and counts flushes.
     #[derive(Default)]
     struct Sink {
         flushes: usize,

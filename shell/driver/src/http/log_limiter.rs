@@ -1,32 +1,31 @@
-//! Keeps the log from repeating refusals.
+//! Rate-limits the log lines about failed TLS handshakes.
 //!
-//! A peer whose certificate has expired dials ten times a second; the log says so once a minute.
+//! A peer with an expired certificate dials ten times a second, but is logged once a minute.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 
 use quorate_core::base::time::Instant;
 use quorate_core::base::tls::HandshakeError;
 
-/// How long a complaint is not repeated.
+use crate::sync::lock;
+
+/// How long a repeated failure is suppressed.
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
-/// Complaints that are remembered. If there are more, new ones are not logged until the oldest are
-/// forgotten.
+/// Maximum number of remembered failures. Beyond it, new ones are suppressed until some expire.
 const MAX_ENTRIES: usize = 256;
 
-/// The logged failures by host, and when they were logged.
+/// When each failure was last logged, by host and message.
 #[derive(Debug, Default)]
 pub(super) struct LogLimiter(Mutex<BTreeMap<(String, String), Instant>>);
 
 impl LogLimiter {
-    /// Whether this failure is worth a log line: it was not logged lately for the same host,
-    /// whatever its port.
+    /// Whether to log this failure: it was not logged recently for the same host, on any port.
     pub(super) fn should_log(&self, now: Instant, origin: &str, failure: &HandshakeError) -> bool {
         let host = origin.rsplit_once(':').map_or(origin, |(host, _)| host);
         let key = (host.to_owned(), failure.to_string());
-        // No code panics while it holds the lock, so the data is always valid.
-        let mut logged = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut logged = lock(&self.0);
         logged.retain(|_, at| now.since(*at) < LOG_INTERVAL);
         if logged.contains_key(&key) || logged.len() >= MAX_ENTRIES {
             return false;

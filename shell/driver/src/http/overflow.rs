@@ -1,36 +1,36 @@
-//! Turns away connections beyond the limit.
+//! Rejects connections beyond a port's limits.
 //!
-//! A client beyond the limit gets an error, and its connection is closed. That takes a moment, a
-//! file descriptor, and with TLS a handshake. So only a few are turned away at a time, and the
-//! others wait to be accepted.
+//! A rejected client gets an error response before its connection is closed. That takes time, a
+//! file descriptor, and with TLS a handshake. So only a few are rejected at a time, and the rest
+//! wait in the accept queue.
 
 use std::io;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use quorate_core::api::limits::no_memory_for_connections;
 use quorate_core::base::http::Reply;
 use quorate_core::base::time::Instant;
-use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::sync::Semaphore;
 use tracing::{debug, warn};
 
 use super::PortLimits;
-use crate::platform::{PendingConnection, Platform};
+use crate::platform::{PendingConnection as _, Platform};
 use crate::shutdown::TaskGroup;
+use crate::sync::lock;
+use crate::timer::with_timeout;
 
-/// Connections that are turned away at the same time.
 const MAX_CONCURRENT_REJECTS: usize = 32;
-/// How long it may take to turn one away.
+/// Timeout for rejecting one connection.
 const REJECT_TIMEOUT: Duration = Duration::from_millis(250);
-/// How long to wait for the request. If it is unread when the connection is closed, the system
-/// resets the connection, and some clients lose the answer. A request comes with the connection, or
-/// much later.
+/// How long to wait for the request. Closing with unread input resets the connection, and some
+/// clients then lose the response. A request arrives either with the connection or much later.
 const REQUEST_WAIT: Duration = Duration::from_millis(10);
-/// How often the log may report refused connections, and failed accepts.
+/// Minimum interval between log lines about refused connections or failed accepts.
 const LOG_INTERVAL: Duration = Duration::from_secs(10);
-/// The pause after an accept that has failed for lack of a resource. Others must release it first.
+/// Delay after an accept that failed for lack of a resource, which must be released first.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 
 /// Why a connection is refused.
@@ -44,9 +44,9 @@ pub(super) enum Shortage {
 #[derive(Debug)]
 pub(super) struct Overflow {
     port: &'static str,
-    /// Connections that are accepted.
+    /// Maximum number of open connections.
     limit: AtomicUsize,
-    /// The answer when that many are open.
+    /// Builds the rejection response from `limit`.
     response: fn(usize) -> Reply,
     permits: Arc<Semaphore>,
     refused: LogCounter,
@@ -55,28 +55,25 @@ pub(super) struct Overflow {
 
 impl Overflow {
     pub(super) fn new(port_limits: &PortLimits) -> Self {
-        let PortLimits { name: port, connections, overflow_reply: response, .. } = *port_limits;
-        let (limit, permits) =
-            (AtomicUsize::new(connections), Arc::new(Semaphore::new(MAX_CONCURRENT_REJECTS)));
         Self {
-            port,
-            limit,
-            response,
-            permits,
+            port: port_limits.name,
+            limit: AtomicUsize::new(port_limits.connections),
+            response: port_limits.overflow_reply,
+            permits: Arc::new(Semaphore::new(MAX_CONCURRENT_REJECTS)),
             refused: LogCounter::default(),
             failed: LogCounter::default(),
         }
     }
 
-    /// Lowers the limit.
     pub(super) fn lower_limit(&self, limit: usize) {
         self.limit.fetch_min(limit, Ordering::Relaxed);
     }
 
-    /// Counts a refused connection, and logs that from time to time.
+    /// Counts a refused connection, and logs the count periodically.
     pub(super) fn log(&self, platform: &impl Platform, shortage: Shortage) {
         let Some(count) = self.refused.count(platform.mono()) else { return };
-        let (port, limit) = (self.port, self.limit.load(Ordering::Relaxed));
+        let port = self.port;
+        let limit = self.limit.load(Ordering::Relaxed);
         match shortage {
             Shortage::Connections => {
                 warn!(port, "all {limit} connections are in use: refused {count} more");
@@ -107,18 +104,15 @@ impl Overflow {
             Shortage::Connections => (self.response)(self.limit.load(Ordering::Relaxed)),
             Shortage::Memory => no_memory_for_connections(),
         };
-        let (clock, response) = (platform.clone(), encode_reply(&response));
+        let response = encode_reply(&response);
+        let clock = platform.clone();
         tasks.spawn(platform, async move {
-            tokio::select! {
-                biased;
-                () = send_rejection(&clock, pending, &response) => {}
-                () = clock.sleep(REJECT_TIMEOUT) => {}
-            }
+            with_timeout(&clock, REJECT_TIMEOUT, send_rejection(&clock, pending, &response)).await;
             drop(permit);
         });
     }
 
-    /// Handles a failed accept. Ends when it is worth trying again.
+    /// Handles a failed accept. Returns when the accept should be retried.
     pub(super) async fn handle_accept_error<P: Platform>(&self, platform: &P, error: &io::Error) {
         if is_connection_error(error) {
             debug!(port = self.port, %error, "a connection was closed before it was accepted");
@@ -131,8 +125,7 @@ impl Overflow {
     }
 }
 
-/// Whether the error belongs to the connection. The system reports such errors when the connection
-/// is accepted.
+/// Whether an accept error concerns only that one connection, rather than the listener.
 fn is_connection_error(error: &io::Error) -> bool {
     use io::ErrorKind::{
         ConnectionAborted, ConnectionReset, HostUnreachable, InvalidInput, NetworkDown,
@@ -159,18 +152,10 @@ async fn send_rejection<P: Platform>(platform: &P, pending: P::Pending, response
             Err(_) => return,
         },
     };
-    tokio::select! {
-        biased;
-        _ = read_some(&mut stream) => {}
-        () = platform.sleep(REQUEST_WAIT) => {}
-    }
+    with_timeout(platform, REQUEST_WAIT, stream.read(&mut [0; 4096])).await;
     // The client may have closed the connection already.
     let _ = stream.write_all(response).await;
     let _ = stream.shutdown().await;
-}
-
-async fn read_some(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<usize> {
-    stream.read(&mut [0; 4096]).await
 }
 
 fn encode_reply(reply: &Reply) -> Vec<u8> {
@@ -182,16 +167,14 @@ fn encode_reply(reply: &Reply) -> Vec<u8> {
     [head.as_bytes(), b"\r\n", &reply.body].concat()
 }
 
-/// Counts what happens too often to be logged each time.
+/// Counts events that are too frequent to log individually.
 #[derive(Debug, Default)]
 struct LogCounter(Mutex<(Option<Instant>, u64)>);
 
 impl LogCounter {
-    /// Counts an event. If it is time for another log line, returns how many events there were
-    /// since the last.
+    /// Counts an event. If a log line is due, returns the number of events since the last one.
     fn count(&self, now: Instant) -> Option<u64> {
-        // No code panics while it holds the lock, so the data is always valid.
-        let mut counter = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut counter = lock(&self.0);
         let (logged_at, count) = &mut *counter;
         *count += 1;
         if logged_at.is_some_and(|logged_at| now.since(logged_at) < LOG_INTERVAL) {

@@ -1,4 +1,4 @@
-//! Answers, and their text.
+//! The response that a [`Service`](super::Service) returns, and its HTTP/1 encoding.
 
 use std::io::Write as _;
 use std::task::{Context, Poll};
@@ -14,53 +14,50 @@ use quorate_core::base::time::WallTime;
 use super::body::BodyError;
 use super::buffered_stream::RequestOptions;
 
-/// The answer to a request.
 pub(crate) struct ServerResponse {
-    /// The status, the headers, and the body unless that is streamed.
+    /// The status, the headers, and the body unless another field provides it.
     pub(crate) reply: Reply,
-    /// More headers, and the body instead of that in `reply`, if this is about keys.
+    /// For `/v2/keys`: additional headers, and a body that replaces the one in `reply`.
     pub(crate) v2_keys: Option<(KeysHeaders, Vec<u8>)>,
-    /// Further headers, from another server. Their names are in lower case.
+    /// Additional headers from an upstream server, with lower-case names.
     pub(crate) proxied_headers: Vec<(String, Vec<u8>)>,
-    /// The body, if it becomes known in parts.
     pub(crate) streamed: Option<StreamedBody>,
 }
 
-/// A body that becomes known in parts.
+/// A body that is sent as its chunks become ready.
 pub(crate) struct StreamedBody {
-    /// The parts.
     pub(crate) chunks: Box<dyn BodyStream>,
-    /// How long it is, if that is known. Otherwise it is sent in chunks, one for each part.
+    /// The Content-Length, if known. Otherwise the body uses chunked transfer encoding.
     pub(crate) length: Option<u64>,
-    /// Whether the next part may never come. Then nothing is sent after the client has closed its
-    /// sending side, because a client that is gone gives no other sign.
+    /// Whether the next chunk may never come. The response is then aborted when the client closes
+    /// its sending side, because that is the only sign of a vanished client.
     pub(crate) long_poll: bool,
 }
 
-/// The parts of a body.
+/// The source of a streamed body.
 pub(crate) trait BodyStream: Send {
-    /// Returns the next part, or why the body breaks off, or `None` at the end.
+    /// Returns the next chunk, an error that aborts the body, or `None` at the end.
     fn poll_chunk(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Bytes, BodyError>>>;
 
-    /// Called about once a second while the client does not take the last part.
+    /// Called about once a second while the client is not reading.
     ///
     /// # Errors
-    /// What the remaining parts keep in memory does not fit the client's budget any more.
+    /// The memory that the remaining chunks hold no longer fits the client's budget.
     fn check_budget(&mut self) -> Result<(), BodyError> {
         Ok(())
     }
 
-    /// Whether other clients get the same buffers. Then those do not count towards this client's budget.
+    /// Whether the chunks are shared with other clients, and so not charged to this one.
     fn is_shared(&self) -> bool {
         false
     }
 
-    /// After status 101: the place for more of what the client sends, if the last was used up.
+    /// After status 101: returns the slot for more client input, once the last input is consumed.
     fn upgrade_input(&mut self) -> Option<&mut Bytes> {
         None
     }
 
-    /// The headers that follow the last part. Only HTTP/2 sends them.
+    /// Returns the trailers that follow the last chunk. Only HTTP/2 sends them.
     fn trailers(&mut self) -> Option<HeaderMap> {
         None
     }
@@ -80,13 +77,19 @@ impl From<KeysReply> for ServerResponse {
 }
 
 impl ServerResponse {
-    /// An answer whose body goes on for as long as something may happen.
+    /// Creates a response with a streamed body of unknown length.
+    pub(crate) fn streaming(head: Reply, chunks: impl BodyStream + 'static) -> Self {
+        let streamed = StreamedBody { chunks: Box::new(chunks), length: None, long_poll: false };
+        Self { streamed: Some(streamed), ..Self::from(head) }
+    }
+
+    /// Creates a response whose body may wait indefinitely for events.
     pub(crate) fn long_poll(head: Reply, chunks: impl BodyStream + 'static) -> Self {
         let streamed = StreamedBody { chunks: Box::new(chunks), length: None, long_poll: true };
         Self { streamed: Some(streamed), ..Self::from(head) }
     }
 
-    /// How long the body is, if that is known.
+    /// Returns the body length, if it is known.
     pub(super) fn length(&self) -> Option<u64> {
         match &self.streamed {
             Some(streamed) => streamed.length,
@@ -94,29 +97,28 @@ impl ServerResponse {
         }
     }
 
-    /// The body, unless that is streamed.
+    /// Returns the body of a response that is not streamed.
     pub(super) fn body(&self) -> &[u8] {
         self.v2_keys.as_ref().map_or(&self.reply.body, |(_, body)| body)
     }
 
-    /// Whether answers with this status never have a body.
+    /// Whether responses with this status never have a body.
     pub(super) const fn forbids_body(&self) -> bool {
         matches!(self.reply.status, 100..=199 | 204 | 304)
     }
 
-    /// Whether another protocol follows the head. Its output is the streamed body.
+    /// Whether the connection switches protocols. The streamed body is the new protocol's output.
     pub(super) const fn is_upgrade(&self) -> bool {
         self.reply.status == 101
     }
 
-    /// Whether the server closes the connection after this answer.
+    /// Whether the response has the header `Connection: close`.
     pub(super) fn closes_connection(&self) -> bool {
         let is_close = |(name, value): &(&str, String)| *name == "Connection" && value == "close";
         self.reply.headers.iter().any(is_close)
     }
 
-    /// Writes everything before the body. `keep_alive` says whether another request may follow, and `date`
-    /// is the value of the header `Date`.
+    /// Writes the status line and headers. `date` is the value of the `Date` header.
     pub(super) fn write_head(
         &self,
         options: RequestOptions,
@@ -131,8 +133,8 @@ impl ServerResponse {
         out.push(b' ');
         out.extend_from_slice(code.canonical_reason().unwrap_or("Unknown").as_bytes());
         out.extend_from_slice(b"\r\n");
-        if let Some((marks, _)) = &self.v2_keys {
-            marks.each(|name, value| write_header(name, value.as_bytes(), out));
+        if let Some((headers, _)) = &self.v2_keys {
+            headers.each(|name, value| write_header(name, value.as_bytes(), out));
         }
         for (name, value) in &self.reply.headers {
             write_header(name, value.as_bytes(), out);
@@ -145,7 +147,7 @@ impl ServerResponse {
             Some(length) => {
                 write_raw_header("Content-Length", itoa::Buffer::new().format(length), out);
             }
-            // The end of the connection is the end of the body.
+            // Closing the connection ends the body.
             None if options.is_http10 => {}
             None => write_raw_header("Transfer-Encoding", "chunked", out),
         }
@@ -164,13 +166,13 @@ impl ServerResponse {
     }
 }
 
-/// The value of the header `Date`.
+/// Formats the value of the `Date` header.
 pub(super) fn date(now: WallTime) -> String {
     let now = UNIX_EPOCH + Duration::from_nanos(now.unix_nanos().unsigned_abs());
     HttpDate::from(now).to_string()
 }
 
-/// The last value of the header `Date`, which changes once a second.
+/// Caches the value of the `Date` header, which changes once a second.
 #[derive(Default)]
 pub(super) struct DateCache {
     second: u64,
@@ -178,7 +180,6 @@ pub(super) struct DateCache {
 }
 
 impl DateCache {
-    /// The value for a time.
     pub(super) fn get(&mut self, now: WallTime) -> &str {
         let second = now.unix_nanos().unsigned_abs() / 1_000_000_000;
         if self.text.is_empty() || self.second != second {
@@ -188,22 +189,22 @@ impl DateCache {
     }
 }
 
-/// Writes a header whose name has the form that Go's servers give it.
-fn write_raw_header(name: &str, value: &str, out: &mut Vec<u8>) {
+/// Writes a header without validating it or changing the case of its name.
+pub(super) fn write_raw_header(name: &str, value: impl AsRef<[u8]>, out: &mut Vec<u8>) {
     out.extend_from_slice(name.as_bytes());
     out.extend_from_slice(b": ");
-    out.extend_from_slice(value.as_bytes());
+    out.extend_from_slice(value.as_ref());
     out.extend_from_slice(b"\r\n");
 }
 
-/// Writes a header, with its name in the form that Go's servers give it. Leaves out a value that
-/// HTTP cannot carry: it came from outside, and the rest of the answer is still useful.
+/// Writes a header, with its name capitalized as in Go. Omits a header with an invalid value: the
+/// value came from outside, and the rest of the response is still useful.
 fn write_header(name: &str, value: &[u8], out: &mut Vec<u8>) {
     if value.iter().any(|byte| byte.is_ascii_control() && *byte != b'\t') {
         return;
     }
     match name {
-        // Those of nearly every answer need no thought.
+        // Fast path for the headers of nearly every response.
         "Content-Type" | "X-Etcd-Index" | "X-Raft-Index" | "X-Raft-Term" => {
             out.extend_from_slice(name.as_bytes());
         }
@@ -221,12 +222,11 @@ fn write_header(name: &str, value: &[u8], out: &mut Vec<u8>) {
     out.extend_from_slice(b"\r\n");
 }
 
-/// Writes what comes before a chunk of `len` bytes.
 pub(super) fn write_chunk_size(len: usize, out: &mut Vec<u8>) {
     write!(out, "{len:x}\r\n").expect("writing to a vector cannot fail");
 }
 
-/// Writes a part of a body that is sent in chunks.
+/// Writes `chunk` in chunked transfer encoding.
 pub(super) fn write_chunk(chunk: &[u8], out: &mut Vec<u8>) {
     // An empty chunk would end the body.
     if !chunk.is_empty() {
@@ -276,7 +276,8 @@ mod tests {
     #[test]
     fn connection_header_reflects_keep_alive() {
         let http10 = RequestOptions { is_http10: true, ..OPTIONS };
-        let (plain, closing) = (reply(200, &[]), reply(413, &[("Connection", "close")]));
+        let plain = reply(200, &[]);
+        let closing = reply(413, &[("Connection", "close")]);
         for (response, options, keep_alive, expected) in [
             (&plain, OPTIONS, true, None),
             (&plain, OPTIONS, false, Some("close")),

@@ -9,15 +9,15 @@ use super::{BodyError, BodyStream};
 use crate::platform::Platform;
 use crate::timer::DeadlineTimer;
 
-/// The time between two reviews of a response that is blocked.
+/// Interval between the budget checks of a blocked response.
 const BUDGET_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The timers of one response.
+/// Tracks the send timeout and the budget checks of one response.
 pub(super) struct StallTimer<P: Platform> {
     timeout: Option<Duration>,
-    /// Since when the client has taken nothing.
+    /// When the client stopped reading.
     since: Option<Instant>,
-    /// Progress does not postpone this, so a client cannot evade reviews by reading a little.
+    /// Progress does not postpone this, so a client cannot evade the checks by reading slowly.
     next_check: Option<Instant>,
     timer: DeadlineTimer<P>,
 }
@@ -27,12 +27,11 @@ impl<P: Platform> StallTimer<P> {
         Self { timeout, since: None, next_check: None, timer: DeadlineTimer::new() }
     }
 
-    /// Records that the client has taken some bytes.
     pub(super) const fn record_progress(&mut self) {
         self.since = None;
     }
 
-    /// To be polled while the response is blocked. Ends if the response must be dropped.
+    /// Polled while the response is blocked. Resolves when the response must be aborted.
     pub(super) fn poll(
         &mut self,
         platform: &P,

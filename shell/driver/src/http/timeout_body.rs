@@ -1,9 +1,8 @@
-//! Bodies that must not stall.
+//! An inactivity timeout for HTTP bodies.
 //!
-//! A large body takes long on a slow line, so a time limit for the whole body would be wrong. But a
-//! sender that stops in the middle would hold its connection, and what has arrived, forever.
+//! A large body takes long on a slow link, so a timeout for the whole body would be wrong. But a
+//! sender that stalls would hold its connection and the received data forever.
 
-use std::future::Future as _;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::Duration;
@@ -14,21 +13,21 @@ use hyper::body::{Body, Frame, SizeHint};
 use super::body::BodyError;
 use crate::platform::Platform;
 
-/// A body that breaks off when nothing arrives for `timeout`.
+/// A body that fails when no data arrives for `timeout`, unless that is `None`.
 pub(crate) struct TimeoutBody<B, P: Platform> {
     body: B,
     platform: P,
-    timeout: Duration,
+    timeout: Option<Duration>,
     sleep: Option<Pin<Box<P::Sleep>>>,
 }
 
 impl<B, P: Platform> TimeoutBody<B, P> {
-    pub(crate) const fn new(body: B, platform: P, timeout: Duration) -> Self {
+    pub(crate) const fn new(body: B, platform: P, timeout: Option<Duration>) -> Self {
         Self { body, platform, timeout, sleep: None }
     }
 }
 
-// Only the sleep is pinned, and it is in a box.
+// Only the sleep is pinned, and it is boxed.
 impl<B: Unpin, P: Platform> Unpin for TimeoutBody<B, P> {}
 
 impl<B, P> Body for TimeoutBody<B, P>
@@ -49,8 +48,8 @@ where
             return Poll::Ready(frame.map(|frame| frame.map_err(Into::into)));
         }
         let this = &mut *self;
-        let start_sleep = || Box::pin(this.platform.sleep(this.timeout));
-        let sleep = this.sleep.get_or_insert_with(start_sleep);
+        let Some(timeout) = this.timeout else { return Poll::Pending };
+        let sleep = this.sleep.get_or_insert_with(|| Box::pin(this.platform.sleep(timeout)));
         sleep.as_mut().poll(cx).map(|()| Some(Err(BodyError::timed_out())))
     }
 
@@ -73,7 +72,7 @@ mod tests {
 
     const TIMEOUT: Duration = Duration::from_secs(30);
 
-    /// A body whose parts come when they are sent.
+    /// A body whose chunks arrive through a channel.
     struct ChannelBody(mpsc::UnboundedReceiver<Bytes>);
 
     impl Body for ChannelBody {
@@ -90,10 +89,8 @@ mod tests {
 
     fn body() -> (mpsc::UnboundedSender<Bytes>, TimeoutBody<ChannelBody, MemoryPlatform>) {
         let (sender, body) = mpsc::unbounded_channel();
-        (
-            sender,
-            TimeoutBody::new(ChannelBody(body), MemoryPlatform::new(Network::default()), TIMEOUT),
-        )
+        let platform = MemoryPlatform::new(Network::default());
+        (sender, TimeoutBody::new(ChannelBody(body), platform, Some(TIMEOUT)))
     }
 
     #[tokio::test(start_paused = true)]

@@ -1,12 +1,16 @@
-//! The names of members, for messages.
+//! Labels members by name in log lines, with or without a running driver.
+
+use std::sync::Arc;
 
 use quorate_core::base::id::MemberId;
 use quorate_core::base::member::display_name;
+use quorate_core::interface::Output;
 
+use super::note_with_names;
 use crate::published::PublishedView;
 use crate::shared::Shared;
 
-/// The names of the members that this one knows.
+/// Looks up the names of this member and its peers.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct MemberNames<'a> {
     self_name: &'a str,
@@ -15,22 +19,41 @@ pub(crate) struct MemberNames<'a> {
 
 impl<'a> MemberNames<'a> {
     pub(crate) fn new(shared: &'a Shared) -> Self {
-        Self::from_parts(&shared.options.name, &shared.published)
+        Self { self_name: &shared.options.name, published: Some(&shared.published) }
     }
 
-    /// Those that a view shows, and the name of this member.
-    pub(super) const fn from_parts(self_name: &'a str, published: &'a PublishedView) -> Self {
-        Self { self_name, published: Some(published) }
-    }
-
-    /// The name and ID of this member, even before it knows the others.
+    /// Returns this member's name and ID, even before it has a member list.
     pub(super) fn self_label(&self, id: MemberId) -> String {
         display_name(self.self_name, id)
     }
 
-    /// The name of a member, if it is known, and its ID.
+    /// Returns a member's ID, with its name if that is known.
     pub(crate) fn label(&self, id: MemberId) -> String {
         let view = self.published.and_then(PublishedView::view);
         view.map_or_else(|| id.to_string(), |view| view.cluster.display_name(id))
+    }
+}
+
+/// Writes the same log lines as the driver, for a node that runs without one.
+#[derive(Debug)]
+pub struct OutputLogger {
+    name: String,
+    published: PublishedView,
+}
+
+impl OutputLogger {
+    /// Creates a logger for the node with this name.
+    pub fn new(name: String) -> Self {
+        Self { name, published: PublishedView::new() }
+    }
+
+    /// Logs `output` if it is a note. Must be called with all outputs, in order.
+    pub fn log(&self, output: &Output) {
+        if let Output::Publish(view) = output {
+            self.published.publish(Arc::clone(view));
+        } else if let Output::Note(note) = output {
+            let names = MemberNames { self_name: &self.name, published: Some(&self.published) };
+            note_with_names(note, names);
+        }
     }
 }

@@ -1,10 +1,10 @@
-//! What a member waits for, in words: for its log, and for the service manager that has started it.
+//! Describes what a member is waiting for, for the log and for the service manager.
 
 use quorate_core::base::member::{Member, display_name};
 use quorate_core::base::note::Note;
-use quorate_core::base::url::Url;
 
-/// Describes what a member waits for. Returns `None` if the note is about something else.
+/// Describes what a member is waiting for. Returns `None` if the note is not about waiting.
+#[expect(clippy::wildcard_enum_match_arm, reason = "`note_with_names` logs the other notes")]
 pub(crate) fn describe_wait(note: &Note) -> Option<String> {
     Some(match note {
         Note::Discovered { registered, missing: missing @ 1.. } => {
@@ -65,8 +65,8 @@ fn format_causes(missing: &[(String, String)]) -> String {
     missing.join(", ")
 }
 
-/// The name and ID of a member, and the URLs where it is expected.
+/// Formats a member's name, ID and peer URLs.
 fn format_member(member: &Member) -> String {
-    let urls: Vec<String> = member.peer_urls.iter().map(Url::to_string).collect();
-    format!("{} at {}", display_name(&member.name, member.id), urls.join(", "))
+    let urls = super::join_urls(&member.peer_urls, ", ");
+    format!("{} at {urls}", display_name(&member.name, member.id))
 }

@@ -1,17 +1,14 @@
-//! Calls of gRPC, under the names of its library for Prometheus.
+//! The metrics of gRPC calls, under the names that go-grpc-prometheus uses.
 
 use std::mem;
 use std::sync::{Arc, OnceLock};
 
-use prometheus::{
-    DEFAULT_BUCKETS, Histogram, HistogramOpts, HistogramVec, IntCounter, IntCounterVec,
-};
+use prometheus::{DEFAULT_BUCKETS, Histogram, HistogramVec, IntCounter, IntCounterVec};
 use quorate_core::api::v3::method::Streaming;
 use quorate_core::api::v3::{GrpcCode, RpcMethod, Status};
 use quorate_core::base::time::Instant;
 
-use super::NodeMetrics;
-use super::registry::MetricFactory;
+use super::{MetricFactory, NodeMetrics};
 
 const METHOD_LABELS: [&str; 3] = ["grpc_type", "grpc_service", "grpc_method"];
 
@@ -24,17 +21,16 @@ pub(crate) struct GrpcMetrics {
     methods: Vec<MethodMetrics>,
 }
 
-/// The counts of one method. Finding them by their labels takes longer than counting.
+/// The metrics of one method, cached because a lookup by labels costs more than an increment.
 struct MethodMetrics {
     started: IntCounter,
     succeeded: IntCounter,
     received: IntCounter,
     sent: IntCounter,
-    /// Once there was a call.
+    /// Created by the first call.
     seconds: OnceLock<Histogram>,
 }
 
-/// The labels of a method.
 fn labels(method: RpcMethod) -> [&'static str; 3] {
     let kind = match method.streams() {
         Streaming::None => "unary",
@@ -58,11 +54,6 @@ impl GrpcMetrics {
             "Calls that have ended, by their outcome.",
             &[kind, service, name, "grpc_code"],
         );
-        let seconds = HistogramOpts::new(
-            "grpc_server_handling_seconds",
-            "Time from the beginning of a call to its end.",
-        );
-        let seconds = HistogramVec::new(seconds.buckets(DEFAULT_BUCKETS.to_vec()), &METHOD_LABELS);
         let counts = |method: &RpcMethod| {
             let labels = labels(*method);
             let [kind, service, name] = labels;
@@ -77,7 +68,12 @@ impl GrpcMetrics {
         let calls = Self {
             methods: RpcMethod::ALL.iter().map(counts).collect(),
             handled,
-            seconds: factory.register(seconds),
+            seconds: factory.histograms(
+                "grpc_server_handling_seconds",
+                "Time from the beginning of a call to its end.",
+                DEFAULT_BUCKETS.to_vec(),
+                &METHOD_LABELS,
+            ),
             received_bytes: factory.counter(
                 "etcd_network_client_grpc_received_bytes_total",
                 "Bytes of messages received from clients over gRPC.",
@@ -87,7 +83,7 @@ impl GrpcMetrics {
                 "Bytes of messages sent to clients over gRPC.",
             ),
         };
-        // The name must be there before the first call.
+        // Export the histogram's name even before the first call.
         calls.latency(RpcMethod::Range);
         calls
     }
@@ -101,14 +97,13 @@ impl GrpcMetrics {
         &self.methods[method as usize]
     }
 
-    /// Counts a message from a client.
     pub(crate) fn record_received(&self, method: RpcMethod, bytes: usize) {
         self.method_metrics(method).received.inc();
         self.received_bytes.inc_by(bytes as u64);
     }
 }
 
-/// A call that has not ended. If it is dropped, its client has given it up.
+/// Records the metrics of one call. Dropping it unfinished counts the call as canceled.
 pub(crate) struct CallTracker {
     metrics: Arc<NodeMetrics>,
     method: RpcMethod,
@@ -122,7 +117,7 @@ impl CallTracker {
         Self { metrics, method, started: now, is_finished: false }
     }
 
-    /// Counts bytes of messages to the client, and how many messages begin in them.
+    /// Records `bytes` sent to the client, in which `messages` messages start.
     pub(crate) fn record_sent(&self, messages: u64, bytes: usize) {
         let calls = &self.metrics.registry.grpc;
         calls.method_metrics(self.method).sent.inc_by(messages);

@@ -1,19 +1,18 @@
-//! The keys of the v3 API, under etcd's names for those in its database.
+//! The metrics of the v3 keyspace, under etcd's `mvcc` names.
 
 use prometheus::{IntCounter, IntGauge};
 use quorate_core::interface::View;
 use quorate_core::proto::maintenance::AlarmType;
 
-use super::registry::MetricFactory;
+use super::{MetricFactory, set_counter};
 
-/// Counts that the connections keep.
+const DEBUG_PREFIX: &str = "etcd_debugging_mvcc_";
+
+/// The metrics that the connection tasks update.
 pub(crate) struct MvccCounters {
-    /// Ranges of keys that clients have read.
     pub(crate) ranges: IntCounter,
-    /// Streams with watches.
     pub(crate) watch_streams: IntGauge,
     pub(crate) watches: IntGauge,
-    /// Events that were sent.
     pub(crate) events: IntCounter,
 }
 
@@ -33,11 +32,9 @@ impl MvccCounters {
     }
 }
 
-const DEBUG_PREFIX: &str = "etcd_debugging_mvcc_";
-
-/// Values that are copied from the view.
+/// The metrics that are copied from the view at scrape time.
 pub(super) struct MvccGauges {
-    /// The two names that etcd has for the size, and the one for the part in use.
+    /// etcd's two names for the database size, and its name for the size in use.
     bytes: [IntGauge; 3],
     quota: IntGauge,
     is_full: IntGauge,
@@ -90,22 +87,24 @@ impl MvccGauges {
     }
 
     pub(super) fn update(&self, view: &View, quota: Option<u64>, counts: &MvccCounters) {
-        let set = |counter: &IntCounter, count: u64| {
-            counter.reset();
-            counter.inc_by(count);
-        };
-        self.bytes.iter().for_each(|gauge| gauge.set(view.bytes().cast_signed()));
+        for gauge in &self.bytes {
+            gauge.set(view.bytes().cast_signed());
+        }
         self.quota.set(quota.map_or(0, |bytes| i64::try_from(bytes).unwrap_or(i64::MAX)));
         self.is_full.set(view.alarms.has(AlarmType::Nospace).into());
         self.keys.set(i64::try_from(view.keys.len()).unwrap_or(i64::MAX));
         self.revision.set(view.keys.revision());
         self.compacted.set(view.keys.compacted());
-        set(&self.ranges, counts.ranges.get());
+        set_counter(&self.ranges, counts.ranges.get());
         let tally = view.tally;
-        self.puts.iter().for_each(|counter| set(counter, tally.puts));
-        self.deletions.iter().for_each(|counter| set(counter, tally.deletions));
-        self.txns.iter().for_each(|counter| set(counter, tally.txns));
-        set(&self.grants, tally.grants);
-        set(&self.revocations, tally.revocations);
+        for (aliases, total) in
+            [(&self.puts, tally.puts), (&self.deletions, tally.deletions), (&self.txns, tally.txns)]
+        {
+            for counter in aliases {
+                set_counter(counter, total);
+            }
+        }
+        set_counter(&self.grants, tally.grants);
+        set_counter(&self.revocations, tally.revocations);
     }
 }

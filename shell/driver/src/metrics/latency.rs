@@ -1,4 +1,4 @@
-//! Measures how long syncs and heartbeats take.
+//! Measures the latency of disk syncs and the round-trip time of heartbeats.
 
 use std::collections::BTreeMap;
 
@@ -8,8 +8,8 @@ use quorate_core::base::time::Instant;
 use quorate_core::raft::{Body, Message};
 use quorate_core::storage::{snap, wal};
 
-/// Syncs under way, and heartbeats without an answer. There are as many syncs as batches on their
-/// way to the log, and one heartbeat for each peer.
+/// The start times of syncs and heartbeats in flight. Its size is bounded: one sync for each batch
+/// that is being written to the log, and one heartbeat for each peer.
 #[derive(Default)]
 pub(super) struct LatencyTracker {
     files: BTreeMap<FileId, FileKind>,
@@ -36,7 +36,7 @@ impl FileKind {
 }
 
 impl LatencyTracker {
-    /// Notes the start of an operation. Returns how many bytes it writes to the log.
+    /// Records the start of an operation. Returns how many bytes it writes to the log.
     pub(super) fn record_disk_start(&mut self, now: Instant, op: &Op) -> usize {
         match op {
             Op::Create { file, path } | Op::Open { file, path } => {
@@ -57,7 +57,7 @@ impl LatencyTracker {
         0
     }
 
-    /// Returns what was synced and how many seconds that took, if the sync was timed.
+    /// Returns the kind of file and the latency in seconds, if `ticket` is a timed sync.
     pub(super) fn record_disk_done(
         &mut self,
         now: Instant,
@@ -67,15 +67,15 @@ impl LatencyTracker {
         Some((kind, now.since(started).as_secs_f64()))
     }
 
-    /// Notes the last heartbeat. If an earlier one counted whose answer was lost, it would look
-    /// slow.
+    /// Records only the latest heartbeat. Timing an earlier one whose response was lost would
+    /// overstate the round-trip time.
     pub(super) fn record_sent(&mut self, now: Instant, message: &Message) {
         if matches!(message.body, Body::Heartbeat { .. }) {
             self.heartbeats.insert(message.to, now);
         }
     }
 
-    /// Returns how many seconds a heartbeat and its answer took.
+    /// Returns the round-trip time in seconds, if `message` is a heartbeat response.
     pub(super) fn record_received(&mut self, now: Instant, message: &Message) -> Option<f64> {
         if !matches!(message.body, Body::HeartbeatResponse { .. }) {
             return None;

@@ -1,8 +1,8 @@
-//! Statistics of the process, under Prometheus's standard names.
+//! Process metrics, under the standard Prometheus names.
 
 use prometheus::{Counter, Gauge, IntGauge};
 
-use super::registry::MetricFactory;
+use super::MetricFactory;
 use crate::platform::ProcessStats;
 
 pub(super) struct ProcessMetrics {
@@ -10,7 +10,7 @@ pub(super) struct ProcessMetrics {
     open_fds: IntGauge,
     max_fds: IntGauge,
     resident: IntGauge,
-    virtual_: IntGauge,
+    virtual_bytes: IntGauge,
     virtual_max: IntGauge,
     /// etcd's own names for `open_fds` and `max_fds`.
     used: IntGauge,
@@ -28,7 +28,8 @@ impl ProcessMetrics {
             open_fds: factory.gauge("process_open_fds", "Open file descriptors."),
             max_fds: factory.gauge("process_max_fds", "Maximum number of open file descriptors."),
             resident: factory.gauge("process_resident_memory_bytes", "Resident memory in bytes."),
-            virtual_: factory.gauge("process_virtual_memory_bytes", "Virtual memory in bytes."),
+            virtual_bytes: factory
+                .gauge("process_virtual_memory_bytes", "Virtual memory in bytes."),
             virtual_max: factory
                 .gauge("process_virtual_memory_max_bytes", "Maximum virtual memory in bytes."),
             used: factory.gauge("os_fd_used", "Open file descriptors."),
@@ -46,7 +47,7 @@ impl ProcessMetrics {
         self.open_fds.set(stats.descriptors.cast_signed());
         self.max_fds.set(stats.descriptors_max.cast_signed());
         self.resident.set(stats.resident_bytes.cast_signed());
-        self.virtual_.set(stats.virtual_bytes.cast_signed());
+        self.virtual_bytes.set(stats.virtual_bytes.cast_signed());
         self.virtual_max.set(stats.virtual_bytes_max.cast_signed());
         self.used.set(stats.descriptors.cast_signed());
         self.limit.set(stats.descriptors_max.cast_signed());

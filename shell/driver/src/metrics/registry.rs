@@ -1,36 +1,35 @@
-//! The metrics, under etcd's names if etcd has them, and else with the prefix `quorate_`.
+//! The Prometheus registry. Metrics have etcd's names where they exist, and `quorate_` otherwise.
 
 use std::sync::{Mutex, OnceLock};
 
-use prometheus::core::Collector;
 use prometheus::{
-    Histogram, HistogramOpts, HistogramVec, IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Opts,
-    Registry, TextEncoder, exponential_buckets,
+    Histogram, HistogramVec, IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Registry,
+    TextEncoder,
 };
 use quorate_core::base::http::Method;
 use quorate_core::base::id::MemberId;
 use quorate_core::base::note::Note;
 use quorate_core::interface::View;
 
-use super::budget::BudgetMetrics;
 use super::grpc::GrpcMetrics;
 use super::keys::{MvccCounters, MvccGauges};
 use super::latency::FileKind;
 use super::process::ProcessMetrics;
 use super::store::StoreMetrics;
-use super::{ScrapeInput, lock};
+use super::{MetricFactory, ScrapeInput, doubling_buckets, set_counter};
+use crate::sync::lock;
 
 /// All metrics of one node.
 pub(crate) struct MetricsRegistry {
     registry: Registry,
-    /// Requests on their way through the log.
+    /// Proposals that are waiting to be committed.
     pub(crate) pending: IntGauge,
     failed: IntCounter,
     http_received: IntCounterVec,
     http_failed: IntCounterVec,
     http_duration: HistogramVec,
-    /// The counter and the histogram of each method, once there was a request with it. Finding them
-    /// by their labels takes longer than counting.
+    /// The counter and histogram of each method, created by its first request. They are cached
+    /// because a lookup by labels costs more than an increment.
     http_by_method: [OnceLock<(IntCounter, Histogram)>; 7],
     pub(crate) watch_requests: IntCounter,
     healthy: IntCounter,
@@ -38,7 +37,7 @@ pub(crate) struct MetricsRegistry {
     pub(crate) grpc: GrpcMetrics,
     pub(crate) keys: MvccCounters,
     fsync: Histogram,
-    /// etcd writes keys to its database after the log. Here the log is all that a write waits for.
+    /// etcd's backend commit latency. Here a write waits only for the log, so it mirrors `fsync`.
     commit: Histogram,
     snapshot_fsync: Histogram,
     wal_bytes: IntGauge,
@@ -51,8 +50,7 @@ pub(crate) struct MetricsRegistry {
     disk_full: IntGauge,
     refused_peers: IntCounter,
     refused_peer_requests: IntCounter,
-    /// Values that are copied from elsewhere when the metrics are requested, by one request at a
-    /// time.
+    /// The metrics that are sampled at scrape time. The lock serializes scrapes.
     scraped: Mutex<ScrapedMetrics>,
 }
 
@@ -69,82 +67,16 @@ struct ScrapedMetrics {
     watchers: IntGauge,
     store: StoreMetrics,
     keys: MvccGauges,
-    budget: BudgetMetrics,
+    memory_used: IntGauge,
+    memory_limit: IntGauge,
+    memory_refusals: IntCounter,
     process: ProcessMetrics,
-}
-
-/// Creates metrics and registers them.
-pub(super) struct MetricFactory<'a>(pub(super) &'a Registry);
-
-impl MetricFactory<'_> {
-    /// # Panics
-    /// If a name is invalid or used twice. All names are written in this crate.
-    pub(super) fn register<M: Collector + Clone + 'static>(
-        &self,
-        result: prometheus::Result<M>,
-    ) -> M {
-        let metric = result.expect("the name is valid");
-        self.0.register(Box::new(metric.clone())).expect("the name is unique");
-        metric
-    }
-
-    pub(super) fn gauge(&self, name: &str, help: &str) -> IntGauge {
-        self.register(IntGauge::new(name, help))
-    }
-
-    pub(super) fn counter(&self, name: &str, help: &str) -> IntCounter {
-        self.register(IntCounter::new(name, help))
-    }
-
-    pub(super) fn counters(&self, name: &str, help: &str, labels: &[&str]) -> IntCounterVec {
-        self.register(IntCounterVec::new(Opts::new(name, help), labels))
-    }
-
-    fn gauges(&self, name: &str, help: &str, labels: &[&str]) -> IntGaugeVec {
-        self.register(IntGaugeVec::new(Opts::new(name, help), labels))
-    }
-
-    /// Buckets that double, from `first` seconds on, as in etcd.
-    fn histogram_opts(name: &str, help: &str, first: f64, count: usize) -> HistogramOpts {
-        let buckets = exponential_buckets(first, 2.0, count).expect("the buckets grow");
-        HistogramOpts::new(name, help).buckets(buckets)
-    }
 }
 
 impl MetricsRegistry {
     pub(super) fn new() -> Self {
         let registry = Registry::new();
         let factory = MetricFactory(&registry);
-        let fsync = MetricFactory::histogram_opts(
-            "etcd_disk_wal_fsync_duration_seconds",
-            "Time until data written to the log was durable.",
-            0.001,
-            14,
-        );
-        let commit = MetricFactory::histogram_opts(
-            "etcd_disk_backend_commit_duration_seconds",
-            "Time until written keys were durable: that of the log.",
-            0.001,
-            14,
-        );
-        let snapshot_fsync = MetricFactory::histogram_opts(
-            "etcd_snap_fsync_duration_seconds",
-            "Time until a written snapshot, or a piece of a large one, was durable.",
-            0.001,
-            14,
-        );
-        let round_trip = MetricFactory::histogram_opts(
-            "etcd_network_peer_round_trip_time_seconds",
-            "Round-trip time of heartbeats to a peer.",
-            0.0001,
-            16,
-        );
-        let duration = MetricFactory::histogram_opts(
-            "etcd_http_successful_duration_seconds",
-            "Duration of successful requests for keys.",
-            0.0005,
-            13,
-        );
         Self {
             pending: factory
                 .gauge("etcd_server_proposals_pending", "Proposals waiting to be committed."),
@@ -162,7 +94,12 @@ impl MetricsRegistry {
                 "Requests for keys that were answered with an error.",
                 &["method", "code"],
             ),
-            http_duration: factory.register(HistogramVec::new(duration, &["method"])),
+            http_duration: factory.histograms(
+                "etcd_http_successful_duration_seconds",
+                "Duration of successful requests for keys.",
+                doubling_buckets(0.0005, 13),
+                &["method"],
+            ),
             http_by_method: Default::default(),
             watch_requests: factory
                 .counter("etcd_debugging_store_watch_requests_total", "Watches that were started."),
@@ -172,9 +109,18 @@ impl MetricsRegistry {
                 .counter("etcd_server_health_failures", "Health checks that this member failed."),
             grpc: GrpcMetrics::new(&factory),
             keys: MvccCounters::new(&factory),
-            fsync: factory.register(Histogram::with_opts(fsync)),
-            commit: factory.register(Histogram::with_opts(commit)),
-            snapshot_fsync: factory.register(Histogram::with_opts(snapshot_fsync)),
+            fsync: factory.disk_latency(
+                "etcd_disk_wal_fsync_duration_seconds",
+                "Time until data written to the log was durable.",
+            ),
+            commit: factory.disk_latency(
+                "etcd_disk_backend_commit_duration_seconds",
+                "Time until written keys were durable: that of the log.",
+            ),
+            snapshot_fsync: factory.disk_latency(
+                "etcd_snap_fsync_duration_seconds",
+                "Time until a written snapshot, or a piece of a large one, was durable.",
+            ),
             wal_bytes: factory
                 .gauge("etcd_disk_wal_write_bytes_total", "Bytes written to the log."),
             peer_sent: factory.counters(
@@ -192,7 +138,12 @@ impl MetricsRegistry {
                 "Messages to a peer that were lost.",
                 &["To"],
             ),
-            peer_round_trip: factory.register(HistogramVec::new(round_trip, &["To"])),
+            peer_round_trip: factory.histograms(
+                "etcd_network_peer_round_trip_time_seconds",
+                "Round-trip time of heartbeats to a peer.",
+                doubling_buckets(0.0001, 16),
+                &["To"],
+            ),
             elections: factory.counter(
                 "quorate_elections_total",
                 "Elections in which this member asked for votes.",
@@ -243,17 +194,15 @@ impl MetricsRegistry {
         }
     }
 
-    /// Counts bytes on their way to the log.
     pub(super) fn record_wal_write(&self, bytes: usize) {
         self.wal_bytes.add(i64::try_from(bytes).unwrap_or(i64::MAX));
     }
 
-    /// Counts a peer's request that was refused by its head.
+    /// Counts a peer request that was refused because of its headers.
     pub(crate) fn record_peer_refusal(&self) {
         self.refused_peer_requests.inc();
     }
 
-    /// Counts a request for the health of this member.
     pub(crate) fn record_health(&self, status: u16) {
         if status < 400 { self.healthy.inc() } else { self.unhealthy.inc() }
     }
@@ -274,12 +223,11 @@ impl MetricsRegistry {
         self.peer_received.with_label_values(&[&peer.to_string()]).inc_by(bytes as u64);
     }
 
-    /// Counts a request that did not get through the log.
     pub(crate) fn record_failed_proposal(&self) {
         self.failed.inc();
     }
 
-    /// Counts a request for keys that was answered.
+    /// Records a completed `/v2/keys` request.
     pub(crate) fn record_http(&self, method: Method, status: u16, seconds: f64) {
         let name = method.name();
         let (received, duration) = self.http_by_method[method as usize].get_or_init(|| {
@@ -299,10 +247,9 @@ impl MetricsRegistry {
         let scraped = lock(&self.scraped);
         scraped.update(input, leader_changes);
         scraped.keys.update(input.view, input.quota, &self.keys);
-        scraped.budget.update(input.budget);
         let gathered = self.registry.gather();
         drop(scraped);
-        // Text of names and numbers is always valid.
+        // Encoding names and numbers cannot fail.
         TextEncoder::new().encode_to_string(&gathered).unwrap_or_default()
     }
 }
@@ -340,7 +287,14 @@ impl ScrapedMetrics {
             watchers: factory.gauge("etcd_debugging_store_watchers", "Open watches."),
             store: StoreMetrics::new(factory),
             keys: MvccGauges::new(factory),
-            budget: BudgetMetrics::new(factory),
+            memory_used: factory
+                .gauge("quorate_client_memory_bytes", "Memory that is reserved for clients."),
+            memory_limit: factory
+                .gauge("quorate_client_memory_limit_bytes", "Memory that clients may use."),
+            memory_refusals: factory.counter(
+                "quorate_client_memory_refusals_total",
+                "Connections, requests and responses for which that memory had no room.",
+            ),
             process: ProcessMetrics::new(factory),
         }
     }
@@ -352,8 +306,7 @@ impl ScrapedMetrics {
         self.has_leader.set(leader.is_some().into());
         self.is_leader.set(is_leader.into());
         self.is_learner.set(record.is_some_and(|member| member.learner).into());
-        self.leader_changes.reset();
-        self.leader_changes.inc_by(leader_changes);
+        set_counter(&self.leader_changes, leader_changes);
         self.committed.set(stamp.raft_index.cast_signed());
         self.applied.set(applied.cast_signed());
         if let Some(member) = member {
@@ -366,6 +319,9 @@ impl ScrapedMetrics {
         }
         self.watchers.set(input.watchers.cast_signed());
         self.store.update(&store.stats());
+        self.memory_used.set(i64::try_from(input.budget.used()).unwrap_or(i64::MAX));
+        self.memory_limit.set(i64::try_from(input.budget.limit()).unwrap_or(i64::MAX));
+        set_counter(&self.memory_refusals, input.budget.refusals());
         if let Some(stats) = input.process {
             self.process.update(stats);
         }

@@ -1,9 +1,9 @@
-//! The counters of the store, under etcd's names for Prometheus.
+//! The metrics of the v2 store, under etcd's names.
 
 use prometheus::{IntCounter, IntCounterVec};
 use quorate_core::state::v2::store::{OpCounts, StoreStats};
 
-use super::registry::MetricFactory;
+use super::{MetricFactory, set_counter};
 
 pub(super) struct StoreMetrics {
     reads: IntCounterVec,
@@ -29,9 +29,7 @@ impl StoreMetrics {
 
     pub(super) fn update(&self, stats: &StoreStats) {
         let set = |counters: &IntCounterVec, action: &str, count: u64| {
-            let counter = counters.with_label_values(&[action]);
-            counter.reset();
-            counter.inc_by(count);
+            set_counter(&counters.with_label_values(&[action]), count);
         };
         set(&self.reads, "get", stats.gets.success);
         set(&self.reads_failed, "get", stats.gets.fail);
@@ -47,7 +45,6 @@ impl StoreMetrics {
             set(&self.writes, action, *success);
             set(&self.writes_failed, action, *fail);
         }
-        self.expires.reset();
-        self.expires.inc_by(stats.expired);
+        set_counter(&self.expires, stats.expired);
     }
 }

@@ -1,3 +1,5 @@
+//! Tests outgoing calls against in-memory servers and proxies.
+
 use bytes::Bytes;
 use quorate_core::base::url::Url;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -18,8 +20,8 @@ fn put(url: &str) -> Call {
     }
 }
 
-/// Calls a server that sends `response` and keeps the connection. Returns the result, and the request
-/// that the server has received.
+/// Calls a server that sends `response` and keeps the connection open. Returns the result, and the
+/// request that the server received.
 async fn call_server(response: &'static str) -> (Result<CallResponse, String>, String) {
     call_server_with(put("http://node:1/a/b?c=d%20e"), response).await
 }
@@ -76,8 +78,8 @@ async fn proxy_receives_the_absolute_url_and_credentials() {
     assert_eq!(cause, "the proxy node:1: connection refused");
 }
 
-/// Calls a server with TLS through a proxy that sends `response`. Returns the result, the request to
-/// the proxy, and the request to the server behind it.
+/// Calls a TLS server through a proxy that sends `response`. Returns the result, the request to the
+/// proxy, and the tunneled request.
 async fn call_through_tunnel(
     response: &'static str,
 ) -> (Result<CallResponse, String>, String, String) {

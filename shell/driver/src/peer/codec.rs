@@ -1,4 +1,4 @@
-//! One interface to the core's codecs for the two kinds of streams.
+//! Encodes and decodes both kinds of peer streams, and interprets the responses of peers.
 
 use bytes::BytesMut;
 use hyper::{Response, StatusCode};
@@ -13,13 +13,11 @@ use quorate_core::raft::Message;
 use quorate_core::state::cluster::identity::Introduction;
 use quorate_core::state::entry::error::WireError;
 
-/// Writes a stream.
 pub(super) enum StreamEncoder {
     MsgApp(MsgAppStreamEncoder),
     Message(MessageStreamEncoder),
 }
 
-/// Reads a stream.
 pub(super) enum StreamDecoder {
     MsgApp(MsgAppStreamDecoder),
     Message(MessageStreamDecoder),
@@ -49,7 +47,7 @@ impl StreamEncoder {
 }
 
 impl StreamDecoder {
-    /// A decoder for what `peer` writes to `local`.
+    /// Creates a decoder for the stream from `peer` to `local`.
     pub(super) fn new(kind: StreamKind, local: MemberId, peer: MemberId) -> Self {
         match kind {
             StreamKind::MsgApp => Self::MsgApp(MsgAppStreamDecoder::new(local, peer)),
@@ -72,12 +70,12 @@ impl StreamDecoder {
     }
 }
 
-/// How a peer introduces itself in an answer.
+/// Reads the peer's introduction from the response headers.
 pub(super) fn read_intro<B>(response: &Response<B>) -> Introduction {
     Introduction::read(|name| response.headers().get(name)?.to_str().ok())
 }
 
-/// Whether an answer says that this member was removed or replaced.
+/// Returns the event for a response that says that this member was removed or replaced.
 pub(super) fn removal_event<B>(response: &Response<B>) -> Option<LinkEvent> {
     match response.status() {
         StatusCode::FORBIDDEN | StatusCode::GONE => Some(LinkEvent::SaysRemoved),

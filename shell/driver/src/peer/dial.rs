@@ -1,4 +1,4 @@
-//! Dials the streams on which a peer writes to this member.
+//! Dials and reads the streams on which a peer sends Raft messages to this member.
 
 use std::collections::BTreeSet;
 
@@ -7,42 +7,42 @@ use hyper::body::{Body as _, Frame, Incoming};
 use hyper::{Method, StatusCode};
 use quorate_core::base::id::MemberId;
 use quorate_core::base::url::Url;
-use quorate_core::interface::LinkEvent;
+use quorate_core::interface::{Input, LinkEvent};
 use quorate_core::peer::headers::StreamKind;
 use quorate_core::peer::message::PeerFrame;
 use quorate_core::state::cluster::identity::Introduction;
 use tracing::{debug, warn};
 
 use super::codec::{StreamDecoder, read_intro, removal_event};
-use super::links::LinkHandle;
-use super::target::{UrlPicker, build_request, connect};
+use super::handle::{LinkHandle, UrlPicker, build_request};
 use super::{READ_TIMEOUT, REDIAL_DELAY, REFUSED_REDIAL_DELAY};
 use crate::http::{ClientBody, CollectedBody, HttpError, collect_body};
 use crate::platform::Platform;
+use crate::timer::with_timeout;
 
-/// Why an attempt ended.
+/// How an attempt to open and read a stream ended.
 enum DialOutcome {
     /// The stream could not be opened.
     Failed(HttpError),
-    /// The stream was open, and has ended.
+    /// The stream was open, but timed out or could not be processed.
     Lost(HttpError),
-    /// The stream was open, and the peer has closed it.
+    /// The stream was open, and the peer closed it.
     Closed(HttpError),
     /// The peer does not know this member yet, or is still forming the cluster.
     TooEarly(HttpError),
     /// The peer says that this member was removed or replaced.
     Removed(LinkEvent),
-    /// The peer belongs to another cluster. The text explains this for the log.
+    /// The peer belongs to another cluster.
     ClusterMismatch(HttpError),
 }
 
-/// Keeps one stream dialled for as long as the link lives.
+/// Keeps one stream open for the lifetime of the link, redialing as needed.
 pub(super) async fn dial_loop<P: Platform>(link: LinkHandle<P>, kind: StreamKind) {
-    let mut rotation = UrlPicker::default();
+    let mut picker = UrlPicker::default();
     let mut errors = DialErrors::default();
     let mut mismatched = false;
     loop {
-        let outcome = match rotation.url(&link.urls()) {
+        let outcome = match picker.url(&link.urls.get()) {
             Some(url) => attempt(&link, kind, &url, mismatched).await.with_url(&url),
             None => DialOutcome::Failed("it has no known URL".to_owned()),
         };
@@ -50,7 +50,7 @@ pub(super) async fn dial_loop<P: Platform>(link: LinkHandle<P>, kind: StreamKind
         let delay = match outcome {
             DialOutcome::TooEarly(cause) if errors.tolerate_early() => {
                 debug!(peer = %link.peer, stream = ?kind, cause, "stream not opened yet");
-                rotation.advance();
+                picker.advance();
                 REDIAL_DELAY
             }
             DialOutcome::Failed(cause)
@@ -61,13 +61,13 @@ pub(super) async fn dial_loop<P: Platform>(link: LinkHandle<P>, kind: StreamKind
                     warn!(peer = %link.peer, "cannot reach peer {}: {cause}", link.label());
                 }
                 debug!(peer = %link.peer, stream = ?kind, cause, "stream not opened");
-                rotation.advance();
+                picker.advance();
                 REDIAL_DELAY
             }
             DialOutcome::Lost(cause) | DialOutcome::Closed(cause) => {
                 debug!(peer = %link.peer, stream = ?kind, cause, "stream ended");
                 errors = DialErrors::default();
-                rotation.advance();
+                picker.advance();
                 REDIAL_DELAY
             }
             DialOutcome::Removed(event) => {
@@ -90,18 +90,18 @@ impl DialOutcome {
     }
 }
 
-/// The logged causes why a peer cannot be reached. Each is logged once, until the peer is reached.
+/// Why a peer is unreachable. Each cause is logged only once until the peer is reached again.
 #[derive(Default)]
 struct DialErrors {
     logged: BTreeSet<HttpError>,
-    /// How often the peer was asked too early.
+    /// Attempts that ended with [`DialOutcome::TooEarly`].
     early_attempts: u32,
 }
 
-/// Causes that are remembered for one peer. There are few, one or two for each of its URLs.
+/// Maximum number of remembered causes per peer. There are usually one or two for each URL.
 const MAX_CAUSES: usize = 16;
 
-/// How often a peer may be asked too early before that is logged. This takes some seconds.
+/// Early attempts that are tolerated before a warning is logged. They take a few seconds.
 const MAX_EARLY_ATTEMPTS: u32 = 50;
 
 impl DialErrors {
@@ -109,14 +109,15 @@ impl DialErrors {
         self.logged.len() < MAX_CAUSES && self.logged.insert(cause.clone())
     }
 
-    /// Counts an attempt that was too early. Returns whether that is still normal.
+    /// Counts an early attempt. Returns whether it is still tolerated.
     const fn tolerate_early(&mut self) -> bool {
         self.early_attempts += 1;
         self.early_attempts < MAX_EARLY_ATTEMPTS
     }
 }
 
-/// Tries to open a stream. If the peer was `mismatched` before, this member introduces itself.
+/// Opens a stream and reads it to its end. If the last attempt found a cluster mismatch, this
+/// member introduces itself.
 async fn attempt<P: Platform>(
     link: &LinkHandle<P>,
     kind: StreamKind,
@@ -129,29 +130,25 @@ async fn attempt<P: Platform>(
     };
     let self_id = local.member;
     let platform = &link.context.platform;
-    let result = async {
-        let mut connection = connect(link, url).await?;
+    let opening = async {
+        let mut connection = link.connect(url).await?;
         let mut headers = local.stream_headers(link.peer);
         headers.extend(mismatched.then(|| local.introduction()));
         let request =
             build_request(url, Method::GET, &kind.path(self_id), headers, ClientBody::empty())?;
         let response = connection.send(request).await?;
-        // The connection must live as long as the body is read. No request follows.
+        // The connection must stay open while the body is read.
         Ok((connection, response))
     };
-    let result = tokio::select! {
-        biased;
-        result = result => result,
-        () = platform.sleep(READ_TIMEOUT) => Err("no answer".to_owned()),
-    };
-    match result {
+    let opened = with_timeout(platform, READ_TIMEOUT, opening).await;
+    match opened.unwrap_or_else(|| Err("no answer".to_owned())) {
         Err(cause) => DialOutcome::Failed(cause),
         Ok((connection, response)) if response.status() == StatusCode::OK => {
             link.report(LinkEvent::Connected);
-            let (decoder, intro) =
-                (StreamDecoder::new(kind, self_id, link.peer), read_intro(&response));
-            link.report_intro(intro);
-            let outcome = read_stream(link, decoder, (self_id, intro), response.into_body()).await;
+            let decoder = StreamDecoder::new(kind, self_id, link.peer);
+            let intro = read_intro(&response);
+            link.context.notify(Input::Met { peer: link.peer, said: intro });
+            let outcome = read_stream(link, decoder, self_id, intro, response.into_body()).await;
             if matches!(outcome, DialOutcome::Closed(_)) {
                 link.report(LinkEvent::Closed);
             }
@@ -167,27 +164,25 @@ async fn attempt<P: Platform>(
             if let Some(cause) = local.explain_cluster_mismatch(status, header) {
                 return DialOutcome::ClusterMismatch(cause);
             }
-            let detail = tokio::select! {
-                biased;
-                body = collect_body(response.into_body(), MAX_REASON_BYTES) => reason(&body),
-                () = platform.sleep(READ_TIMEOUT) => String::new(),
-            };
+            let body = collect_body(response.into_body(), MAX_REASON_BYTES);
+            let body = with_timeout(platform, READ_TIMEOUT, body).await;
+            let detail = body.as_ref().map(reason).unwrap_or_default();
             let cause = format!("it answered with status {status}{detail}");
             if status == 404 { DialOutcome::TooEarly(cause) } else { DialOutcome::Failed(cause) }
         }
     }
 }
 
-/// How many bytes are read of an answer that refuses a stream.
+/// How much is read of a response that refuses a stream.
 const MAX_REASON_BYTES: usize = 1 << 10;
 
-/// The first line of an answer, as the end of a sentence.
+/// Formats the first line of a response body as a suffix for an error message.
 fn reason(body: &CollectedBody) -> String {
     let (CollectedBody::Bytes(bytes) | CollectedBody::TooLong(bytes)) = body else {
         return String::new();
     };
     match String::from_utf8_lossy(bytes).lines().next() {
-        Some(link) => format!(": {link}"),
+        Some(line) => format!(": {line}"),
         None => String::new(),
     }
 }
@@ -196,16 +191,14 @@ fn reason(body: &CollectedBody) -> String {
 async fn read_stream<P: Platform>(
     link: &LinkHandle<P>,
     mut decoder: StreamDecoder,
-    (self_id, intro): (MemberId, Introduction),
+    self_id: MemberId,
+    intro: Introduction,
     mut body: Incoming,
 ) -> DialOutcome {
     loop {
-        let frame = tokio::select! {
-            biased;
-            frame = body.frame() => frame,
-            () = link.context.platform.sleep(READ_TIMEOUT) => {
-                return DialOutcome::Lost("no data arrived in time".to_owned());
-            }
+        let Some(frame) = with_timeout(&link.context.platform, READ_TIMEOUT, body.frame()).await
+        else {
+            return DialOutcome::Lost("no data arrived in time".to_owned());
         };
         let data = match frame.map(|frame| frame.map(Frame::into_data)) {
             Some(Ok(Ok(data))) => data,
@@ -224,7 +217,7 @@ async fn read_stream<P: Platform>(
                         return DialOutcome::Lost("this member has stopped".to_owned());
                     }
                 }
-                // Heartbeats of the link, and messages for other members.
+                // Link heartbeats and messages for other members are ignored.
                 Ok(Some(_)) => {}
             }
         }

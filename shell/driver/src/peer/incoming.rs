@@ -1,10 +1,9 @@
-//! Reads messages that come as bodies of requests.
+//! Reads the Raft messages that peers send as request bodies: pipeline messages and snapshots.
 
-use std::future::poll_fn;
-use std::pin::Pin;
 use std::time::Duration;
 
 use bytes::Bytes;
+use http_body_util::BodyExt as _;
 use hyper::body::Body;
 use quorate_core::base::http::Reply;
 use quorate_core::peer::headers::LocalMember;
@@ -17,19 +16,19 @@ use tracing::info;
 use crate::http::{BodyError, CollectedBody, collect_body};
 use crate::platform::Platform;
 
-/// Bytes that a message of the pipeline may have: the largest append and room for one large value.
+/// Maximum size of a pipeline message: the largest append, plus room for one large value.
 const MAX_MESSAGE_BYTES: usize = 64 << 20;
-/// The limit if snapshots come as messages, as among members of etcd 2.3.
+/// The limit if snapshots also use the pipeline, as among etcd 2.3 members.
 const MAX_SNAPSHOT_BYTES: usize = 512 << 20;
 
-/// The time between two lines about a snapshot that is on its way.
+/// Interval between log lines about the progress of a snapshot.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
 const MB: u64 = 1_000_000;
 
 /// Reads a message that is the whole body.
 ///
 /// # Errors
-/// The answer to a body that breaks off, is too long, or holds no message.
+/// The response for a body that is truncated, too long or not a message.
 pub(super) async fn read_message<B>(local: &LocalMember<'_>, body: B) -> Result<Message, Reply>
 where
     B: Body<Data = Bytes, Error = BodyError> + Unpin,
@@ -41,18 +40,17 @@ where
     };
     match decode_message(bytes) {
         Ok(PeerFrame::Message(message)) => Ok(message),
-        // Messages that a member sends only to itself mean nothing from outside. Neither do
-        // heartbeats of a link that come as requests.
+        // Local-only messages and link heartbeats are meaningless here, and are ignored.
         Ok(_) => Err(local.accepted()),
         Err(_) => Err(local.undecodable()),
     }
 }
 
-/// Reads the message, and discards the database after it. Logs from time to time how far it is, if that
-/// takes long: a member that joins can do nothing else until then.
+/// Reads a snapshot message, and discards the etcd database that follows it. Logs the progress of a
+/// slow transfer, because a joining member can do nothing else meanwhile.
 ///
 /// # Errors
-/// The answer to a body that breaks off, is too long, or holds no snapshot.
+/// The response for a body that is truncated, too long or not a snapshot.
 pub(super) async fn read_snapshot<B>(
     local: &LocalMember<'_>,
     mut body: B,
@@ -62,11 +60,11 @@ where
     B: Body<Data = Bytes, Error = BodyError> + Unpin,
 {
     let mut decoder = SnapshotDecoder::new();
-    let (mut logged_at, mut bytes) = (platform.mono(), 0);
+    let mut logged_at = platform.mono();
+    let mut bytes = 0;
     let total =
         body.size_hint().exact().map_or_else(String::new, |total| format!(" of {}", total / MB));
-    while let Some(frame) = poll_fn(|cx| Pin::new(&mut body).poll_frame(cx)).await {
-        let Ok(frame) = frame else { break };
+    while let Some(Ok(frame)) = body.frame().await {
         if let Some(data) = frame.data_ref() {
             decoder.push(data);
             bytes += data.len() as u64;

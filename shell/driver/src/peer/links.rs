@@ -1,27 +1,25 @@
-//! The loop's links to the other members.
+//! Routes outgoing Raft messages to each peer's streams, pipeline or snapshot worker.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
-use std::future::Future;
 use std::sync::Arc;
 
 use quorate_core::base::id::MemberId;
 use quorate_core::base::url::Url;
-use quorate_core::interface::{Input, LinkEvent, Peer};
+use quorate_core::interface::{LinkEvent, Peer};
 use quorate_core::peer::headers::StreamKind;
 use quorate_core::raft::{Body, Message};
-use quorate_core::state::cluster::identity::Introduction;
 use tokio::sync::mpsc;
 
+use super::handle::{LinkHandle, PeerContext};
 use super::registry::{SendResult, StreamRegistry, StreamSlots};
 use super::{PIPELINE_WORKERS, PeerPort, dial, pipeline, snapshot};
-use crate::log::MemberNames;
 use crate::platform::Platform;
 use crate::shared::Shared;
 use crate::shutdown::TaskGroup;
-use crate::watch_channel::{WatchReceiver, WatchSender, watch_channel};
+use crate::watch_channel::{WatchSender, watch_channel};
 
-/// A snapshot is sent to a peer only after the last one has arrived or failed.
+/// A snapshot is sent to a peer only after the previous one was delivered or has failed.
 const SNAPSHOT_QUEUE_LEN: usize = 1;
 
 /// The links to all peers.
@@ -32,22 +30,14 @@ pub(crate) struct Links<P: Platform> {
     unknown_peers: BTreeMap<MemberId, UnknownPeer>,
 }
 
-/// A member of the cluster that this member's log does not contain yet. A new member must answer
-/// the leader before it has read about it in the log. A stranger has only a pipeline.
+/// A cluster member that is not in this member's log yet, and so has only a pipeline. A new member
+/// must respond to the leader before it has read the leader's entry in the log.
 struct UnknownPeer {
     pipeline: mpsc::Sender<Message>,
     _urls: WatchSender<Arc<[Url]>>,
 }
 
-/// What every task of a link needs.
-#[derive(Clone)]
-pub(super) struct PeerContext<P: Platform> {
-    pub(super) platform: P,
-    pub(super) tasks: TaskGroup,
-    pub(super) shared: Shared,
-}
-
-/// The loop's end of a link. Dropping it ends the tasks.
+/// The loop's end of a link. Dropping it stops the link's tasks.
 struct Link {
     slots: Arc<StreamSlots>,
     pipeline: mpsc::Sender<Message>,
@@ -55,61 +45,23 @@ struct Link {
     urls: WatchSender<Arc<[Url]>>,
 }
 
-/// The tasks' end of a link.
-#[derive(Clone)]
-pub(super) struct LinkHandle<P: Platform> {
-    pub(super) context: PeerContext<P>,
-    pub(super) peer: MemberId,
-    urls: WatchReceiver<Arc<[Url]>>,
-}
-
-impl<P: Platform> LinkHandle<P> {
-    /// The current URLs of the peer.
-    pub(super) fn urls(&self) -> Arc<[Url]> {
-        self.urls.get()
-    }
-
-    /// The name and ID of the peer, for messages.
-    pub(super) fn label(&self) -> String {
-        MemberNames::new(&self.context.shared).label(self.peer)
-    }
-
-    /// Tells the node what happened to the link.
-    pub(super) fn report(&self, event: LinkEvent) {
-        let _ = self.context.shared.mailbox.control.send(Input::Link { peer: self.peer, event });
-    }
-
-    /// Tells the node how the peer has introduced itself.
-    pub(super) fn report_intro(&self, intro: Introduction) {
-        let _ =
-            self.context.shared.mailbox.control.send(Input::Met { peer: self.peer, said: intro });
-    }
-
-    fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        let urls = self.urls.clone();
-        self.context.tasks.spawn(&self.context.platform, async move {
-            tokio::select! {
-                biased;
-                () = task => {}
-                () = urls.closed() => {}
-            }
-        });
-    }
-}
-
 impl<P: Platform> Links<P> {
     pub(crate) fn new(platform: P, tasks: TaskGroup, shared: Shared) -> Self {
         let context = PeerContext { platform, tasks, shared };
-        let (links, unknown_peers) = (BTreeMap::new(), BTreeMap::new());
-        Self { context, registry: Arc::default(), links, unknown_peers }
+        Self {
+            context,
+            registry: Arc::default(),
+            links: BTreeMap::new(),
+            unknown_peers: BTreeMap::new(),
+        }
     }
 
-    /// The port at which the peers reach this member.
+    /// Returns the service for the peer port.
     pub(crate) fn port(&self) -> PeerPort<P> {
-        PeerPort::new(self.context.clone(), Arc::clone(&self.registry))
+        PeerPort { context: self.context.clone(), registry: Arc::clone(&self.registry) }
     }
 
-    /// Keeps links to exactly these peers.
+    /// Opens and closes links so that they match `peers`.
     pub(crate) fn set_peers(&mut self, peers: Vec<Peer>) {
         let Self { context, registry, links, unknown_peers } = self;
         registry.clear_unknown();
@@ -135,8 +87,8 @@ impl<P: Platform> Links<P> {
         }
     }
 
-    /// Sends a message by the best way that is open now. Otherwise returns the event that tells the
-    /// node of the loss.
+    /// Queues a message on the best available channel. If it is dropped instead, returns the event
+    /// that reports the loss to the node.
     pub(crate) fn send(&mut self, message: Message) -> Result<(), LinkEvent> {
         match self.links.get(&message.to) {
             Some(link) => link.send(message),

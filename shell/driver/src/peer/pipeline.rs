@@ -1,4 +1,4 @@
-//! The pipeline: sends messages that found no stream, one request each.
+//! The pipeline: sends each Raft message as a separate request while no stream is attached.
 
 use std::sync::Arc;
 
@@ -12,36 +12,33 @@ use tracing::debug;
 
 use super::POST_TIMEOUT;
 use super::codec::removal_event;
-use super::links::LinkHandle;
-use super::target::{UrlPicker, build_request, connect};
+use super::handle::{LinkHandle, UrlPicker, build_request};
 use crate::http::{ClientBody, ClientConnection, CollectedBody, HttpError, collect_body};
 use crate::platform::Platform;
+use crate::timer::with_timeout;
 
-/// Bytes of an answer that are read so that the connection can be used again.
+/// How much of a response body is read so that the connection can be reused.
 const MAX_RESPONSE_BYTES: usize = 64 << 10;
 
-/// One worker. It shares the queue with its siblings.
+/// Runs one pipeline worker. All workers of a peer share the queue.
 pub(super) async fn run_worker<P: Platform>(
     link: LinkHandle<P>,
     messages: Arc<Mutex<mpsc::Receiver<Message>>>,
 ) {
-    let mut rotation = UrlPicker::default();
+    let mut picker = UrlPicker::default();
     let mut connection = None;
     loop {
         let Some(message) = messages.lock().await.recv().await else { return };
-        let posted = tokio::select! {
-            biased;
-            posted = post(&link, &rotation, &mut connection, &message) => posted,
-            () = link.context.platform.sleep(POST_TIMEOUT) => Err("no answer".to_owned()),
-        };
-        match posted {
+        let posting = post(&link, &picker, &mut connection, &message);
+        let posted = with_timeout(&link.context.platform, POST_TIMEOUT, posting).await;
+        match posted.unwrap_or_else(|| Err("no answer".to_owned())) {
             Ok((StatusCode::NO_CONTENT, _)) => continue,
             Ok((_, Some(event))) => link.report(event),
             Ok((status, None)) => debug!(peer = %link.peer, %status, "message refused"),
             Err(cause) => {
                 debug!(peer = %link.peer, cause, "message not delivered");
                 connection = None;
-                rotation.advance();
+                picker.advance();
             }
         }
         link.report(LinkEvent::Unreachable);
@@ -50,12 +47,12 @@ pub(super) async fn run_worker<P: Platform>(
 
 async fn post<P: Platform>(
     link: &LinkHandle<P>,
-    rotation: &UrlPicker,
+    picker: &UrlPicker,
     connection: &mut Option<ClientConnection>,
     message: &Message,
 ) -> Result<(StatusCode, Option<LinkEvent>), HttpError> {
     let view = link.context.shared.published.wait_identified().await;
-    let url = rotation.url(&link.urls()).ok_or_else(|| "the peer has no known URL".to_owned())?;
+    let url = picker.url(&link.urls.get()).ok_or_else(|| "the peer has no known URL".to_owned())?;
     let body = encode_message(message);
     link.context.shared.metrics.registry.record_peer_sent(link.peer, body.len());
     let local = view.local().ok_or_else(|| "no member ID yet".to_owned())?;
@@ -64,16 +61,11 @@ async fn post<P: Platform>(
         let reused = idle.is_some();
         let mut active = match idle {
             Some(idle) => idle,
-            None => connect(link, &url).await?,
+            None => link.connect(&url).await?,
         };
         let body = ClientBody::Full(body.clone());
-        let request = build_request(
-            &url,
-            Method::POST,
-            PIPELINE_PATH,
-            local.pipeline_headers(link.peer),
-            body,
-        )?;
+        let headers = local.pipeline_headers(link.peer);
+        let request = build_request(&url, Method::POST, PIPELINE_PATH, headers, body)?;
         match active.send(request).await {
             Ok(response) => {
                 let outcome = (response.status(), removal_event(&response));
@@ -84,8 +76,8 @@ async fn post<P: Platform>(
                 }
                 return Ok(outcome);
             }
-            // The peer may have closed an idle connection, so the message is sent again. Arriving
-            // twice does no harm, except for proposals: each copy would be carried out.
+            // The peer may have closed the idle connection, so retry on a new one. Duplicates are
+            // harmless except for proposals, where each copy would be applied.
             Err(_) if reused && !matches!(message.body, raft::Body::Propose { .. }) => {}
             Err(cause) => return Err(cause),
         }

@@ -1,4 +1,4 @@
-//! The peer port: answers the requests of other members.
+//! The peer port, which serves the requests of other members.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,8 +17,8 @@ use quorate_core::raft::Message;
 use quorate_core::state::cluster::identity::Introduction;
 use tracing::debug;
 
+use super::handle::PeerContext;
 use super::incoming::{read_message, read_snapshot};
-use super::links::PeerContext;
 use super::registry::StreamRegistry;
 use super::stream::StreamBody;
 use crate::http::{
@@ -29,14 +29,13 @@ use crate::shared::Shared;
 
 /// How long a body may stall.
 const BODY_TIMEOUT: Duration = Duration::from_secs(30);
-/// The longest question for a checksum or a lease, in bytes.
+/// Maximum body size of a hash or lease request.
 const MAX_QUERY_BYTES: usize = 1024;
 
-/// Answers the other members.
 #[derive(Clone)]
 pub(crate) struct PeerPort<P: Platform> {
-    context: PeerContext<P>,
-    registry: Arc<StreamRegistry>,
+    pub(super) context: PeerContext<P>,
+    pub(super) registry: Arc<StreamRegistry>,
 }
 
 impl<P: Platform> Service for PeerPort<P> {
@@ -46,34 +45,22 @@ impl<P: Platform> Service for PeerPort<P> {
         caller: &ConnectInfo,
     ) -> Option<ServerResponse> {
         let ServerRequest { head, body } = &mut request;
-        Some(match head.path.as_str() {
-            PIPELINE_PATH | SNAPSHOT_PATH => self.handle_raft(head, body, caller).await?.into(),
+        let (Ok(reply) | Err(reply)) = match head.path.as_str() {
+            PIPELINE_PATH | SNAPSHOT_PATH => Ok(self.handle_raft(head, body, caller).await?),
             path if path.starts_with(STREAM_PREFIX) => {
-                self.handle_stream(head, body, caller).await?
+                return self.handle_stream(head, body, caller).await;
             }
-            api::peer::HASH_PATH => {
-                let (Ok(reply) | Err(reply)) = Box::pin(self.handle_hash(head, body)).await;
-                reply.into()
-            }
-            path if is_lease_path(path) => {
-                let (Ok(reply) | Err(reply)) = Box::pin(self.handle_lease(head, body)).await;
-                reply.into()
-            }
-            path if path.starts_with(FILE_PREFIX) => {
-                let (Ok(reply) | Err(reply)) = self.handle_chunk(head, caller);
-                reply.into()
-            }
-            _ => self.handle_query(head).await.unwrap_or_else(not_found).into(),
-        })
+            api::peer::HASH_PATH => Box::pin(self.handle_hash(head, body)).await,
+            path if is_lease_path(path) => Box::pin(self.handle_lease(head, body)).await,
+            path if path.starts_with(FILE_PREFIX) => self.handle_chunk(head, caller),
+            _ => self.handle_query(head).await.ok_or_else(not_found),
+        };
+        Some(reply.into())
     }
 }
 
 impl<P: Platform> PeerPort<P> {
-    pub(super) const fn new(context: PeerContext<P>, registry: Arc<StreamRegistry>) -> Self {
-        Self { context, registry }
-    }
-
-    /// Answers from the view. Some answers wait until a quorum has confirmed them, or failed to.
+    /// Responds from the published view. Some queries first wait for confirmation by a quorum.
     async fn handle_query(&self, head: &RequestHead) -> Option<Reply> {
         let Shared { published, node, .. } = &self.context.shared;
         let view = published.view()?;
@@ -84,7 +71,7 @@ impl<P: Platform> PeerPort<P> {
         Some(api::peer::confirmation_reply(&*published.view()?, &response))
     }
 
-    /// Serves a part of a checkpoint to the follower that it is offered to.
+    /// Serves a chunk of a checkpoint to the follower that it was offered to.
     fn handle_chunk(&self, head: &RequestHead, caller: &ConnectInfo) -> Result<Reply, Reply> {
         let view = self.context.shared.published.view().ok_or_else(not_found)?;
         let local = view.local().ok_or_else(not_found)?;
@@ -92,16 +79,15 @@ impl<P: Platform> PeerPort<P> {
         api::peer::handle(head, &view, self.context.platform.wall()).ok_or_else(not_found)
     }
 
-    /// Reads the short body of a question.
     async fn read_query(&self, body: &mut Incoming<'_>) -> Result<Bytes, Reply> {
-        let body = TimeoutBody::new(body, self.context.platform.clone(), BODY_TIMEOUT);
+        let body = TimeoutBody::new(body, self.context.platform.clone(), Some(BODY_TIMEOUT));
         match collect_body(body, MAX_QUERY_BYTES).await {
             CollectedBody::Bytes(body) | CollectedBody::TooLong(body) => Ok(body),
             CollectedBody::Failed(_) => Err(limits::body_truncated()),
         }
     }
 
-    /// Answers for a lease, if this member leads.
+    /// Handles a lease request that a follower forwards to the leader.
     async fn handle_lease(
         &self,
         head: &RequestHead,
@@ -124,7 +110,7 @@ impl<P: Platform> PeerPort<P> {
         Ok(api::peer::hash_reply(&view, &self.context.platform.compute(task).await))
     }
 
-    /// The view, once this member is known. Nothing if the peer has given up meanwhile.
+    /// Waits until this member's ID is known. Returns `None` if the peer disconnects first.
     async fn wait_identified(&self, body: &mut Incoming<'_>) -> Option<Arc<View>> {
         tokio::select! {
             biased;
@@ -133,7 +119,7 @@ impl<P: Platform> PeerPort<P> {
         }
     }
 
-    /// Takes a message, alone or with a snapshot.
+    /// Receives a Raft message from the pipeline, or a snapshot.
     async fn handle_raft(
         &self,
         head: &RequestHead,
@@ -149,7 +135,7 @@ impl<P: Platform> PeerPort<P> {
             self.report_refused(&local, head);
             return Some(refusal);
         }
-        let body = TimeoutBody::new(body, self.context.platform.clone(), BODY_TIMEOUT);
+        let body = TimeoutBody::new(body, self.context.platform.clone(), Some(BODY_TIMEOUT));
         let read = if is_snapshot {
             read_snapshot(&local, body, &self.context.platform).await
         } else {
@@ -164,14 +150,14 @@ impl<P: Platform> PeerPort<P> {
                     return Some(refusal);
                 }
                 self.remember_unknown(&local, head, message.from);
-                self.deliver(&local, (message, sender_intro(head)), is_snapshot).await
+                self.deliver(&local, message, sender_intro(head), is_snapshot).await
             }
             Err(reply) => reply,
         })
     }
 
-    /// Tells the node about a refused member, if it belongs to another cluster, is not on the list
-    /// of this cluster, or has a release of etcd without the v2 API.
+    /// Reports a refused peer to the node, if it belongs to another cluster, is not in this
+    /// cluster's member list, or runs an etcd release without the v2 API.
     fn report_refused(&self, local: &LocalMember<'_>, head: &RequestHead) {
         self.context.shared.metrics.registry.record_peer_refusal();
         let foreign = local.foreign_sender(head);
@@ -180,11 +166,11 @@ impl<P: Platform> PeerPort<P> {
         let incompatible =
             || local.unsupported_sender(head).map(|(peer, intro)| Input::Met { peer, said: intro });
         if let Some(input) = foreign.or_else(unlisted).or_else(incompatible) {
-            let _ = self.context.shared.mailbox.control.send(input);
+            self.context.notify(input);
         }
     }
 
-    /// Checks whether the caller may act as the member `from`.
+    /// Checks that the caller's certificate allows it to act as the member `from`.
     fn check_certificate(
         &self,
         local: &LocalMember<'_>,
@@ -200,8 +186,7 @@ impl<P: Platform> PeerPort<P> {
         })
     }
 
-    /// Remembers the URLs of a sender that this member does not know as a member yet. Its headers
-    /// have passed all checks.
+    /// Remembers the URLs of a sender that passed all checks, but is not a known member yet.
     fn remember_unknown(&self, local: &LocalMember<'_>, head: &RequestHead, from: MemberId) {
         let known = local.cluster.members.contains_key(&from);
         let urls = sender_peer_urls(head);
@@ -213,7 +198,8 @@ impl<P: Platform> PeerPort<P> {
     async fn deliver(
         &self,
         local: &LocalMember<'_>,
-        (message, intro): (Message, Introduction),
+        message: Message,
+        intro: Introduction,
         is_snapshot: bool,
     ) -> Reply {
         if let Err(refusal) = local.check_sender(message.from) {
@@ -230,7 +216,7 @@ impl<P: Platform> PeerPort<P> {
         }
     }
 
-    /// Attaches a stream, which this member writes from then on.
+    /// Attaches a stream, on which this member then sends messages to the peer.
     async fn handle_stream(
         &self,
         head: &RequestHead,
@@ -249,10 +235,9 @@ impl<P: Platform> PeerPort<P> {
         if let Err(refusal) = self.check_certificate(&local, head, request.from, caller) {
             return Some(refusal.into());
         }
-        // The node must know what the peer remembers of this member before any answer is sent.
-        let input = Input::Met { peer: request.from, said: sender_intro(head) };
-        let _ = self.context.shared.mailbox.control.send(input);
-        // The loop has no link to this member of the cluster yet. The peer will dial again.
+        // The node must learn what the peer remembers of this member before any response is sent.
+        self.context.notify(Input::Met { peer: request.from, said: sender_intro(head) });
+        // Without a link to this peer yet, refuse the stream. The peer will dial again.
         let Some(slots) = self.registry.find(request.from) else {
             return Some(not_found().into());
         };
@@ -262,7 +247,7 @@ impl<P: Platform> PeerPort<P> {
     }
 }
 
-/// Go's answer for an unknown path. Also sent while this member knows too little to answer.
+/// Returns Go's response for an unknown path. It is also sent while this member is starting.
 fn not_found() -> Reply {
     let headers = vec![("Content-Type", "text/plain; charset=utf-8".to_owned())];
     Reply { status: 404, headers, body: Bytes::from_static(b"404 page not found\n") }

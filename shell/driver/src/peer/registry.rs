@@ -1,7 +1,7 @@
-//! The streams that peers have attached, on which this member writes.
+//! Tracks the streams that peers have attached, on which this member sends Raft messages.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use quorate_core::base::id::MemberId;
 use quorate_core::base::url::Url;
@@ -10,14 +10,15 @@ use quorate_core::raft::Message;
 use tokio::sync::mpsc;
 use tokio::sync::mpsc::error::TrySendError;
 
-/// The peers that may attach streams, and the strangers that wait for answers.
+use crate::sync::lock;
+
+/// The streams of known peers, and the URLs of unknown peers that wait for responses.
 #[derive(Debug, Default)]
 pub(super) struct StreamRegistry {
     peers: Mutex<BTreeMap<MemberId, Arc<StreamSlots>>>,
     unknown_peers: Mutex<BTreeMap<MemberId, Arc<[Url]>>>,
 }
 
-/// Strangers that are remembered at a time.
 const MAX_UNKNOWN_PEERS: usize = 64;
 
 /// The two streams of one peer.
@@ -29,17 +30,16 @@ pub(super) struct StreamSlots {
     pub(super) message: StreamSlot,
 }
 
-/// Room for one attached stream.
+/// Holds the queue of a stream while one is attached.
 #[derive(Debug, Default)]
 pub(super) struct StreamSlot(Mutex<Option<mpsc::Sender<Message>>>);
 
 /// The result of sending a message through a [`StreamSlot`].
 pub(super) enum SendResult {
-    /// It waits to be written.
     Queued,
-    /// No stream is attached. This is the message.
+    /// No stream is attached, so the message is handed back.
     Detached(Message),
-    /// The queue is full, the message is lost.
+    /// The queue is full, and the message was dropped.
     Full,
 }
 
@@ -52,8 +52,7 @@ impl StreamRegistry {
         lock(&self.peers).insert(peer, slots);
     }
 
-    /// Remembers the URLs of a member of the cluster that is not known here yet. This member's log
-    /// lags behind, and the other one waits for answers.
+    /// Remembers the URLs of a cluster member that this member's lagging log does not contain yet.
     pub(super) fn insert_unknown(&self, member: MemberId, urls: Vec<Url>) {
         let mut unknown_peers = lock(&self.unknown_peers);
         if unknown_peers.len() < MAX_UNKNOWN_PEERS || unknown_peers.contains_key(&member) {
@@ -61,17 +60,15 @@ impl StreamRegistry {
         }
     }
 
-    /// The URLs of a stranger.
     pub(super) fn unknown_urls(&self, member: MemberId) -> Option<Arc<[Url]>> {
         lock(&self.unknown_peers).get(&member).map(Arc::clone)
     }
 
-    /// Forgets all strangers, because the members are known now.
     pub(super) fn clear_unknown(&self) {
         lock(&self.unknown_peers).clear();
     }
 
-    /// Forgets a peer and ends its streams.
+    /// Removes a peer and closes its streams.
     pub(super) fn remove(&self, peer: MemberId) {
         if let Some(slots) = lock(&self.peers).remove(&peer) {
             slots.msgapp.detach();
@@ -90,7 +87,7 @@ impl StreamSlots {
 }
 
 impl StreamSlot {
-    /// Attaches a stream, for which `capacity` messages may wait. One that was attached before ends.
+    /// Attaches a stream with a queue of `capacity` messages, closing any previous stream.
     pub(super) fn attach(&self, capacity: usize) -> mpsc::Receiver<Message> {
         let (sender, receiver) = mpsc::channel(capacity);
         *lock(&self.0) = Some(sender);
@@ -113,9 +110,4 @@ impl StreamSlot {
             }
         }
     }
-}
-
-/// No code panics while it holds one of these locks, so the data is always valid.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -1,4 +1,4 @@
-//! A stream that a peer has attached: the body that this member writes.
+//! Writes Raft messages to a stream that a peer has attached.
 
 use std::collections::VecDeque;
 use std::pin::Pin;
@@ -13,17 +13,17 @@ use tokio::sync::mpsc;
 
 use super::HEARTBEAT_INTERVAL;
 use super::codec::StreamEncoder;
-use super::links::PeerContext;
+use super::handle::PeerContext;
 use crate::http::{BodyError, BodyStream};
 use crate::platform::Platform;
 
-/// The most messages that are encoded together.
+/// Maximum number of messages that are dequeued at once.
 const MAX_BATCH_MESSAGES: usize = 2048;
-/// A part of the body is complete once it has this many bytes.
+/// A chunk is sent once it reaches this size.
 const CHUNK_BYTES: usize = 1 << 20;
 
-/// The body of an attached stream: the messages of a queue, and a heartbeat from time to time so
-/// that the reader knows that the connection lives.
+/// The response body of an attached stream: queued messages, and periodic link heartbeats that show
+/// the reader that the connection is alive.
 pub(super) struct StreamBody<P: Platform> {
     context: PeerContext<P>,
     peer: MemberId,
@@ -93,11 +93,10 @@ impl<P: Platform> BodyStream for StreamBody<P> {
 }
 
 impl<P: Platform> Drop for StreamBody<P> {
-    /// The connection is lost, and with it whatever was on its way.
+    /// Reports that the connection is lost, along with any messages in flight.
     fn drop(&mut self) {
         if !self.replaced {
-            let input = Input::Link { peer: self.peer, event: LinkEvent::Unreachable };
-            let _ = self.context.shared.mailbox.control.send(input);
+            self.context.notify(Input::Link { peer: self.peer, event: LinkEvent::Unreachable });
         }
     }
 }

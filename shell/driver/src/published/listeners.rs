@@ -1,15 +1,16 @@
-//! Tasks that wait for changes of keys of the v3 API.
+//! Wakes the tasks that wait for changes of v3 keys, such as watches and locks.
 //!
-//! Only the tasks whose keys have changed are woken. Tasks are woken in the order in which they began
-//! to listen.
+//! Only tasks whose keys have changed are woken, in the order in which they started listening.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::task::Waker;
 
 use quorate_core::proto::watch::WatchCreateRequest;
 use quorate_core::state::v3::keyspace::KeyspaceImage;
 use quorate_core::state::v3::keyspace::watch_index::WatchIndex;
+
+use crate::sync::lock;
 
 /// All listeners of a node.
 #[derive(Clone, Debug, Default)]
@@ -17,14 +18,13 @@ pub(crate) struct KeyListeners(Arc<Mutex<ListenerTable>>);
 
 #[derive(Debug, Default)]
 struct ListenerTable {
-    /// The keys that anybody listens to. Absent while there is no listener.
+    /// The watched key ranges of all listeners. `None` while there are no listeners.
     interest: Option<WatchIndex<u64>>,
     wakers: BTreeMap<u64, Arc<Mutex<Option<Waker>>>>,
-    /// How many listeners there have ever been.
     last_id: u64,
 }
 
-/// One listener. It can listen to several ranges of keys, each with a number.
+/// One task's subscription. It can watch several key ranges, each under a watch ID.
 #[derive(Debug)]
 pub(crate) struct KeyListener {
     all: KeyListeners,
@@ -36,7 +36,7 @@ impl KeyListeners {
     /// Adds a listener, which listens to no keys yet.
     pub(crate) fn add(&self) -> KeyListener {
         let waker_slot = Arc::default();
-        let mut state = self.lock();
+        let mut state = lock(&self.0);
         state.last_id += 1;
         let id = state.last_id;
         state.wakers.insert(id, Arc::clone(&waker_slot));
@@ -44,10 +44,9 @@ impl KeyListeners {
         KeyListener { all: self.clone(), id, waker_slot }
     }
 
-    /// Wakes the listeners that the changes up to `keys` concern. To be called after `keys` can be
-    /// seen by all.
+    /// Wakes the listeners whose keys changed up to `keys`. Call it after `keys` is published.
     pub(super) fn notify(&self, keys: &KeyspaceImage) {
-        let mut state = self.lock();
+        let mut state = lock(&self.0);
         let Some(interest) = &mut state.interest else { return };
         let changed = interest.changed(keys);
         let woken: Vec<_> = changed.iter().filter_map(|id| state.wakers.get(id).cloned()).collect();
@@ -55,33 +54,27 @@ impl KeyListeners {
         wake(woken);
     }
 
-    /// Wakes all listeners.
     pub(super) fn wake_all(&self) {
-        let woken = self.lock().wakers.values().cloned().collect();
+        let woken = lock(&self.0).wakers.values().cloned().collect();
         wake(woken);
-    }
-
-    fn lock(&self) -> MutexGuard<'_, ListenerTable> {
-        lock(&self.0)
     }
 }
 
 impl KeyListener {
-    /// Listens to the keys of a watch from now on. Look at the keys again afterwards: `keys` may be
-    /// older than the last ones.
+    /// Starts listening to the keys of a watch. The caller must read the keys again afterwards,
+    /// because `keys` may already be outdated.
     pub(crate) fn listen(&self, watch: i64, to: &WatchCreateRequest, keys: &KeyspaceImage) {
-        let mut state = self.all.lock();
+        let mut state = lock(&self.all.0);
         state.interest.get_or_insert_with(|| WatchIndex::new(keys)).add(self.id, watch, to);
     }
 
-    /// Stops listening to the keys of a watch.
     pub(crate) fn unlisten(&self, watch: i64) {
-        if let Some(interest) = &mut self.all.lock().interest {
+        if let Some(interest) = &mut lock(&self.all.0).interest {
             interest.remove(self.id, watch);
         }
     }
 
-    /// Has `waker` woken after the next change. To be called before looking at the keys.
+    /// Registers `waker` for the next change. Call it before reading the keys.
     pub(crate) fn register_waker(&self, waker: &Waker) {
         let mut waker_slot = lock(&self.waker_slot);
         if waker_slot.as_ref().is_none_or(|known| !known.will_wake(waker)) {
@@ -92,7 +85,7 @@ impl KeyListener {
 
 impl Drop for KeyListener {
     fn drop(&mut self) {
-        let mut state = self.all.lock();
+        let mut state = lock(&self.all.0);
         state.wakers.remove(&self.id);
         if state.wakers.is_empty() {
             state.interest = None;
@@ -105,13 +98,10 @@ impl Drop for KeyListener {
 fn wake(wakers: Vec<Arc<Mutex<Option<Waker>>>>) {
     for waker_slot in wakers {
         let waker = lock(&waker_slot).take();
-        waker.into_iter().for_each(Waker::wake);
+        if let Some(waker) = waker {
+            waker.wake();
+        }
     }
-}
-
-/// No code panics while it holds one of these locks, so the data is always valid.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]
@@ -135,7 +125,8 @@ mod tests {
 
     #[test]
     fn change_wakes_only_listeners_of_its_key() {
-        let (listeners, mut keys) = (KeyListeners::default(), Keyspace::new());
+        let listeners = KeyListeners::default();
+        let mut keys = Keyspace::new();
         let mut put = |key: &'static str| {
             let request = PutRequest { key: key.into(), ..PutRequest::default() };
             keys.put(&request).unwrap();
@@ -150,16 +141,17 @@ mod tests {
             (listener, move || woken.0.load(Ordering::SeqCst))
         };
         put("a");
-        let ((a, a_woken), (b, b_woken)) = (to("a"), to("b"));
+        let (a, a_woken) = to("a");
+        let (b, b_woken) = to("b");
         put("c");
-        // Both began to listen with keys from before the first change.
+        // Both started listening with a keyspace from before the first change.
         assert_eq!((a_woken(), b_woken()), (1, 0));
         put("a");
-        assert_eq!((a_woken(), b_woken()), (1, 0), "it has not waited again");
+        assert_eq!((a_woken(), b_woken()), (1, 0), "the waker was not registered again");
         put("b");
         assert_eq!((a_woken(), b_woken()), (1, 1));
         a.unlisten(0);
         drop((a, b));
-        assert!(listeners.lock().interest.is_none());
+        assert!(lock(&listeners.0).interest.is_none());
     }
 }

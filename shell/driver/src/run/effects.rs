@@ -1,6 +1,5 @@
-//! Carries out the outputs of the node.
+//! Executes the node's outputs: network, disk, client responses and log lines.
 
-use std::future::Future;
 use std::sync::Arc;
 
 use quorate_core::api::budget::Budget;
@@ -12,13 +11,12 @@ use quorate_core::base::time::Now;
 use quorate_core::base::tls::TlsRole;
 use quorate_core::base::url::Url;
 use quorate_core::interface::{Exit, Input, LinkEvent, ListenError, Output, Task};
-use quorate_core::raft::Message;
 
 use super::inbox::InputBatch;
 use super::replies::ReplyRouter;
 use crate::bind::bind;
 use crate::client::{self, Audience};
-use crate::discovery_service::{self, DiscoveryHandler};
+use crate::discovery_service::{DiscoveryHandler, DiscoveryPort};
 use crate::http::{self, Admission, Service};
 use crate::log::{self, MemberNames};
 use crate::mailbox::ClientRequest;
@@ -30,7 +28,7 @@ use crate::readiness::{self, ReadinessListener};
 use crate::shared::Shared;
 use crate::shutdown::TaskGroup;
 
-/// Everything outside the node that its outputs reach.
+/// The resources that the node's outputs act on.
 pub(super) struct Effects<P: Platform> {
     platform: P,
     tasks: TaskGroup,
@@ -53,7 +51,8 @@ impl<P: Platform> Effects<P> {
     ) -> Self {
         let links = Links::new(platform.clone(), tasks.clone(), shared.clone());
         let replies = ReplyRouter::default();
-        let (ops, feedback) = (Vec::new(), Vec::new());
+        let ops = Vec::new();
+        let feedback = Vec::new();
         Self { platform, tasks, shared, replies, links, disk, ops, feedback, listener }
     }
 
@@ -61,8 +60,8 @@ impl<P: Platform> Effects<P> {
         self.disk
     }
 
-    /// Passes inputs to the node: first those that came from carrying out outputs, then the batch,
-    /// with completions before peers before clients. Skips clients that are gone.
+    /// Passes inputs to the node in this order: feedback from the last outputs, control inputs,
+    /// peer messages, client requests. Skips the requests of disconnected clients.
     pub(super) fn feed_inputs(
         &mut self,
         now: Now,
@@ -75,7 +74,7 @@ impl<P: Platform> Effects<P> {
             handle(input);
         }
         for input in batch.control.drain(..) {
-            // The node has already forgotten a client that has its answer.
+            // The node has already forgotten a client that got its response.
             let stale = matches!(input, Input::Gone { id } if !self.replies.remove(id));
             if !stale {
                 record_input(metrics, now, &input);
@@ -93,36 +92,34 @@ impl<P: Platform> Effects<P> {
         }
     }
 
-    /// Whether carrying out outputs has produced inputs.
+    /// Whether executing the outputs has produced inputs.
     pub(super) const fn has_feedback(&self) -> bool {
         !self.feedback.is_empty()
     }
 
-    /// Whether parts of answers wait for the next turn.
+    /// Whether stream items are waiting for the next turn.
     pub(super) fn has_backlog(&self) -> bool {
         self.replies.has_backlog()
     }
 
-    /// Carries out all outputs in order. Returns the exit if one of them is the halt. The disk gets
-    /// its operations in one batch at the end, and nothing here waits for them.
+    /// Executes the outputs in order. Stops at `Output::Halt` and returns its exit. Disk operations
+    /// are submitted as one batch at the end, without waiting for them.
     pub(super) fn execute_all(&mut self, now: Now, outputs: &mut Vec<Output>) -> Option<Exit> {
         let mut exit = None;
         for output in outputs.drain(..) {
-            match output {
-                Output::Halt(halt) => {
-                    exit = Some(halt);
-                    break;
-                }
-                other => self.execute(now, other),
+            if let Output::Halt(halt) = output {
+                exit = Some(halt);
+                break;
             }
+            self.execute(now, output);
         }
         if !self.ops.is_empty() {
             self.disk.submit(std::mem::take(&mut self.ops));
         }
-        // The loop counts for all connections, because they would wait for each other.
+        // The loop records these for all connections, which would contend for the lock.
         let pending = self.replies.pending_count();
         self.shared.metrics.record_responses(now.mono, pending, self.replies.ready_start_times());
-        // The disk is already at work when the clients begin to move.
+        // Responses go out last, so the disk is already working when the clients wake up.
         match exit {
             Some(_) => self.replies.flush(),
             None => self.replies.end_turn(&mut self.feedback),
@@ -134,7 +131,10 @@ impl<P: Platform> Effects<P> {
         match output {
             Output::Send(message) => {
                 self.shared.metrics.record_sent(now, &message);
-                self.send(message);
+                let peer = message.to;
+                if let Err(event) = self.links.send(message) {
+                    self.feedback.push(Input::Link { peer, event });
+                }
             }
             Output::Reply { id, response, last } => {
                 let published = &self.shared.published;
@@ -166,15 +166,9 @@ impl<P: Platform> Effects<P> {
         }
     }
 
-    fn send(&mut self, message: Message) {
-        let peer = message.to;
-        if let Err(event) = self.links.send(message) {
-            self.feedback.push(Input::Link { peer, event });
-        }
-    }
-
     fn spawn_call(&self, call: CallId, request: Call) {
-        let (platform, tasks) = (self.platform.clone(), self.tasks.clone());
+        let platform = self.platform.clone();
+        let tasks = self.tasks.clone();
         self.spawn_input(async move {
             let result = outbound::call(&platform, &tasks, request).await;
             Input::Http { call, result }
@@ -194,23 +188,21 @@ impl<P: Platform> Effects<P> {
     }
 
     fn listen(&self, peer: Vec<Url>, client: Vec<Url>) {
-        let (platform, tasks) = (self.platform.clone(), self.tasks.clone());
-        let port = client::ClientPort::new(platform.clone(), tasks.clone(), self.shared.clone());
-        let Some(rules) = self.shared.options.tokens.clone() else {
+        let Self { platform, tasks, shared, .. } = self;
+        let port = client::ClientPort::new(platform.clone(), tasks.clone(), shared.clone());
+        let Some(config) = shared.options.tokens.clone() else {
             return self.serve(peer, client, |audience| port.clone().with_audience(audience));
         };
-        let handler = DiscoveryHandler::new(rules);
-        tasks.spawn(&platform, handler.clone().sweep(platform.clone(), port.clone()));
-        let port = discovery_service::DiscoveryPort::new(
-            platform,
-            self.shared.options.clone(),
-            handler,
-            port,
-        );
-        self.serve(peer, client, |audience| port.clone().with_audience(audience));
+        let handler = DiscoveryHandler::new(platform.clone(), port, config);
+        tasks.spawn(platform, handler.clone().sweep());
+        self.serve(peer, client, |audience| DiscoveryPort {
+            options: shared.options.clone(),
+            handler: handler.clone(),
+            audience,
+        });
     }
 
-    /// Serves peers, and clients with the ports that `port` returns.
+    /// Opens all ports. `port` creates the services for the client and metrics ports.
     fn serve<S: Service>(&self, peer: Vec<Url>, client: Vec<Url>, port: impl Fn(Audience) -> S) {
         let ports = Ports {
             platform: self.platform.clone(),
@@ -223,8 +215,8 @@ impl<P: Platform> Effects<P> {
         self.spawn_input(async move { Input::Listening { result: ports.open().await } });
     }
 
-    /// Runs a task that produces an input. It is dropped once the node has halted, so that a silent
-    /// name server does not hold up the stop.
+    /// Spawns a task that produces an input. The task is dropped when the node halts, so that an
+    /// unresponsive DNS server cannot delay the shutdown.
     fn spawn_input(&self, task: impl Future<Output = Input> + Send + 'static) {
         let control = self.shared.mailbox.control.clone();
         let tasks = self.tasks.clone();
@@ -238,7 +230,7 @@ impl<P: Platform> Effects<P> {
     }
 }
 
-/// Counts ended disk operations and unreachable peers.
+/// Records the metrics for completed disk operations and unreachable peers.
 fn record_input(metrics: &NodeMetrics, now: Now, input: &Input) {
     match input {
         Input::Disk(done) => metrics.record_disk_done(now, done),
@@ -258,7 +250,7 @@ struct Ports<P: Platform, S> {
 }
 
 impl<P: Platform, S: Service> Ports<P, S> {
-    /// Binds all ports before any is served, so that a port that is taken is noticed first.
+    /// Binds all ports before serving any, so that an address in use is noticed first.
     async fn open(self) -> Result<(), ListenError> {
         let limits = self.shared.options.limits;
         let (peer_urls, peer_port) = &self.peers;
@@ -282,7 +274,7 @@ impl<P: Platform, S: Service> Ports<P, S> {
             });
         }
         let port_limits = client::port_limits(&limits, self.shared.resources);
-        // Metrics are needed most when the clients have used up their memory.
+        // The metrics port has its own budget: it matters most when the clients' is exhausted.
         let metrics_budget = Budget::new(self.shared.budget.limit() / 8);
         for (listeners, port, budget) in [
             (metrics_listeners, &self.metrics_port, metrics_budget),
@@ -293,7 +285,8 @@ impl<P: Platform, S: Service> Ports<P, S> {
                 let serve = self.listen(listener, &admission, port);
                 self.tasks.spawn(&self.platform, serve);
             }
-            let (published, tasks) = (Arc::clone(&self.shared.published), self.tasks.clone());
+            let published = Arc::clone(&self.shared.published);
+            let tasks = self.tasks.clone();
             self.tasks.spawn(&self.platform, async move {
                 tokio::select! {
                     biased;
@@ -311,7 +304,7 @@ impl<P: Platform, S: Service> Ports<P, S> {
         admission: &Admission,
         port: &T,
     ) -> impl Future<Output = ()> + Send + 'static {
-        let (platform, tasks) = (self.platform.clone(), self.tasks.clone());
-        http::listen(platform, tasks, listener, admission.clone(), port.clone())
+        let Self { platform, tasks, .. } = self;
+        http::listen(platform.clone(), tasks.clone(), listener, admission.clone(), port.clone())
     }
 }

@@ -1,4 +1,4 @@
-//! The receiving ends of the [`Mailbox`].
+//! The receiving ends of the [`Mailbox`], from which the loop takes its inputs in batches.
 
 use std::task::Context;
 
@@ -9,7 +9,6 @@ use tokio::sync::mpsc;
 
 use crate::mailbox::{ClientRequest, MAX_BATCH_INPUTS, MAX_BATCH_REQUESTS, Mailbox};
 
-/// The receiving ends of the loop's channels.
 pub(super) struct Inbox {
     control: mpsc::UnboundedReceiver<Input>,
     peers: mpsc::Receiver<(Message, Introduction)>,
@@ -32,21 +31,15 @@ pub(super) struct InputBatch {
     pub(super) clients: Vec<ClientRequest>,
 }
 
-impl InputBatch {
-    pub(super) const fn is_empty(&self) -> bool {
-        self.control.is_empty() && self.peers.is_empty() && self.clients.is_empty()
-    }
-}
-
 impl Inbox {
-    /// Takes the inputs that are ready, of every kind. Returns false if there are none. Then the
-    /// next input wakes the task.
+    /// Adds the ready inputs of all channels to `batch`. Returns false if the batch is still empty,
+    /// in which case the next input wakes the task.
     pub(super) fn poll_batch(&mut self, cx: &mut Context<'_>, batch: &mut InputBatch) -> bool {
         // All three are polled, so that each can wake the task. A closed channel would look empty,
         // but none closes: the loop holds a sender of each.
         let _ = self.control.poll_recv_many(cx, &mut batch.control, MAX_BATCH_INPUTS);
         let _ = self.peers.poll_recv_many(cx, &mut batch.peers, MAX_BATCH_INPUTS);
         let _ = self.clients.poll_recv_many(cx, &mut batch.clients, MAX_BATCH_REQUESTS);
-        !batch.is_empty()
+        !(batch.control.is_empty() && batch.peers.is_empty() && batch.clients.is_empty())
     }
 }

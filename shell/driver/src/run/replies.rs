@@ -1,7 +1,7 @@
-//! Clients that wait for an answer.
+//! Routes the node's responses to the waiting clients.
 //!
-//! One write may concern ten thousand watchers. They get their events after the writer has its answer,
-//! and in batches, so that they do not delay the leader's work either.
+//! One write may concern ten thousand watchers. They get their events after the writer has its
+//! response, and in batches, so that they do not delay the leader's work either.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -16,42 +16,38 @@ use tokio::sync::{mpsc, oneshot};
 
 use crate::mailbox::{ReplyTo, StreamItem, StreamMessage};
 
-/// How many parts are sent in one turn of the loop. The others wait for the next turns.
+/// Maximum number of stream items sent per turn of the loop. The rest wait for later turns.
 const MAX_PER_TURN: usize = 1024;
-/// How many parts are sent in a turn, if none was left over from the last one. The writer's task may
-/// run only once the turn has ended. This and the reuse of buffers answer a writer a seventh sooner
-/// beside 1,000 watchers.
+/// The lower limit for a turn that starts without a backlog, because the writer's task can run only
+/// after the turn. With buffer reuse, this cuts write latency by a seventh with 1,000 watchers.
 const MAX_FIRST_TURN: usize = 64;
-/// How many parts may wait. Beyond that, each new part causes the oldest to be sent at once.
+/// Maximum number of waiting stream items. Beyond it, each new item pushes out the oldest, which is
+/// sent at once.
 const MAX_BACKLOG: usize = 65_536;
 
-/// The clients whose last part is outstanding.
+/// The clients whose responses are outstanding.
 #[derive(Default)]
 pub(super) struct ReplyRouter {
-    /// Those that wait for an answer in one piece.
     unary: BTreeMap<ClientId, UnaryWaiter>,
-    /// Those that get an answer in parts.
     streams: BTreeMap<ClientId, mpsc::Sender<StreamMessage>>,
-    /// The answers of this turn.
+    /// The unary responses of this turn.
     ready: Vec<(UnaryWaiter, Box<Response>)>,
-    /// Parts that wait for the end of this turn or for a later one, in the order in which they are
-    /// sent.
+    /// Stream items that wait for the end of this turn or a later one, in sending order.
     backlog: VecDeque<(ClientId, StreamMessage)>,
-    /// Whether the last turn has left parts over.
+    /// Whether the last turn left a backlog.
     had_backlog: bool,
     events: EventCache,
 }
 
-/// A client that waits for an answer in one piece.
 struct UnaryWaiter {
     sender: oneshot::Sender<Box<Response>>,
-    /// Since when it waits, if that is counted.
+    /// When the request arrived, if its latency is recorded.
     started: Option<Instant>,
 }
 
 impl ReplyRouter {
-    /// Registers a client that waits. Returns false if the client is gone already. Then its request
-    /// must not be made: its [`Input::Gone`] may have come earlier, on another channel.
+    /// Registers a waiting client. Returns false if it has already disconnected. Its request must
+    /// then be skipped, because its [`Input::Gone`] may have arrived first, on another channel.
     pub(super) fn register(
         &mut self,
         id: ClientId,
@@ -73,9 +69,8 @@ impl ReplyRouter {
         self.unary.remove(&id).is_some() || self.streams.remove(&id).is_some()
     }
 
-    /// Takes an answer or a part of one, which is sent at the end of this turn or in a later one.
-    /// `now` is the time from which times to live are counted. A reader that has fallen too far
-    /// behind is cut off. Then the returned input tells the node.
+    /// Queues a response or stream item for the end of this turn or a later one. `now` gives the
+    /// time for computing TTLs. If a lagging reader is dropped, returns the input that reports it.
     pub(super) fn enqueue(
         &mut self,
         id: ClientId,
@@ -102,18 +97,18 @@ impl ReplyRouter {
         self.deliver(id, message)
     }
 
-    /// How many clients wait for an answer in one piece.
+    /// Returns the number of clients that wait for a unary response.
     pub(super) fn pending_count(&self) -> usize {
         self.unary.len()
     }
 
-    /// Since when the clients have waited that get their answers at the end of this turn.
+    /// Returns the arrival times of the requests that complete in this turn.
     pub(super) fn ready_start_times(&self) -> impl Iterator<Item = Instant> {
         self.ready.iter().filter_map(|(waiter, _)| waiter.started)
     }
 
-    /// Ends a turn of the loop: sends all answers, and then as many parts as one turn may. Adds
-    /// readers that are cut off to `feedback`.
+    /// Sends all unary responses, and then one turn's share of the stream items. Reports dropped
+    /// readers in `feedback`.
     pub(super) fn end_turn(&mut self, feedback: &mut Vec<Input>) {
         self.send_ready();
         let limit = if self.had_backlog { MAX_PER_TURN } else { MAX_FIRST_TURN };
@@ -124,30 +119,29 @@ impl ReplyRouter {
         self.had_backlog = self.has_backlog();
     }
 
-    /// Whether parts wait for the next turn.
     pub(super) fn has_backlog(&self) -> bool {
         !self.backlog.is_empty()
     }
 
-    /// Sends everything, because no turn follows.
+    /// Sends everything, after the last turn.
     pub(super) fn flush(&mut self) {
         self.send_ready();
         while let Some((id, message)) = self.backlog.pop_front() {
-            // The node has halted, so it need not learn of readers that are cut off.
+            // The node has halted, so it need not learn of dropped readers.
             let _ = self.deliver(id, message);
         }
     }
 
     fn send_ready(&mut self) {
         for (waiter, response) in self.ready.drain(..) {
-            // A client that is gone by now misses nothing.
+            // Sending fails only if the client has disconnected.
             let _ = waiter.sender.send(response);
         }
     }
 
     fn deliver(&mut self, id: ClientId, message: StreamMessage) -> Option<Input> {
         if message.last {
-            // A client that is gone by now misses nothing.
+            // The stream ends here anyway, so a failure needs no report.
             drop(self.streams.remove(&id)?.try_send(message));
             return None;
         }
@@ -159,8 +153,7 @@ impl ReplyRouter {
     }
 }
 
-/// Writes events as text. Many watchers may get the same event one after the other, so the last text
-/// is kept.
+/// Renders events, and caches the last one, because many watchers get the same event in a row.
 #[derive(Default)]
 struct EventCache {
     last: Option<(StoreEvent, WallTime, Arc<Bytes>)>,
@@ -210,7 +203,7 @@ mod tests {
         gone.is_some()
     }
 
-    /// Ends a turn. Returns who was cut off.
+    /// Ends a turn. Returns the clients that were dropped.
     fn turn(replies: &mut ReplyRouter) -> Vec<ClientId> {
         let mut feedback = Vec::new();
         replies.end_turn(&mut feedback);
@@ -226,7 +219,7 @@ mod tests {
         let mut replies = ReplyRouter::default();
         let (sender, receiver) = oneshot::channel();
         drop(receiver);
-        assert!(!replies.remove(ID), "the news overtook the request");
+        assert!(!replies.remove(ID), "the disconnect arrived before the request");
         assert!(!replies.register(ID, None, ReplyTo::Unary(sender)));
         let (sender, _) = mpsc::channel(1);
         assert!(!replies.register(ID, None, ReplyTo::Stream(sender)));
@@ -243,7 +236,7 @@ mod tests {
         enqueue(&mut replies, ID, failed(), true);
         turn(&mut replies);
         assert_eq!(receiver.try_recv().unwrap(), failed());
-        assert!(!replies.remove(ID), "it has its answer");
+        assert!(!replies.remove(ID), "the client already has its response");
     }
 
     #[test]
@@ -259,7 +252,7 @@ mod tests {
         assert!(receiver.is_closed());
     }
 
-    /// Watchers that wait, each with room for some parts.
+    /// Registers `count` watchers, each with a short queue.
     fn watchers(replies: &mut ReplyRouter, count: usize) -> Vec<mpsc::Receiver<StreamMessage>> {
         let watcher = |number: usize| {
             let (sender, receiver) = mpsc::channel(4);
@@ -285,7 +278,7 @@ mod tests {
             (received, replies.has_backlog())
         };
         assert_eq!(deliver(&mut replies), (MAX_FIRST_TURN, true));
-        assert!(writer.try_recv().is_ok(), "the answer does not wait");
+        assert!(writer.try_recv().is_ok(), "the unary response is sent in the first turn");
         assert_eq!(deliver(&mut replies), (MAX_PER_TURN, true));
         assert_eq!(deliver(&mut replies), (10, false));
     }
@@ -294,7 +287,8 @@ mod tests {
     fn stream_messages_keep_their_order() {
         let mut replies = ReplyRouter::default();
         let mut reader = watchers(&mut replies, 1).remove(0);
-        let (id, ended) = (ClientId(2), Box::new(Response::WatchEnded));
+        let id = ClientId(2);
+        let ended = Box::new(Response::WatchEnded);
         enqueue(&mut replies, id, failed(), false);
         enqueue(&mut replies, id, ended.clone(), true);
         assert!(reader.try_recv().is_err(), "the turn has not ended");
@@ -313,7 +307,7 @@ mod tests {
         }
         assert_eq!(replies.backlog.len(), MAX_BACKLOG);
         assert!(reader.try_recv().is_ok());
-        // Parts for a client that is gone are not queued.
+        // Items for a disconnected client are not queued.
         assert!(replies.remove(ClientId(2)));
         enqueue(&mut replies, ClientId(2), failed(), false);
         assert_eq!(replies.backlog.len(), MAX_BACKLOG);

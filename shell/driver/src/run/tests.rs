@@ -1,4 +1,4 @@
-//! Tests the whole driver with a scripted machine, connections in memory and paused time.
+//! Tests the whole driver with a scripted state machine, in-memory connections and paused time.
 
 mod busy;
 mod clients;

@@ -1,4 +1,4 @@
-//! What the fuzz targets need of this crate.
+//! Entry points for the fuzz targets.
 
 use quorate_core::config::{Resources, Settings};
 use quorate_core::{Config, Node};
@@ -8,12 +8,12 @@ use super::{MemoryPlatform, Network};
 use crate::platform::Platform as _;
 use crate::run::{Driver, DriverOptions};
 
-/// Passes the bytes of an HTTP/2 connection through the rewriter of authorities, in pieces of `size`.
+/// Passes the bytes of an HTTP/2 connection through the authority rewriter, in chunks of `size`.
 pub fn rewrite_authorities(bytes: &[u8], size: usize) -> Vec<u8> {
     crate::http::rewrite_authorities(bytes, size)
 }
 
-/// A cluster of one member, whose connections are pipes and whose disk forgets.
+/// A single-member cluster with in-memory connections and a disk that stores nothing.
 pub struct FuzzMember(MemoryPlatform);
 
 impl FuzzMember {
@@ -28,7 +28,8 @@ impl FuzzMember {
             .flag("advertise-client-urls", "http://node:2379");
         let config =
             Config::validate(settings, platform.entropy()).expect("the settings are valid");
-        let (options, resources) = (DriverOptions::of(&config), Resources::of(&config));
+        let options = DriverOptions::of(&config);
+        let resources = Resources::of(&config);
         let node = Node::new(config, platform.entropy(), platform.now());
         tokio::spawn(Driver::new(platform.clone(), node, options).with_resources(resources).run());
         Self(platform)
@@ -37,7 +38,7 @@ impl FuzzMember {
     /// Connects to the client port.
     ///
     /// # Panics
-    /// If the member does not listen.
+    /// If the member is not listening.
     pub async fn connect(&self) -> DuplexStream {
         self.0.dial(2379).await
     }

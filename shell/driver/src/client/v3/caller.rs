@@ -1,39 +1,36 @@
-//! Identifies clients.
+//! Identifies v3 clients by token, certificate or password, and renews their sessions.
 
 use std::net::IpAddr;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use quorate_core::api::budget::Account;
 use quorate_core::api::v3::caller::{Credentials, Identification, StreamGuard};
 use quorate_core::api::v3::renewals::SessionRenewals;
 use quorate_core::api::v3::{Caller, RpcError, RpcMethod, Status};
-use quorate_core::base::time::WallTime;
 use quorate_core::interface::v3::{NodeRequest, NodeResponse};
-use quorate_core::interface::{Request as Asked, Response, View};
+use quorate_core::interface::{Request, Response, View};
 use quorate_core::proto::watch::WatchCreateRequest;
+use quorate_core::state::v3::auth::jwt::{Claims, JwtCache, UnverifiedJwt};
 
 use super::CallMetadata;
-use crate::client::port::ClientPort;
+use crate::client::ClientPort;
 use crate::platform::Platform;
+use crate::sync::lock;
 
-/// The pause after a renewal of sessions that has failed.
+/// Delay after a failed session renewal.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The sessions whose users are active.
+/// The sessions that are in use and due for renewal.
 #[derive(Default)]
 pub(in crate::client) struct ActiveSessions(Mutex<SessionRenewals>);
 
-impl ActiveSessions {
-    /// No code panics while it holds this lock, so the data is always valid.
-    fn lock(&self) -> MutexGuard<'_, SessionRenewals> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
+/// Caches verified JWTs, because a client sends the same token with every request.
+#[derive(Default)]
+pub(in crate::client) struct TokenCache(Mutex<JwtCache>);
 
 impl<P: Platform> ClientPort<P> {
-    /// What is to be known of a client before its requests are carried out. It wants no leader and has no
-    /// deadline yet.
+    /// Identifies the client of a call. `needs_leader` and `deadline` are left unset.
     pub(super) async fn call_metadata(
         &self,
         method: RpcMethod,
@@ -71,8 +68,8 @@ impl<P: Platform> ClientPort<P> {
         self.await_ready(method).await?;
         let mut identified = self.lookup_caller(credentials)?;
         if identified.is_early {
-            // The client has logged in through another member.
-            match self.send_to_node(Asked::V3(Box::new(NodeRequest::Latest))).await {
+            // The client logged in through another member, and this one must catch up first.
+            match self.send_to_node(Request::V3(Box::new(NodeRequest::Latest))).await {
                 Response::Failed(failure) => return Err(failure.into()),
                 Response::V3(NodeResponse::Refused(refused)) => return Err(refused.into()),
                 _ => identified = self.lookup_caller(credentials)?,
@@ -89,52 +86,62 @@ impl<P: Platform> ClientPort<P> {
             if is_match.map_err(|_| RpcError::TooManyRequests)? {
                 return Ok(identified.caller.verified(claim));
             }
-            // The password may have been changed while this client waited for its turn.
+            // The password may have changed while this client was queued.
             rejected = Some(claim);
         }
         Ok(identified.caller)
     }
 
-    /// Checks a new watch, which counts as a use of the stream's token.
+    /// Authorizes a new watch, which counts as a use of the stream's token.
     pub(super) fn admit_watch(
         &self,
         guard: &StreamGuard,
         request: &WatchCreateRequest,
         view: &View,
     ) -> Result<(), Status> {
-        let (now, ttl) = (self.platform.now(), self.shared.options.v3.session_ttl);
-        if let Some(login) = guard.check_token(view, now, ttl)? {
+        let ttl = self.shared.options.v3.session_ttl;
+        if let Some(login) = guard.check_token(view, self.platform.now(), ttl)? {
             self.renew_session(login);
         }
         guard.admit(request, view)
     }
 
-    fn lookup_caller(&self, credentials: Credentials<'_>) -> Result<Identification, Status> {
-        let (now, ttl) = (self.platform.now(), self.shared.options.v3.session_ttl);
-        self.with_view(|view| credentials.identify(view, now, ttl))
+    /// Returns the claims of a JWT, or `None` if `token` is not a JWT with a valid signature.
+    fn verify_token(&self, token: &str) -> Option<Arc<Claims>> {
+        let signer = self.shared.options.signer.as_ref()?;
+        if let Some(claims) = lock(&self.signed_tokens.0).get(token) {
+            return Some(claims);
+        }
+        let parsed = UnverifiedJwt::read(token, signer.terms().algorithm)?;
+        if !signer.verifies(parsed.signed.as_bytes(), &parsed.signature) {
+            return None;
+        }
+        let claims = Arc::new(parsed.claims()?);
+        lock(&self.signed_tokens.0).add(token, &claims);
+        Some(claims)
     }
 
-    /// Has a session renewed. The request that uses it does not wait for that.
+    fn lookup_caller(&self, credentials: Credentials<'_>) -> Result<Identification, Status> {
+        let now = self.platform.now();
+        self.with_view(|view| credentials.identify(view, now, self.shared.options.v3.session_ttl))
+    }
+
+    /// Renews a session in the background. The current request does not wait for the renewal.
     fn renew_session(&self, login: u64) {
         let ttl = self.shared.options.v3.session_ttl;
-        let Some(request) = self.sessions.lock().add(login, self.leader_time(), ttl) else {
+        let Some(request) = lock(&self.sessions.0).add(login, self.cluster_time(), ttl) else {
             return;
         };
-        let (port, mut next) = (self.clone(), Some(request));
+        let port = self.clone();
+        let mut next = Some(request);
         self.tasks.spawn(&self.platform, async move {
             while let Some(request) = next {
-                let response = port.node.request(None, Asked::V3(request)).await;
+                let response = port.node.request(None, Request::V3(request)).await;
                 if !matches!(response, Response::V3(NodeResponse::Written { .. })) {
                     port.platform.sleep(RETRY_INTERVAL).await;
                 }
-                next = port.sessions.lock().next(port.leader_time(), ttl);
+                next = lock(&port.sessions.0).next(port.cluster_time(), ttl);
             }
         });
-    }
-
-    /// The time on the leader's clock for times to live, as far as this member knows it.
-    fn leader_time(&self) -> WallTime {
-        let now = self.platform.now();
-        self.with_view(|view: &View| view.clock.read(now)).unwrap_or(now.wall)
     }
 }

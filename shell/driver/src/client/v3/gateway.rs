@@ -1,4 +1,4 @@
-//! The JSON gateway.
+//! The JSON gateway, which serves the v3 API over plain HTTP like etcd's grpc-gateway.
 
 use std::future::poll_fn;
 use std::mem;
@@ -16,16 +16,17 @@ use quorate_core::state::v2::auth::V2Credentials;
 
 use super::large_response::LargeResponse;
 use super::{CallMetadata, Outbox, RequestStream, UnaryResponse};
-use crate::client::port::{ClientPort, ReadBodyError};
-use crate::http::{BodyError, BodyStream, Incoming, ServerResponse, StreamedBody};
+use crate::client::auth::common_name;
+use crate::client::{ClientPort, ReadBodyError};
+use crate::http::{BodyError, BodyStream, Incoming, ServerResponse};
 use crate::platform::{ConnectInfo, Platform};
 
-/// The headers that the gateway of etcd passes on as gRPC metadata.
+/// The headers that etcd's gateway forwards as gRPC metadata.
 const TOKEN_HEADER: &str = "grpc-metadata-token";
 const REQUIRE_LEADER_HEADER: &str = "grpc-metadata-hasleader";
 
 impl<P: Platform> ClientPort<P> {
-    /// Answers a request at the gateway. Returns nothing if the client is gone.
+    /// Handles a gateway request. Returns `None` if the client has disconnected.
     pub(in crate::client) async fn handle_gateway(
         &self,
         method: RpcMethod,
@@ -71,8 +72,8 @@ impl<P: Platform> ClientPort<P> {
         Some(result.unwrap_or_else(|status| refusal(&status).into()))
     }
 
-    /// Identifies the client of an HTTP request. Unless it is a user, its body goes into the share of clients
-    /// without a login.
+    /// Identifies the client of an HTTP request. Unless the client is authenticated, its body is
+    /// charged to the budget share of anonymous clients.
     async fn http_metadata(
         &self,
         method: RpcMethod,
@@ -81,8 +82,6 @@ impl<P: Platform> ClientPort<P> {
         body: &mut Incoming<'_>,
     ) -> Result<CallMetadata, Status> {
         let authorization = head.header("authorization");
-        let certificate = caller.certificate.as_ref();
-        let common_name = certificate.and_then(|cert| cert.common_name.as_deref());
         let credentials = Credentials {
             token: head
                 .header(TOKEN_HEADER)
@@ -90,24 +89,23 @@ impl<P: Platform> ClientPort<P> {
                 .map(strip_bearer)
                 .or_else(|| websocket::bearer_token(head)),
             signed: None,
-            // As in etcd, the certificates of clients name no user of the v3 API here.
+            // As in etcd, a client certificate does not identify a v3 user at the gateway.
             common_name: None,
-            v2: V2Credentials { authorization, common_name },
+            v2: V2Credentials { authorization, common_name: common_name(caller) },
         };
         let account = body.reservation.account().clone();
         let metadata = self.call_metadata(method, caller.address, credentials, account).await;
         if metadata.as_ref().map_or(true, |metadata| metadata.is_anonymous) {
             body.make_anonymous()?;
         }
-        let needs_leader = head.header(REQUIRE_LEADER_HEADER) == Some("true");
         Ok(CallMetadata {
-            needs_leader,
+            needs_leader: head.header(REQUIRE_LEADER_HEADER) == Some("true"),
             deadline: self.parse_deadline(head.header(timeout::HEADER))?,
             ..metadata?
         })
     }
 
-    /// The same for a request of the v2 API, before its body is read.
+    /// Charges the unread body of a v2 request to the anonymous share, unless it is authenticated.
     pub(in crate::client) async fn limit_anonymous(
         &self,
         head: &RequestHead,
@@ -121,14 +119,11 @@ impl<P: Platform> ClientPort<P> {
     /// Reads the body, and reserves the memory for decoding it.
     async fn read_json(&self, body: &mut Incoming<'_>) -> Result<Bytes, Reply> {
         let limit = self.shared.options.v3.limits.message_bytes();
-        let text =
-            self.try_read_body(body, body_limit(limit)).await.map_err(|error| match error {
-                ReadBodyError::TooLong(read) => {
-                    refusal(&Status::message_too_large(read + 1, limit))
-                }
-                ReadBodyError::NoMemory(exhausted) => refusal(&exhausted.into()),
-                ReadBodyError::TimedOut | ReadBodyError::Truncated => error.into(),
-            })?;
+        let text = self.read_body(body, body_limit(limit)).await.map_err(|error| match error {
+            ReadBodyError::TooLong(read) => refusal(&Status::message_too_large(read + 1, limit)),
+            ReadBodyError::NoMemory(exhausted) => refusal(&exhausted.into()),
+            ReadBodyError::TimedOut | ReadBodyError::Truncated => error.into(),
+        })?;
         let reserved = body.reservation.grow(cost::decoding_json(&text));
         reserved.map(|()| text).map_err(|exhausted| refusal(&exhausted.into()))
     }
@@ -144,19 +139,16 @@ impl<P: Platform> ClientPort<P> {
                 reply(&response).into()
             }
             UnaryResponse::Listing(listing) => {
-                let (history, account) = (listing.pinned(), metadata.account.responses());
-                let chunks =
-                    Box::new(LargeResponse::from_store(listing.json(), self, history, account));
-                ServerResponse {
-                    streamed: Some(StreamedBody { chunks, length: None, long_poll: false }),
-                    ..stream().into()
-                }
+                let history = listing.pinned();
+                let account = metadata.account.responses();
+                let body = LargeResponse::from_store(listing.json(), self, history, account);
+                ServerResponse::streaming(stream(), body)
             }
         })
     }
 
-    /// Answers with a line for each message. The head is sent with the first one, so it can still
-    /// say that the call has failed.
+    /// Responds with one JSON line per message. The head is held back until the first message, so
+    /// its status can still report a failed call.
     async fn json_stream(
         &self,
         method: RpcMethod,
@@ -171,10 +163,8 @@ impl<P: Platform> ClientPort<P> {
         };
         let _reservation = mem::replace(&mut body.reservation, metadata.account.charge(0));
         let requests = RequestStream::Buffered { requests, _reservation };
-        let responses = match self
-            .with_deadline(metadata.deadline, self.start_stream(method, requests, metadata))
-            .await
-        {
+        let starting = self.start_stream(method, requests, metadata);
+        let responses = match self.with_deadline(metadata.deadline, starting).await {
             Ok(responses) => responses,
             Err(status) => return Some(stream_error_reply(&status).into()),
         };
@@ -199,12 +189,12 @@ fn upgrade_refusal() -> Reply {
     refusal(&Status::new(GrpcCode::InvalidArgument, text))
 }
 
-/// The reply to a stream that has failed before its first message.
+/// Returns the response for a stream that failed before its first message.
 fn stream_error_reply(status: &Status) -> Reply {
     Reply { status: status.code.http(), body: error_line(status), ..stream() }
 }
 
-/// The lines of an answer, each of which is sent at once.
+/// A streamed response body with one JSON line per chunk.
 struct JsonLines<P: Platform> {
     first: Option<Bytes>,
     responses: Outbox<P>,

@@ -1,39 +1,38 @@
-//! gRPC.
+//! Serves the v3 API over gRPC.
 
 use std::task::{Context, Poll};
 
 use bytes::{Bytes, BytesMut};
 use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HeaderName, HeaderValue};
-use hyper::http::request::Parts as Head;
+use hyper::http::request::Parts;
 use hyper::{HeaderMap, Response};
 use quorate_core::api::v3::caller::{Credentials, strip_bearer};
-use quorate_core::api::v3::chunks::{FramedResponse as Written, framed};
-use quorate_core::api::v3::frame::CONTENT_TYPE as GRPC;
+use quorate_core::api::v3::chunks::{FramedResponse, framed};
 use quorate_core::api::v3::method::Streaming;
 use quorate_core::api::v3::status::trailers;
-use quorate_core::api::v3::{GrpcCode, RpcMethod, Status, timeout};
-use quorate_core::proto::health::WATCH_PATH as HEALTH_WATCH;
+use quorate_core::api::v3::{GrpcCode, RpcMethod, Status, frame, timeout};
+use quorate_core::proto::health;
 use quorate_core::state::v2::auth::V2Credentials;
 
 use super::large_response::{LargeResponse, yield_now};
 use super::requests::GrpcRequests;
 use super::{CallMetadata, Outbox, RequestStream, UnaryResponse};
-use crate::client::port::{Audience, ClientPort};
+use crate::client::auth::common_name;
+use crate::client::{Audience, ClientPort};
 use crate::http::{BodyError, BodyStream, Http2Request, RequestBody, ResponseBody};
 use crate::metrics::CallTracker;
 use crate::platform::{ConnectInfo, Platform};
 
-/// Answers that are known together are sent together, up to about this many bytes.
+/// Responses that are ready at the same time are sent as one batch of up to about this size.
 const MAX_BATCH_BYTES: usize = 64 * 1024;
 
-/// The header by which a client says that it wants an error if there is no leader.
+/// Set by clients that want an error if there is no leader.
 const REQUIRE_LEADER_HEADER: &str = "hasleader";
 
-/// The header with the token of a login. Without it, the token can be in `authorization`.
+/// Carries the auth token. Without this header, the token may be in `authorization`.
 const TOKEN_HEADER: &str = "token";
 
 impl<P: Platform> ClientPort<P> {
-    /// Answers a call.
     pub(in crate::client) async fn handle_grpc(
         &self,
         call: Http2Request,
@@ -42,8 +41,8 @@ impl<P: Platform> ClientPort<P> {
     ) -> Response<ResponseBody> {
         let (head, body) = call.into_parts();
         let parsed = self.parse_call(&head, &body, caller, audience).await;
-        let is_health_watch = head.uri.path() == HEALTH_WATCH;
-        // It would be kept until the answer is known.
+        let is_health_watch = head.uri.path() == health::WATCH_PATH;
+        // Free the headers now, not when the call completes.
         drop(head);
         let result = match parsed {
             Ok((method, metadata)) => {
@@ -74,19 +73,19 @@ impl<P: Platform> ClientPort<P> {
             // Without a body, the trailers are sent as headers.
             Err(status) => {
                 *response.headers_mut() = status_trailers(&Err(status));
-                // gRPC wants this with the refusal of a compressed message.
+                // gRPC requires this header when a compressed message is refused.
                 let identity = HeaderValue::from_static("identity");
                 response.headers_mut().insert("grpc-accept-encoding", identity);
             }
         }
-        response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(GRPC));
+        response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(frame::CONTENT_TYPE));
         response
     }
 
-    /// The method that is called, and what the client says besides.
+    /// Parses the method and metadata of a call, and identifies its client.
     async fn parse_call(
         &self,
-        head: &Head,
+        head: &Parts,
         body: &RequestBody,
         caller: &ConnectInfo,
         audience: Audience,
@@ -98,22 +97,17 @@ impl<P: Platform> ClientPort<P> {
             return Err(unimplemented("a proxy does not forward gRPC: connect to a member"));
         }
         let method = match head.uri.path() {
-            HEALTH_WATCH => RpcMethod::HealthCheck,
+            health::WATCH_PATH => RpcMethod::HealthCheck,
             path => RpcMethod::of_grpc(path)?,
         };
         let deadline = self.parse_deadline(head.headers.get(timeout::HEADER).map(header_str))?;
         let needs_leader =
             head.headers.get(REQUIRE_LEADER_HEADER).is_some_and(|value| value == "true");
-        let certificate = caller.certificate.as_ref();
-        let common_name = certificate.and_then(|cert| cert.common_name.as_deref());
+        let common_name = common_name(caller);
         let authorization = head.headers.get(AUTHORIZATION).map(header_str);
+        let token = head.headers.get(TOKEN_HEADER).map(header_str);
         let credentials = Credentials {
-            token: head
-                .headers
-                .get(TOKEN_HEADER)
-                .map(header_str)
-                .or(authorization)
-                .map(strip_bearer),
+            token: token.or(authorization).map(strip_bearer),
             signed: None,
             common_name,
             v2: V2Credentials { authorization, common_name },
@@ -134,14 +128,11 @@ impl<P: Platform> ClientPort<P> {
         tracker: &mut Option<CallTracker>,
     ) -> Result<ResponseBody, Status> {
         let responses = self.start_stream(method, RequestStream::Grpc(requests), metadata).await?;
-        // From now on, the body knows how the call goes on.
-        let (tracker, platform) = (tracker.take(), self.platform.clone());
-        Ok(ResponseBody::Stream(Box::new(GrpcStreamBody {
-            responses,
-            outcome: None,
-            tracker,
-            platform,
-        })))
+        // From here on, the body records the call's metrics.
+        let tracker = tracker.take();
+        let platform = self.platform.clone();
+        let body = GrpcStreamBody { responses, outcome: None, tracker, platform };
+        Ok(ResponseBody::Stream(Box::new(body)))
     }
 
     async fn grpc_unary(
@@ -151,7 +142,11 @@ impl<P: Platform> ClientPort<P> {
         tracker: &mut Option<CallTracker>,
     ) -> Result<ResponseBody, Status> {
         let (request, _request_memory) = self.receive_request(requests.read_unary()).await?;
-        let mut sent = |len| tracker.iter_mut().for_each(|tracker| tracker.record_sent(1, len));
+        let record_sent = |len| {
+            if let Some(tracker) = &*tracker {
+                tracker.record_sent(1, len);
+            }
+        };
         let response = match self.unary(request, metadata).await? {
             UnaryResponse::Complete(response) => response,
             UnaryResponse::Listing(mut listing) => {
@@ -160,7 +155,7 @@ impl<P: Platform> ClientPort<P> {
                 }
                 let history = listing.pinned();
                 let (len, chunks) = listing.framed()?;
-                sent(len);
+                record_sent(len);
                 let body =
                     LargeResponse::from_store(chunks, self, history, metadata.account.responses());
                 return Ok(ResponseBody::Stream(Box::new(body.with_trailers(ok_trailers()))));
@@ -168,10 +163,10 @@ impl<P: Platform> ClientPort<P> {
         };
         let reservation = self.reserve_encoding(&response, metadata).await?;
         let framed = framed(response)?;
-        sent(framed.len());
+        record_sent(framed.len());
         Ok(match framed {
-            Written::Whole(message) => ResponseBody::Full(message, Some(ok_trailers())),
-            Written::Pieces(chunks) => {
+            FramedResponse::Whole(message) => ResponseBody::Full(message, Some(ok_trailers())),
+            FramedResponse::Pieces(chunks) => {
                 let body = LargeResponse::<P, _>::from_memory(chunks, reservation);
                 ResponseBody::Stream(Box::new(body.with_trailers(ok_trailers())))
             }
@@ -179,7 +174,7 @@ impl<P: Platform> ClientPort<P> {
     }
 }
 
-/// The text of a header. No token has other characters than those of ASCII.
+/// Returns the value of a header, or "" if it is not ASCII. Valid tokens are always ASCII.
 fn header_str(value: &HeaderValue) -> &str {
     value.to_str().unwrap_or_default()
 }
@@ -188,7 +183,6 @@ fn unimplemented(message: &'static str) -> Status {
     Status::new(GrpcCode::Unimplemented, message)
 }
 
-/// The trailers of a call that has succeeded.
 fn ok_trailers() -> HeaderMap {
     let mut trailers = HeaderMap::with_capacity(1);
     trailers.insert("grpc-status", HeaderValue::from_static("0"));
@@ -205,10 +199,10 @@ fn status_trailers(outcome: &Result<(), Status>) -> HeaderMap {
     headers
 }
 
-/// Answers as the body of a response.
+/// The response body of a streaming call.
 struct GrpcStreamBody<P: Platform> {
     responses: Outbox<P>,
-    /// How the call has ended.
+    /// Set once the call has finished.
     outcome: Option<Result<(), Status>>,
     tracker: Option<CallTracker>,
     platform: P,
@@ -216,7 +210,8 @@ struct GrpcStreamBody<P: Platform> {
 
 impl<P: Platform> BodyStream for GrpcStreamBody<P> {
     fn poll_chunk(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Bytes, BodyError>>> {
-        let (mut out, mut messages) = (BytesMut::new(), 0);
+        let mut out = BytesMut::new();
+        let mut messages = 0;
         let mut batch = self.responses.new_batch();
         while self.outcome.is_none() && out.len() < MAX_BATCH_BYTES {
             self.outcome = match self.responses.poll_next(cx, &mut batch) {

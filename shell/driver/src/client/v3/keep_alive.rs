@@ -1,4 +1,4 @@
-//! Renews leases: a response for each request, in their order.
+//! The `LeaseKeepAlive` stream: renews leases concurrently, and responds in request order.
 
 use std::collections::VecDeque;
 use std::pin::Pin;
@@ -8,14 +8,14 @@ use quorate_core::api::budget::Reservation;
 use quorate_core::api::v3::{RpcRequest, RpcResponse, Status};
 
 use super::{CallMetadata, RequestStream, ResponseStream, StreamCloser};
-use crate::client::port::ClientPort;
+use crate::client::ClientPort;
 use crate::platform::Platform;
 
-/// Renewals of one stream that are in flight together. They share a round of heartbeats and a log
-/// entry. A follower's node limits its connections to the leader by itself.
+/// Maximum concurrent renewals per stream. They share a round of heartbeats and a log entry. On a
+/// follower, the node itself limits the connections to the leader.
 const MAX_IN_FLIGHT: usize = 128;
 
-/// Bytes of a renewal in flight. The first is part of the stream.
+/// Memory charged per renewal in flight. The first renewal is covered by the stream's reservation.
 const RENEWAL_BYTES: usize = 2048;
 
 type RenewalResult = Result<RpcResponse, Status>;
@@ -25,11 +25,10 @@ enum Renewal {
     Done(Box<RenewalResult>),
 }
 
-/// The responses to a client that renews leases.
 pub(super) struct KeepAliveStream<P: Platform> {
     port: ClientPort<P>,
     metadata: CallMetadata,
-    /// `None` once the client sends no more.
+    /// `None` once the client has closed its side.
     requests: Option<RequestStream>,
     renewals: VecDeque<Renewal>,
     reservation: Reservation,
@@ -43,11 +42,12 @@ impl<P: Platform> KeepAliveStream<P> {
         closer: StreamCloser,
         metadata: CallMetadata,
     ) -> Self {
-        let (renewals, reservation) = (VecDeque::new(), metadata.account.charge(0));
-        Self { port, metadata, requests: Some(requests), renewals, reservation, closer }
+        let reservation = metadata.account.charge(0);
+        let requests = Some(requests);
+        Self { port, metadata, requests, renewals: VecDeque::new(), reservation, closer }
     }
 
-    /// Starts the renewals that have arrived, as far as there is room.
+    /// Starts the renewals that have arrived, within the concurrency limit and the budget.
     fn handle_requests(&mut self, cx: &mut Context<'_>) {
         while self.renewals.len() < MAX_IN_FLIGHT
             && (self.renewals.is_empty() || self.metadata.account.fits(RENEWAL_BYTES))
@@ -68,7 +68,8 @@ impl<P: Platform> KeepAliveStream<P> {
         if !self.renewals.is_empty() {
             self.reservation.charge(RENEWAL_BYTES);
         }
-        let (port, metadata) = (self.port.clone(), self.metadata.clone());
+        let port = self.port.clone();
+        let metadata = self.metadata.clone();
         let renewal = async move { port.unary(request, &metadata).await?.into_complete() };
         self.renewals.push_back(Renewal::Running(Box::pin(renewal)));
     }

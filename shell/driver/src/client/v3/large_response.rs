@@ -1,4 +1,4 @@
-//! Long answers, which are written as the client takes them.
+//! Large v3 responses, which are encoded chunk by chunk as the client reads them.
 
 use std::future::poll_fn;
 use std::mem;
@@ -10,38 +10,38 @@ use quorate_core::api::budget::{Account, Reservation};
 use quorate_core::api::v3::cost::PinnedHistory;
 
 use super::throttle::Throttle;
+use crate::client::ClientPort;
 use crate::client::pinned::HistoryPin;
-use crate::client::port::ClientPort;
 use crate::http::{BodyError, BodyStream};
 use crate::platform::Platform;
 
-/// The room that the client's budget must have before a chunk is read from the store, in bytes.
+/// Free budget that the client needs before a chunk is read from the store.
 const CHUNK_BYTES: usize = 512 << 10;
 
-/// A long response. All its chunks can be written at any time. So other tasks, such as the loop, get their
-/// turn between them.
+/// The body of a large response. Its chunks are always ready, so it yields between them to let the
+/// loop and other tasks run.
 pub(super) struct LargeResponse<P: Platform, I> {
     chunks: I,
     source: ChunkSource<P>,
     trailers: Option<HeaderMap>,
-    /// Whether the last poll had a chunk.
+    /// Whether the last poll returned a chunk.
     should_yield: bool,
 }
 
-/// Where the keys of a long response are.
+/// Where the keys of a large response come from.
 enum ChunkSource<P: Platform> {
     Memory { _reservation: Reservation },
     Store { account: Account, pinned: HistoryPin, throttle: Throttle<P> },
 }
 
 impl<P: Platform, I> LargeResponse<P, I> {
-    /// A response that is built, and whose memory is reserved.
+    /// Streams a response that is already built, and whose memory is reserved.
     pub(super) const fn from_memory(chunks: I, reservation: Reservation) -> Self {
         let source = ChunkSource::Memory { _reservation: reservation };
         Self { chunks, source, trailers: None, should_yield: false }
     }
 
-    /// A response that is read from a version of the store.
+    /// Streams a response that is read from one version of the store.
     pub(super) fn from_store(
         chunks: I,
         port: &ClientPort<P>,

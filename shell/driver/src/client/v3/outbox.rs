@@ -1,4 +1,4 @@
-//! The messages of a streamed response, each once the client's budget has room for its encoding.
+//! Applies the client's memory budget and deadline to a stream of v3 responses.
 
 use std::task::{Context, Poll, ready};
 
@@ -7,18 +7,18 @@ use quorate_core::api::v3::{RpcResponse, Status, cost, timeout};
 
 use super::throttle::{Throttle, out_of_memory};
 use super::{CallMetadata, ResponseStream};
+use crate::client::ClientPort;
 use crate::client::pinned::HistoryPin;
-use crate::client::port::ClientPort;
 use crate::http::BodyError;
 use crate::platform::Platform;
 use crate::timer::DeadlineTimer;
 
-/// A streamed response.
+/// Releases each message of a stream once the budget has room for its encoding.
 pub(super) struct Outbox<P: Platform> {
     responses: Box<dyn ResponseStream>,
     platform: P,
     account: Account,
-    /// A message whose encoding did not fit, and its own memory.
+    /// A message whose encoding did not fit, with the reservation for the unencoded message.
     pending: Option<(Box<RpcResponse>, Reservation)>,
     throttle: Throttle<P>,
     pinned: Option<HistoryPin>,
@@ -37,16 +37,17 @@ impl<P: Platform> Outbox<P> {
             responses.pinned_history().map(|history| HistoryPin::new(published, history, &account));
         let mut deadline = DeadlineTimer::new();
         deadline.set(metadata.deadline);
-        let (platform, throttle) = (port.platform.clone(), Throttle::new(port));
+        let platform = port.platform.clone();
+        let throttle = Throttle::new(port);
         Self { responses, platform, account, pending: None, throttle, pinned, deadline }
     }
 
-    /// An empty reservation for [`poll_next`](Self::poll_next).
+    /// Returns an empty reservation for [`poll_next`](Self::poll_next).
     pub(super) fn new_batch(&self) -> Reservation {
         self.account.charge(0)
     }
 
-    /// As [`ResponseStream::poll_response`]. Adds the memory for encoding the message to `batch`.
+    /// Like [`ResponseStream::poll_response`]. Adds the memory for encoding the message to `batch`.
     pub(super) fn poll_next(
         &mut self,
         cx: &mut Context<'_>,
@@ -56,7 +57,7 @@ impl<P: Platform> Outbox<P> {
             return Poll::Ready(Some(Err(timeout::exceeded())));
         }
         if self.pending.is_none() {
-            // A message that was read from the store cannot be put back.
+            // Wait first, because a message that was read from the store cannot be put back.
             ready!(self.throttle.poll(cx, || self.account.has_room().then_some(())))?;
             let Some(response) = ready!(self.responses.poll_response(cx)).transpose()? else {
                 return Poll::Ready(None);
@@ -64,7 +65,7 @@ impl<P: Platform> Outbox<P> {
             if batch.grow(cost::encoding(&response)).is_ok() {
                 return Poll::Ready(Some(Ok(response)));
             }
-            // An error if it can never fit.
+            // Fail at once if the message can never fit.
             if cost::encoding(&response) > self.account.share() {
                 drop(self.account.reserve(cost::encoding(&response)).map_err(Status::from)?);
             }
@@ -77,7 +78,7 @@ impl<P: Platform> Outbox<P> {
         Poll::Ready(self.pending.take().map(|(response, _)| Ok(*response)))
     }
 
-    /// As [`Parts::check_budget`](crate::http::Parts::check_budget).
+    /// See [`BodyStream::check_budget`](crate::http::BodyStream::check_budget).
     pub(super) fn check_budget(&mut self) -> Result<(), BodyError> {
         Ok(self.pinned.as_mut().map_or(Ok(()), HistoryPin::check_budget)?)
     }

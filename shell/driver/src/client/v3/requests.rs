@@ -1,4 +1,4 @@
-//! The requests of a call.
+//! Reads the requests of a v3 call, from gRPC, a WebSocket or a gateway body.
 
 use std::future::poll_fn;
 use std::sync::Arc;
@@ -12,39 +12,45 @@ use quorate_core::api::v3::method::Streaming;
 use quorate_core::api::v3::{GrpcCode, RpcMethod, RpcRequest, Status, cost};
 use tokio::sync::mpsc;
 
-use super::websocket::QueuedRequest;
 use crate::http::RequestBody;
 use crate::metrics::NodeMetrics;
 
-/// The requests of a call that may have several.
+/// A request from a WebSocket, with the reservation for its memory.
+pub(super) type QueuedRequest = (RpcRequest, Reservation);
+
+/// The requests of a streaming call.
 pub(super) enum RequestStream {
-    /// All are known.
-    Buffered { requests: vec::IntoIter<RpcRequest>, _reservation: Reservation },
-    /// They come over gRPC.
+    /// All requests arrived in one gateway body.
+    Buffered {
+        requests: vec::IntoIter<RpcRequest>,
+        _reservation: Reservation,
+    },
     Grpc(GrpcRequests),
-    /// They come over a WebSocket. The reservation is that of the last one.
-    WebSocket { queue: mpsc::Receiver<QueuedRequest>, _reservation: Option<Reservation> },
+    /// The reservation belongs to the request that was returned last.
+    WebSocket {
+        queue: mpsc::Receiver<QueuedRequest>,
+        _reservation: Option<Reservation>,
+    },
 }
 
-/// Messages that come over gRPC.
+/// Decodes the requests in the body of a gRPC call.
 pub(super) struct GrpcRequests {
     method: RpcMethod,
     body: RequestBody,
     reader: FrameReader,
-    /// What has arrived and was not looked at.
+    /// Received bytes that are not parsed yet.
     data: Bytes,
-    /// The memory of `data` and of the current message.
+    /// Covers `data` and the current message.
     reservation: Reservation,
     metrics: Arc<NodeMetrics>,
 }
 
-/// The error of a call that lacks its request.
 pub(super) fn missing_request() -> Status {
     Status::new(GrpcCode::Internal, "the call has no request")
 }
 
 impl RequestStream {
-    /// Returns the next request, or `None` if the client sends no more. An error is the last one.
+    /// Returns the next request, or `None` at the end. An error terminates the stream.
     pub(super) fn poll_next(
         &mut self,
         cx: &mut Context<'_>,
@@ -63,7 +69,7 @@ impl RequestStream {
 }
 
 impl GrpcRequests {
-    /// The messages of a body, each with up to `limit` bytes.
+    /// Reads messages of at most `limit` bytes from `body`.
     pub(super) fn new(
         method: RpcMethod,
         body: RequestBody,
@@ -71,17 +77,11 @@ impl GrpcRequests {
         metrics: Arc<NodeMetrics>,
     ) -> Self {
         let reservation = body.account().charge(0);
-        Self {
-            method,
-            body,
-            reader: FrameReader::new(limit),
-            data: Bytes::new(),
-            reservation,
-            metrics,
-        }
+        let reader = FrameReader::new(limit);
+        Self { method, body, reader, data: Bytes::new(), reservation, metrics }
     }
 
-    /// Reads the request of a call that has only one. The reservation must last as long as the call.
+    /// Reads the request of a unary call. The reservation must be held until the call completes.
     pub(super) async fn read_unary(mut self) -> Result<(RpcRequest, Reservation), Status> {
         let request = poll_fn(|cx| self.poll_request(cx)).await.ok_or_else(missing_request)??;
         Ok((request, self.reservation))
@@ -94,7 +94,7 @@ impl GrpcRequests {
         self.metrics.registry.grpc.record_received(self.method, message.len());
         self.reservation.grow(cost::decoding(self.method, &message)).map_err(Status::from)?;
         if self.method.waits() || self.method.streams() != Streaming::None {
-            // The keys of such a call are kept for long. The copy lets the connection's buffer go.
+            // Such calls hold their keys for long. Copying frees the connection's buffer.
             message = Bytes::copy_from_slice(&message);
         }
         Poll::Ready(Some(RpcRequest::decode(self.method, message)))
@@ -107,7 +107,7 @@ impl GrpcRequests {
             if let Some(read) = self.reader.read(&mut self.data).transpose() {
                 return Poll::Ready(Some(read));
             }
-            // An empty slice would still keep its buffer.
+            // An empty slice would still keep its buffer alive.
             self.data = Bytes::new();
             self.reservation.release(self.reservation.bytes() - message);
             match ready!(self.body.poll_data(cx)) {

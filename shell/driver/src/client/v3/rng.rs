@@ -1,8 +1,8 @@
-//! Random numbers for IDs.
+//! Generates the random numbers that v3 calls need, such as lease IDs.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// Draws numbers that other members do not draw. They are no secrets.
+/// A lock-free generator with a different seed on each member. It is not cryptographically secure.
 pub(in crate::client) struct IdRng(AtomicU64);
 
 impl IdRng {
@@ -11,7 +11,7 @@ impl IdRng {
         Self(AtomicU64::new(seed))
     }
 
-    /// The next number, by the method "SplitMix64".
+    /// Returns the next number of the SplitMix64 sequence.
     pub(super) fn next_u64(&self) -> u64 {
         const GAMMA: u64 = 0x9e37_79b9_7f4a_7c15;
         let mut mixed = self.0.fetch_add(GAMMA, Ordering::Relaxed).wrapping_add(GAMMA);

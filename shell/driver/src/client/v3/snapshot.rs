@@ -1,4 +1,4 @@
-//! Sends snapshots.
+//! The `Snapshot` stream, which sends this member's state as an etcd database file.
 
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -10,14 +10,13 @@ use tokio::sync::OwnedSemaphorePermit;
 use tracing::info;
 
 use super::{CallMetadata, ResponseStream, StreamCloser};
-use crate::client::port::ClientPort;
+use crate::client::ClientPort;
 use crate::client::read_ahead::ReadAhead;
 use crate::platform::Platform;
 
-/// How many snapshots may be sent at a time. Each keeps the keys as they were when it began.
+/// Maximum number of concurrent snapshots. Each pins the version of the keys that it started with.
 pub(in crate::client) const MAX_SNAPSHOTS: usize = 4;
 
-/// The answers to a client that takes a snapshot.
 pub(super) struct SnapshotStream<P> {
     responses: ReadAhead<P, snapshot::SnapshotStream>,
     history: PinnedHistory,
@@ -26,8 +25,8 @@ pub(super) struct SnapshotStream<P> {
 }
 
 impl<P: Platform> ClientPort<P> {
-    /// Begins a snapshot of what this member has applied. As in etcd, it does not ask the others
-    /// whether that is all, so that a member without a quorum can be saved too.
+    /// Starts a snapshot of this member's applied state. As in etcd, no quorum confirms that the
+    /// state is current, so a member without a quorum can be backed up too.
     pub(super) async fn start_snapshot(
         &self,
         request: RpcRequest,
@@ -40,7 +39,8 @@ impl<P: Platform> ClientPort<P> {
             Status::new(GrpcCode::ResourceExhausted, text)
         })?;
         let database = self.with_view(View::database)?;
-        let (revision, history) = (database.keys.revision(), PinnedHistory::of(&database.keys));
+        let revision = database.keys.revision();
+        let history = PinnedHistory::of(&database.keys);
         let Some(TaskResult::LaidOut(file)) = self.compute_limited(Task::LayOut(database)).await
         else {
             return Err(Status::new(GrpcCode::Internal, "the snapshot could not be laid out"));

@@ -1,20 +1,19 @@
-//! Makes a response wait until the client's budget has room for it.
+//! Delays a v3 response until the client's memory budget has room for it.
 
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use quorate_core::api::v3::{GrpcCode, Status};
 use quorate_core::base::time::Instant;
 
-use crate::client::port::ClientPort;
+use crate::client::ClientPort;
 use crate::platform::Platform;
 use crate::timer::DeadlineTimer;
 
-/// The first and the longest pause between two attempts. A release wakes no task, which keeps releases cheap.
+/// Bounds of the retry delay. Waiters poll, so that releasing memory need not wake any task.
 const RETRY_MIN: Duration = Duration::from_millis(1);
 const RETRY_MAX: Duration = Duration::from_millis(250);
 
-/// The timers of a response that may have to wait.
 pub(super) struct Throttle<P: Platform> {
     platform: P,
     timeout: Option<Duration>,
@@ -24,14 +23,15 @@ pub(super) struct Throttle<P: Platform> {
 
 impl<P: Platform> Throttle<P> {
     pub(super) fn new(port: &ClientPort<P>) -> Self {
-        let (platform, timeout) = (port.platform.clone(), port.shared.resources.send_timeout);
+        let platform = port.platform.clone();
+        let timeout = port.shared.resources.send_timeout;
         Self { platform, timeout, waiting_since: None, retry: DeadlineTimer::new() }
     }
 
-    /// Retries `attempt` with backoff until it returns something.
+    /// Retries `attempt` with backoff until it returns `Some`.
     ///
     /// # Errors
-    /// That took longer than `-send-timeout`.
+    /// The wait exceeded `-send-timeout`.
     pub(super) fn poll<T>(
         &mut self,
         cx: &mut Context<'_>,
@@ -48,14 +48,12 @@ impl<P: Platform> Throttle<P> {
                 return Poll::Ready(Err(out_of_memory()));
             }
             self.retry.set(Some(now + (waited / 4).clamp(RETRY_MIN, RETRY_MAX)));
-            if self.retry.poll(&self.platform, cx).is_pending() {
-                return Poll::Pending;
-            }
+            ready!(self.retry.poll(&self.platform, cx));
         }
     }
 }
 
-/// The error of a response that cannot wait any longer. With this code, clients resume their watches.
+/// The error for a response that cannot wait any longer. Clients resume watches after this code.
 pub(super) fn out_of_memory() -> Status {
     let text =
         "etcdserver: the memory for clients is in use; retry, or raise -max-client-memory-bytes";

@@ -1,4 +1,4 @@
-//! Carries out calls with one answer.
+//! Executes unary v3 calls, by running the steps that the core chooses.
 
 use std::future::poll_fn;
 use std::task::Poll;
@@ -6,30 +6,30 @@ use std::task::Poll;
 use bytes::Bytes;
 use quorate_core::api::budget::Reservation;
 use quorate_core::api::v3::admission::{is_ready, is_undecided};
-use quorate_core::api::v3::call::{CallContext, CallStep, Continuation, begin};
+use quorate_core::api::v3::call::{CallContext, CallStep, Continuation, PasswordClaim, begin};
 use quorate_core::api::v3::large_range::LargeRange;
 use quorate_core::api::v3::{GrpcCode, RpcError, RpcMethod, RpcRequest, RpcResponse, Status, cost};
-use quorate_core::interface::{Request as Asked, View};
+use quorate_core::interface::{Request, View};
 use quorate_core::proto::watch::WatchCreateRequest;
 
 use super::CallMetadata;
 use super::throttle::Throttle;
-use crate::client::port::ClientPort;
+use crate::client::ClientPort;
 use crate::platform::Platform;
 use crate::published::KeyListener;
+use crate::timer::with_timeout;
 
-/// Bytes of a response that the memory of its stream or connection covers.
+/// Responses up to this size are covered by the reservation of their stream or connection.
 const SMALL_RESPONSE_BYTES: usize = 2048;
 
-/// What a request with one answer is answered with.
 pub(super) enum UnaryResponse {
     Complete(RpcResponse),
-    /// It has very many keys, which are read as the client takes them.
+    /// A range with very many keys, which are read as the client consumes them.
     Listing(Box<LargeRange>),
 }
 
 impl UnaryResponse {
-    /// The answer to a request that is not about a range of keys.
+    /// Unwraps the response to a request that cannot produce a listing.
     pub(super) fn into_complete(self) -> Result<RpcResponse, Status> {
         match self {
             Self::Complete(response) => Ok(response),
@@ -39,7 +39,6 @@ impl UnaryResponse {
 }
 
 impl<P: Platform> ClientPort<P> {
-    /// Carries out a request with one answer.
     pub(super) async fn unary(
         &self,
         request: RpcRequest,
@@ -56,13 +55,15 @@ impl<P: Platform> ClientPort<P> {
         outcome.map_err(|status| status.sent_by(method))
     }
 
-    /// Reserves the memory for encoding a response. One with many keys was admitted before it was built.
+    /// Reserves memory for encoding a response. Responses with many keys were already admitted
+    /// before they were built, so they are charged unconditionally.
     pub(super) async fn reserve_encoding(
         &self,
         response: &RpcResponse,
         metadata: &CallMetadata,
     ) -> Result<Reservation, Status> {
-        let (account, bytes) = (metadata.account.responses(), cost::encoding(response));
+        let account = metadata.account.responses();
+        let bytes = cost::encoding(response);
         match response {
             _ if bytes <= SMALL_RESPONSE_BYTES => Ok(account.charge(0)),
             // The value is shared with the store, so waiting costs nothing.
@@ -95,11 +96,11 @@ impl<P: Platform> ClientPort<P> {
                     let cost = self
                         .with_view(|view| cost::response(&node_request, view, account.share()))?;
                     let _reservation = account.reserve(cost)?;
-                    let response = self.send_to_node(Asked::V3(node_request)).await;
+                    let response = self.send_to_node(Request::V3(node_request)).await;
                     self.with_context(metadata, |context| next.answered(response, context))?
                 }
                 CallStep::Change(change, next) => {
-                    let response = self.send_to_node(Asked::Members(change)).await;
+                    let response = self.send_to_node(Request::Members(change)).await;
                     self.with_context(metadata, |context| next.answered(response, context))?
                 }
                 CallStep::Compute(task, next) => {
@@ -110,9 +111,17 @@ impl<P: Platform> ClientPort<P> {
                 CallStep::Verify(claim, next) => {
                     Box::pin(self.verify_claim(claim, next, metadata)).await?
                 }
-                CallStep::Sign(text, next) => self.sign_token(&text, next, metadata)?,
+                CallStep::Sign(text, next) => {
+                    let signer = self.shared.options.signer.as_ref();
+                    let signature = signer.and_then(|signer| signer.sign(text.as_bytes()));
+                    self.with_context(metadata, |context| {
+                        next.signed(signature.as_deref(), context)
+                    })?
+                }
                 CallStep::Hash(password, next) => {
-                    Box::pin(self.hash_password(password, next, metadata)).await?
+                    let hashed = Box::pin(self.hash_new_password(metadata.address, password)).await;
+                    let hash = hashed.map_err(|_| RpcError::TooManyRequests)?;
+                    self.with_context(metadata, |context| next.hashed(&hash, context))?
                 }
                 CallStep::Wait(key, next) => {
                     Box::pin(self.wait_for_key(key, next, metadata)).await?
@@ -121,43 +130,52 @@ impl<P: Platform> ClientPort<P> {
         }
     }
 
-    /// Calls `f` with what decides about calls now.
+    /// Verifies the password of a login.
+    async fn verify_claim(
+        &self,
+        claim: PasswordClaim,
+        next: Continuation,
+        metadata: &CallMetadata,
+    ) -> Result<CallStep, Status> {
+        // The prefix separates v3 users from v2 users in the password cache and queue.
+        let claim = PasswordClaim { user: ["v3/", &claim.user].concat(), ..claim };
+        let verified = self.password_matches(metadata.address, claim).await;
+        let is_match = verified.map_err(|_| RpcError::TooManyRequests)?;
+        let entropy = self.platform.entropy();
+        let now = self.platform.now();
+        self.with_context(metadata, |context| next.verified(is_match, entropy, now, context))
+    }
+
+    /// Calls `f` with the call's context, based on the latest published view.
     pub(super) fn with_context<T>(
         &self,
         metadata: &CallMetadata,
         f: impl FnOnce(CallContext<'_>) -> T,
     ) -> Result<T, Status> {
-        let (settings, chance) = (&self.shared.options.v3, self.rng.next_u64());
-        let CallMetadata { needs_leader, caller, .. } = metadata;
-        let needs_leader = *needs_leader;
+        let settings = &self.shared.options.v3;
+        let chance = self.rng.next_u64();
+        let CallMetadata { needs_leader, ref caller, .. } = *metadata;
         self.with_view(|view| f(CallContext { view, settings, needs_leader, chance, caller }))
     }
 
-    /// Calls `f` with the last published view.
+    /// Calls `f` with the latest published view.
     pub(super) fn with_view<T>(&self, f: impl FnOnce(&View) -> T) -> Result<T, Status> {
         self.shared.published.with_view(f).ok_or_else(|| RpcError::TimedOut.into())
     }
 
-    /// Waits until this member can begin with a request, but not for too long.
+    /// Waits until this member can serve `method`, at most for the request timeout.
     pub(super) async fn await_ready(&self, method: RpcMethod) -> Result<(), Status> {
         let published = &self.shared.published;
         let ready = move |view: &View| is_ready(method, view) && !is_undecided(method, view);
         if published.with_view(ready) == Some(true) {
             return Ok(());
         }
-        let guard = async {
-            tokio::select! {
-                biased;
-                _ = published.wait_for(ready) => Ok(()),
-                () = self.platform.sleep(self.shared.options.request_timeout) => {
-                    Err(RpcError::TimedOut.into())
-                }
-            }
-        };
-        Box::pin(guard).await
+        let timeout = self.shared.options.request_timeout;
+        let view = Box::pin(with_timeout(&self.platform, timeout, published.wait_for(ready))).await;
+        view.map(drop).ok_or_else(|| RpcError::TimedOut.into())
     }
 
-    /// Waits until changes of keys lead to another step.
+    /// Waits until a change of the watched key lets the call continue.
     async fn wait_for_key(
         &self,
         mut key: Bytes,
@@ -197,7 +215,7 @@ impl<P: Platform> ClientPort<P> {
     }
 }
 
-/// A call that waits for a key. If the client gives up, this tells the node.
+/// Cleans up through the node if the client abandons a call that waits for a key.
 struct KeyWaitGuard<'a, P: Platform> {
     port: &'a ClientPort<P>,
     next: Option<Continuation>,
@@ -208,8 +226,8 @@ impl<P: Platform> Drop for KeyWaitGuard<'_, P> {
         let Some(node_request) = self.next.take().and_then(|next| next.abandoned()) else { return };
         let port = self.port.clone();
         self.port.tasks.spawn(&self.port.platform, async move {
-            // Nobody is left to tell.
-            drop(port.node.request(None, Asked::V3(node_request)).await);
+            // The client is gone, so the response is discarded.
+            drop(port.node.request(None, Request::V3(node_request)).await);
         });
     }
 }

@@ -1,7 +1,7 @@
-//! Watches: one stream carries many.
+//! The v3 `Watch` stream, which multiplexes many watches.
 //!
-//! The stream keeps no events. It reads them from the published view when the client is ready for
-//! more, so a slow client costs only its position.
+//! The stream buffers no events. It reads them from the published view when the client is ready for
+//! more, so a slow client costs only its position in the history.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,29 +18,28 @@ use quorate_core::state::v3::keyspace::watch::WatchStream;
 use tokio::sync::OwnedSemaphorePermit;
 
 use super::{CallMetadata, RequestStream, ResponseStream, StreamCloser};
-use crate::client::port::ClientPort;
+use crate::client::ClientPort;
 use crate::platform::Platform;
 use crate::published::KeyListener;
 use crate::timer::DeadlineTimer;
 
-/// While so many answers to requests wait for the client, no more requests are read.
+/// No more requests are read while this many responses to requests are unsent.
 const MAX_PENDING_RESPONSES: usize = 8;
 
-/// The answers to a client that watches keys.
 pub(super) struct WatchCall<P: Platform> {
     port: ClientPort<P>,
-    /// `None` once the client sends no more.
+    /// `None` once the client has closed its side.
     requests: Option<RequestStream>,
     stream: WatchStream,
-    /// The watches of the stream that the metrics have.
+    /// This stream's contribution to the gauge of open watches.
     reported_watches: i64,
     listener: KeyListener,
-    /// A permit for each watch.
+    /// One permit for each watch.
     permits: Option<OwnedSemaphorePermit>,
-    /// The memory of all watches, and the part of each.
+    /// Covers all watches. `costs` has the share of each, by watch ID.
     reservation: Reservation,
     costs: BTreeMap<i64, usize>,
-    /// When clients are told how far their silent watches are.
+    /// Fires when progress notifications are due.
     progress: DeadlineTimer<P>,
     closer: StreamCloser,
     guard: StreamGuard,
@@ -71,7 +70,6 @@ impl<P: Platform> WatchCall<P> {
         }
     }
 
-    /// Takes the requests that have arrived.
     fn handle_requests(&mut self, cx: &mut Context<'_>) -> Result<(), Status> {
         while self.stream.unsent_answers() < MAX_PENDING_RESPONSES
             && let Some(requests) = &mut self.requests
@@ -131,14 +129,12 @@ impl<P: Platform> WatchCall<P> {
         self.progress.set(Some(self.port.platform.mono() + delay));
     }
 
-    /// Counts the open watches anew.
     fn update_gauge(&mut self) {
         let open = i64::try_from(self.stream.len()).unwrap_or(i64::MAX);
         self.port.shared.metrics.registry.keys.watches.add(open - self.reported_watches);
         self.reported_watches = open;
     }
 
-    /// Releases what a watch has held.
     fn release_watch(&mut self, id: i64) {
         self.listener.unlisten(id);
         self.reservation.release(self.costs.remove(&id).unwrap_or(0));
@@ -166,17 +162,16 @@ impl<P: Platform> ResponseStream for WatchCall<P> {
             self.stream.progress_due();
             self.schedule_progress();
         }
-        // A change after this wakes the task, and one before it is in the view.
+        // Register before reading: a later change wakes the task, an earlier one is in the view.
         self.listener.register_waker(cx.waker());
-        let (stream, guard) = (&mut self.stream, &mut self.guard);
         let next = |view: &View| {
-            guard.review(stream, view);
-            stream.next(&view.keys, header(view, 0))
+            self.guard.review(&mut self.stream, view);
+            self.stream.next(&view.keys, header(view, 0))
         };
         if let Some(message) = self.port.shared.published.with_view(next).flatten() {
             let counts = &self.port.shared.metrics.registry.keys;
             counts.events.inc_by(message.events.len() as u64);
-            // A refusal has no watch, even if a client has chosen its ID for one.
+            // A refused creation has nothing to release, even if its ID matches an open watch.
             if message.canceled && !message.created {
                 self.release_watch(message.watch_id);
             }

@@ -1,4 +1,4 @@
-//! Streams of the JSON gateway over WebSockets.
+//! Serves the streaming calls of the JSON gateway over WebSockets.
 
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
@@ -12,38 +12,36 @@ use quorate_core::base::http::websocket::{self, WebSocketDecoder, WebSocketEvent
 use quorate_core::base::http::{Reply, RequestHead};
 use tokio::sync::mpsc;
 
+use super::requests::QueuedRequest;
 use super::{CallMetadata, Outbox, RequestStream};
-use crate::client::port::ClientPort;
-use crate::http::{BodyError, BodyStream, ServerResponse, StreamedBody};
+use crate::client::ClientPort;
+use crate::http::{BodyError, BodyStream, ServerResponse};
 use crate::platform::Platform;
-
-/// A request, and its memory.
-pub(super) type QueuedRequest = (RpcRequest, Reservation);
 
 enum CallState<P: Platform> {
     Starting(Pin<Box<dyn Future<Output = Result<Outbox<P>, Status>> + Send>>),
     Running(Box<Outbox<P>>),
-    /// The last message was sent, and the closing frame is next.
+    /// The last message was sent, and the close frame is next.
     Closing,
     Closed,
 }
 
-/// One connection after its upgrade.
+/// An upgraded connection, which carries one call.
 struct WebSocket<P: Platform> {
     method: RpcMethod,
     call: CallState<P>,
-    /// What the client has sent: as frames, and as their payload.
+    /// Received bytes that are not processed yet: raw frames, and decoded payload.
     input: Bytes,
     payload: Bytes,
     decoder: WebSocketDecoder,
     splitter: Splitter,
-    /// The memory of a request that is not complete.
+    /// Covers the partially received request.
     partial: Reservation,
     requests: mpsc::Sender<QueuedRequest>,
 }
 
 impl<P: Platform> ClientPort<P> {
-    /// Upgrades a connection, and begins a call on it.
+    /// Upgrades the connection and starts a call on it.
     pub(super) fn upgrade_websocket(
         &self,
         method: RpcMethod,
@@ -52,13 +50,14 @@ impl<P: Platform> ClientPort<P> {
     ) -> Result<ServerResponse, Reply> {
         let accepted = websocket::accept(head)?;
         let (requests, queue) = mpsc::channel(1);
-        let (port, partial) = (self.clone(), metadata.account.charge(0));
+        let port = self.clone();
+        let partial = metadata.account.charge(0);
         let starting = async move {
             let requests = RequestStream::WebSocket { queue, _reservation: None };
             port.with_deadline(metadata.deadline, port.start_stream(method, requests, &metadata))
                 .await
         };
-        let chunks = Box::new(WebSocket {
+        let socket = WebSocket {
             method,
             call: CallState::Starting(Box::pin(starting)),
             input: Bytes::new(),
@@ -67,25 +66,22 @@ impl<P: Platform> ClientPort<P> {
             splitter: Splitter::new(body_limit(self.shared.options.v3.limits.message_bytes())),
             partial,
             requests,
-        });
-        Ok(ServerResponse {
-            streamed: Some(StreamedBody { chunks, length: None, long_poll: false }),
-            ..accepted.into()
-        })
+        };
+        Ok(ServerResponse::streaming(accepted, socket))
     }
 }
 
 impl<P: Platform> WebSocket<P> {
-    /// Passes requests to the call while it has room for them. Returns a frame that the client must get.
+    /// Passes requests to the call while its queue has room. Returns a control frame to send.
     fn receive(&mut self) -> Result<Option<Bytes>, Status> {
         while self.requests.capacity() > 0 {
-            // The buffer of the text doubles when it grows.
+            // The splitter's buffer doubles when it grows.
             self.partial.resize(2 * (self.splitter.buffered() + self.payload.len()))?;
             if let Some(text) = self.splitter.read(&mut self.payload)? {
                 let bytes = cost::message(text.len()) + cost::decoding_json(&text);
                 let reservation = self.partial.account().reserve(bytes)?;
                 let request = RpcRequest::from_json(self.method, &text)?;
-                // A call that has failed takes no more requests.
+                // Sending fails only if the call has already failed.
                 drop(self.requests.try_send((request, reservation)));
                 continue;
             }
@@ -122,7 +118,7 @@ impl<P: Platform> WebSocket<P> {
                             return Poll::Ready(Some(Ok(text_frame(&line(&response)))));
                         }
                         Poll::Ready(None) => self.call = CallState::Closing,
-                        // The call has taken a request, so the next one can follow.
+                        // The call consumed a request, so the queue has room for the next one.
                         Poll::Pending if was_full && self.requests.capacity() > 0 => {}
                         Poll::Pending => return Poll::Pending,
                     }
@@ -137,7 +133,7 @@ impl<P: Platform> WebSocket<P> {
     }
 }
 
-/// A line of the gateway as a frame.
+/// Wraps a JSON line in a text frame.
 fn text_frame(line: &[u8]) -> Bytes {
     websocket::text(line.trim_ascii_end())
 }

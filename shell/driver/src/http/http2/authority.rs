@@ -1,9 +1,9 @@
-//! Accepts what clients of etcd send as the authority of a request.
+//! Rewrites the invalid `:authority` headers that some etcd clients send.
 //!
-//! It should be a host and a port. Clients of etcd 3.4 also send a URL, and some of 3.5 a list of
-//! endpoints. Go's server does not care, but the library that is used here refuses such requests. So
-//! the text is replaced by a valid one before the library sees it. The new text has the same length
-//! in both of its forms. So neither the frames change, nor the table of headers that both ends keep.
+//! An authority should be a host and a port. But etcd 3.4 clients may send a URL, and some 3.5
+//! clients a list of endpoints. Go's server accepts these and h2 does not, so the value is replaced
+//! before h2 sees it. The replacement has the same length, both Huffman-coded and decoded. So
+//! neither the frame sizes nor the HPACK dynamic table get out of step.
 
 use std::io;
 use std::mem::{self, MaybeUninit};
@@ -14,38 +14,31 @@ use std::task::{Context, Poll, ready};
 use hyper::http::uri::Authority;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
+use super::frame::{FRAME_HEADER_LEN, FrameHeader, HEADERS, PADDED, PREFACE_LEN, PRIORITY};
 use super::huffman;
 
-/// The most bytes that one read takes.
+/// Maximum size of one read.
 const READ_BYTES: usize = 8 * 1024;
 
-/// What comes before the first frame, in bytes.
-pub(super) const PREFACE_LEN: usize = 24;
-/// The head of a frame, in bytes.
-pub(super) const FRAME_HEADER_LEN: usize = 9;
-/// The longest frame that is accepted, in bytes without its head.
+/// Maximum payload size of a frame.
 const MAX_FRAME_LEN: usize = 16 * 1024;
 
-/// The type of frames that begin a request, and their flags.
-pub(super) const HEADERS: u8 = 1;
-const PADDED: u8 = 8;
-const PRIORITY: u8 = 32;
-
-/// The index of the name in the table of well-known headers.
+/// The index of `:authority` in the HPACK static table.
 const AUTHORITY_INDEX: usize = 1;
 
-/// A connection whose requests have valid authorities.
+/// A stream adapter that makes the authority of each request valid.
 pub(super) struct AuthorityRewriter<S> {
     stream: S,
     scanner: FrameScanner,
-    /// What the reader gets next.
+    /// Scanned bytes that the reader has not consumed yet.
     ready: Vec<u8>,
 }
 
 impl<S> AuthorityRewriter<S> {
-    /// `data` was read from the connection already.
+    /// `data` holds the bytes already read from the connection.
     pub(super) fn new(stream: S, data: &[u8]) -> Self {
-        let (mut scanner, mut ready) = (FrameScanner::new(), Vec::new());
+        let mut scanner = FrameScanner::new();
+        let mut ready = Vec::new();
         scanner.feed(data, &mut ready);
         Self { stream, scanner, ready }
     }
@@ -107,13 +100,13 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for AuthorityRewriter<S> {
     }
 }
 
-/// Finds the frames that begin requests.
+/// Finds the HEADERS frames in the input and rewrites them.
 struct FrameScanner {
-    /// Whether the client sends a valid authority. Then it always does.
+    /// Set once the client has sent a valid authority. It is assumed to keep doing so.
     passthrough: bool,
-    /// How many bytes are passed on as they are.
+    /// Bytes to pass through unchanged before the next frame header.
     skip: usize,
-    /// The beginning of a frame.
+    /// The start of an incomplete frame.
     buffer: Vec<u8>,
 }
 
@@ -122,7 +115,7 @@ impl FrameScanner {
         Self { passthrough: false, skip: PREFACE_LEN, buffer: Vec::new() }
     }
 
-    /// Takes what has arrived, and appends what can be passed on to `out`.
+    /// Consumes `data`, and appends the bytes that are ready for h2 to `out`.
     fn feed(&mut self, data: &[u8], out: &mut Vec<u8>) {
         self.buffer.extend_from_slice(data);
         let mut consumed = 0;
@@ -134,8 +127,8 @@ impl FrameScanner {
                 consumed += skipped;
                 continue;
             }
-            let [a, b, c, kind, flags, _, _, _, _, ..] = *rest else { break };
-            let length = usize::from(a) << 16 | usize::from(b) << 8 | usize::from(c);
+            let Some(header) = rest.first_chunk() else { break };
+            let FrameHeader { length, kind, flags } = FrameHeader::parse(header);
             if kind == HEADERS && length <= MAX_FRAME_LEN {
                 let Some(payload) = rest.get_mut(FRAME_HEADER_LEN..FRAME_HEADER_LEN + length)
                 else {
@@ -154,15 +147,18 @@ impl FrameScanner {
     }
 }
 
-/// What is passed on of `bytes`, which arrive in pieces of `size`.
+/// Returns the rewritten form of `bytes`, which are fed in chunks of `size`.
 #[cfg(feature = "fuzzing")]
 pub(crate) fn rewrite_authorities(bytes: &[u8], size: usize) -> Vec<u8> {
-    let (mut scanner, mut out) = (FrameScanner::new(), Vec::new());
-    bytes.chunks(size).for_each(|chunk| scanner.feed(chunk, &mut out));
+    let mut scanner = FrameScanner::new();
+    let mut out = Vec::new();
+    for chunk in bytes.chunks(size) {
+        scanner.feed(chunk, &mut out);
+    }
     out
 }
 
-/// The headers in the payload of a frame.
+/// Returns the header block in the payload of a HEADERS frame.
 fn header_block(payload: &mut [u8], flags: u8) -> Option<&mut [u8]> {
     let (mut from, mut to) = (0, payload.len());
     if flags & PADDED != 0 {
@@ -175,11 +171,12 @@ fn header_block(payload: &mut [u8], flags: u8) -> Option<&mut [u8]> {
     payload.get_mut(from..to)
 }
 
-/// Makes the authority valid, if the headers have one in full. Returns whether it was valid.
+/// Makes a literal authority in `headers` valid. Returns whether it already was, or `None` if
+/// there is none or it cannot be rewritten.
 fn fix_authority(headers: &mut [u8]) -> Option<bool> {
     let mut at = 0;
     loop {
-        // How a header is written: RFC 7541, section 6.
+        // The header field representations of RFC 7541, section 6.
         let name = match *headers.get(at)? {
             0x80.. => {
                 read_integer(headers, &mut at, 7)?;
@@ -221,7 +218,7 @@ fn replace_if_invalid(value: &mut [u8], huffman_coded: bool) -> Option<bool> {
     Some(false)
 }
 
-/// Reads a number whose first byte has `bits` bits for it.
+/// Reads an HPACK integer with a prefix of `bits` bits.
 fn read_integer(headers: &[u8], at: &mut usize, bits: u32) -> Option<usize> {
     let max = (1 << bits) - 1;
     let mut number = usize::from(*headers.get(*at)?) & max;
@@ -240,7 +237,7 @@ fn read_integer(headers: &[u8], at: &mut usize, bits: u32) -> Option<usize> {
     None
 }
 
-/// Finds a text. Returns whether it is packed with Huffman's code.
+/// Reads an HPACK string literal. Returns whether it is Huffman-coded, and its position.
 fn read_string(headers: &[u8], at: &mut usize) -> Option<(bool, Range<usize>)> {
     let encoded = *headers.get(*at)? >= 0x80;
     let length = read_integer(headers, at, 7)?;
@@ -253,7 +250,7 @@ fn read_string(headers: &[u8], at: &mut usize) -> Option<(bool, Range<usize>)> {
 mod tests {
     use super::*;
 
-    /// A request with an authority, in the form that Go's client chooses, then another frame.
+    /// A request with `authority`, encoded as Go's client does, followed by a DATA frame.
     fn request(authority: &str) -> Vec<u8> {
         let encoded = huffman::encode(authority.as_bytes());
         let mut headers = vec![0x83, 0x86, 0x3f, 0xe1, 0x1f, 0x41, 0x80 | encoded.len() as u8];
@@ -267,8 +264,11 @@ mod tests {
     }
 
     fn rewrite(bytes: &[u8], size: usize) -> (Vec<u8>, bool) {
-        let (mut scanner, mut out) = (FrameScanner::new(), Vec::new());
-        bytes.chunks(size).for_each(|chunk| scanner.feed(chunk, &mut out));
+        let mut scanner = FrameScanner::new();
+        let mut out = Vec::new();
+        for chunk in bytes.chunks(size) {
+            scanner.feed(chunk, &mut out);
+        }
         (out, scanner.passthrough)
     }
 

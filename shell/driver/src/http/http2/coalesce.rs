@@ -1,7 +1,7 @@
-//! Sends answers together.
+//! Coalesces the HTTP/2 responses of one connection into fewer writes.
 //!
-//! Calls of one connection often end in the same turn of the tasks. Each end wakes the task of the
-//! connection, which would send that one answer alone. So a write waits until the other tasks have run.
+//! Several calls often complete at the same time. Each wakes the connection's task, which would
+//! write that response alone. So the first write yields until the other ready tasks have run.
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;
@@ -9,15 +9,15 @@ use std::task::{Context, Poll, ready};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-/// The longest text that is held back for the next write.
+/// Maximum number of bytes that are held back for the next write.
 const MAX_BUFFERED_BYTES: usize = 4096;
 
-/// A connection whose writes wait for a turn.
+/// A stream adapter that yields once before writing, and buffers short writes.
 pub(super) struct CoalescingStream<S> {
     stream: S,
-    /// Whether the writes up to the next flush have waited.
+    /// Whether a write has already yielded since the last flush.
     has_yielded: bool,
-    /// Short texts that are sent with the next write or flush.
+    /// Short writes that are sent with the next long write or flush.
     buffer: Vec<u8>,
 }
 
@@ -31,15 +31,14 @@ impl<S> CoalescingStream<S> {
             return Poll::Ready(());
         }
         self.has_yielded = true;
-        // A task that wakes itself runs after all that are ready.
+        // A task that wakes itself runs after all other ready tasks.
         cx.waker().wake_by_ref();
         Poll::Pending
     }
 }
 
 impl<S: AsyncWrite + Unpin> CoalescingStream<S> {
-    /// Writes the texts that were held back, then as much of `bytes` as possible. Returns how much of
-    /// `bytes` that was.
+    /// Writes the buffer, then as much of `bytes` as possible. Returns the count for `bytes`.
     fn poll_write_all(&mut self, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         while !(self.buffer.is_empty() && bytes.is_empty()) {
             let slices = [IoSlice::new(&self.buffer), IoSlice::new(bytes)];
@@ -82,7 +81,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for CoalescingStream<S> {
         self.poll_write_all(cx, bytes)
     }
 
-    /// So the library copies answers of up to a kilobyte to one buffer. It would send each by itself.
+    /// Makes h2 copy responses of up to 1 KiB into one buffer, instead of writing each separately.
     fn is_write_vectored(&self) -> bool {
         false
     }
@@ -106,7 +105,7 @@ mod tests {
 
     use super::*;
 
-    /// Takes a few bytes at a time, and remembers the sizes.
+    /// Accepts at most 1,000 bytes per write, and counts the writes.
     #[derive(Default)]
     struct ShortWriter {
         text: Vec<u8>,
@@ -155,11 +154,12 @@ mod tests {
         let mut stream = pin!(CoalescingStream::new(ShortWriter::default()));
         assert!(stream.as_mut().poll_write(&mut cx, b"").is_pending());
         let text: Vec<u8> = (0..20_000).map(|at| (at % 251) as u8).collect();
-        let (mut at, mut sizes) = (0, [3000, 50, 9000].into_iter().cycle());
+        let mut at = 0;
+        let mut sizes = [3000, 50, 9000].into_iter().cycle();
         while at < text.len() {
             let end = (at + sizes.next().unwrap()).min(text.len());
             let Poll::Ready(Ok(taken)) = stream.as_mut().poll_write(&mut cx, &text[at..end]) else {
-                panic!("the stream takes everything")
+                panic!("the writer never blocks")
             };
             assert!(taken > 0);
             at += taken;

@@ -1,7 +1,7 @@
-//! Huffman's code for headers (RFC 7541, appendix B), as far as authorities need it.
+//! The part of HPACK's Huffman code (RFC 7541, appendix B) that rewriting authorities needs.
 
-/// For each length in bits: the first code, and the characters that have this and the following
-/// codes. Other characters have longer codes.
+/// For each code length in bits: the first code, and the characters with consecutive codes from
+/// there. All other characters have longer codes.
 const CODES: [(u32, u32, &[u8]); 10] = [
     (5, 0x0, b"012aceiost"),
     (6, 0x14, b" %-./3456789=A_bdfghlmnpru"),
@@ -15,13 +15,14 @@ const CODES: [(u32, u32, &[u8]); 10] = [
     (15, 0x7ffc, b"<`{"),
 ];
 
-/// Characters with 5, 6, 7 and 8 bits that every host may have.
+/// The codes of 5, 6, 7 and 8 bits for four letters, which are valid in any host name.
 const FILLERS: [u32; 4] = [0b0_0011, 0b10_0011, 0b111_0100, 0b1111_1100];
 
-/// Unpacks a text. Also returns how many bits it takes. `None` if it is malformed, or has characters
-/// with longer codes.
+/// Decodes a string, and returns it with its encoded length in bits. Returns `None` if it is
+/// malformed or has characters that are not in [`CODES`].
 pub(super) fn decode(encoded: &[u8]) -> Option<(Vec<u8>, usize)> {
-    let (mut text, mut bits) = (Vec::with_capacity(encoded.len() * 2), 0);
+    let mut text = Vec::with_capacity(encoded.len() * 2);
+    let mut bits = 0;
     let (mut code, mut length) = (0_u32, 0_u32);
     for bit in encoded.iter().flat_map(|byte| (0..8).rev().map(move |at| (byte >> at) & 1)) {
         (code, length) = (code << 1 | u32::from(bit), length + 1);
@@ -37,12 +38,12 @@ pub(super) fn decode(encoded: &[u8]) -> Option<(Vec<u8>, usize)> {
             return None;
         }
     }
-    // The last byte is filled up with ones.
+    // The last byte is padded with ones.
     (length < 8 && code == (1 << length) - 1).then_some((text, bits))
 }
 
-/// Overwrites a text of so many characters and bits by another one that has as many of both. `None`
-/// if there is none.
+/// Overwrites `encoded` with a filler string of exactly `characters` characters and `bits` bits.
+/// Returns `None` if no such string exists.
 pub(super) fn fill(encoded: &mut [u8], characters: usize, bits: usize) -> Option<()> {
     let mut extra = bits.checked_sub(5 * characters).filter(|extra| *extra <= 3 * characters)?;
     let (mut code, mut length) = (0_u32, 0);
@@ -62,7 +63,6 @@ pub(super) fn fill(encoded: &mut [u8], characters: usize, bits: usize) -> Option
     Some(())
 }
 
-/// Packs a text.
 #[cfg(test)]
 pub(super) fn encode(text: &[u8]) -> Vec<u8> {
     let mut bits = String::new();
@@ -92,7 +92,7 @@ mod tests {
         assert_eq!(encode(b"www.example.com"), host);
         assert_eq!(decode(b"\xa8\xeb\x10\x64\x9c\xbf"), Some((b"no-cache".to_vec(), 43)));
         assert_eq!(decode(b"\xff\xff"), None);
-        assert_eq!(decode(b"\x00"), None, "it is not filled up with ones");
+        assert_eq!(decode(b"\x00"), None, "the padding must be ones");
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! The timeouts and keepalive pings of a connection.
+//! Tracks the timeouts and keepalive pings of an HTTP/2 connection.
 
 use std::time::Duration;
 
@@ -19,15 +19,16 @@ pub(super) enum TimeoutAction {
     Ping,
 }
 
-/// Since when a connection is in each state that has a timeout.
+/// The times at which a connection entered each state that has a timeout.
 pub(super) struct Liveness {
     limits: PortLimits,
     last_read: Instant,
     pinged_at: Option<Instant>,
-    /// Without a stream.
+    /// Set while no stream is open.
     idle_since: Option<Instant>,
+    /// Set while a request head is incomplete.
     head_since: Option<Instant>,
-    /// Unable to write.
+    /// Set while writes are blocked.
     blocked_since: Option<Instant>,
     is_going_away: bool,
 }
@@ -45,10 +46,11 @@ impl Liveness {
         }
     }
 
-    /// Records what has happened since the last call. `is_busy` says whether a stream was open.
+    /// Records the traffic since the last call. `is_busy` says whether a stream was open.
     pub(super) fn observe(&mut self, now: Instant, traffic: &Traffic, is_busy: bool) {
         if traffic.read > 0 {
-            (self.last_read, self.pinged_at) = (now, None);
+            self.last_read = now;
+            self.pinged_at = None;
         }
         if traffic.written > 0 {
             self.blocked_since = None;
@@ -66,10 +68,10 @@ impl Liveness {
     }
 
     pub(super) const fn record_go_away(&mut self, now: Instant) {
-        (self.is_going_away, self.idle_since) = (true, Some(now));
+        self.is_going_away = true;
+        self.idle_since = Some(now);
     }
 
-    /// The next deadline.
     pub(super) fn next_deadline(&self) -> Option<(Instant, TimeoutAction)> {
         let limits = &self.limits;
         let idle = self.idle_since.map(|since| match self.is_going_away {

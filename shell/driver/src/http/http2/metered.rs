@@ -1,68 +1,61 @@
-//! Observes the traffic of a connection that h2 owns, and limits how much it reads in one turn.
+//! Meters the traffic of a connection that h2 owns, and limits how much h2 reads per poll.
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, ready};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-use super::authority::{FRAME_HEADER_LEN, HEADERS, PREFACE_LEN};
+use super::frame::{
+    CONTINUATION, END_HEADERS, FRAME_HEADER_LEN, FrameHeader, HEADERS, PREFACE_LEN,
+};
+use crate::sync::lock;
 
-/// Bytes that are read before the streams get their turn. h2 buffers what it reads outside the budget, until
-/// a stream takes it.
+/// Maximum bytes read before the connection yields to its streams. h2 buffers its input outside the
+/// budget until a stream consumes it.
 const MAX_READ_PER_TURN: usize = 128 << 10;
 
-/// The type of the frames that continue a request head, and the flag of the last one.
-const CONTINUATION: u8 = 9;
-const END_HEADERS: u8 = 4;
-
-/// What has happened in one turn, and the state at its end.
+/// The traffic since the last [`Meter::take`], and the current state of the connection.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Traffic {
     pub(super) read: usize,
     pub(super) written: usize,
     pub(super) has_completed_head: bool,
-    /// Whether a request head has begun and not ended.
+    /// Whether a request head is partially received.
     pub(super) is_in_head: bool,
-    /// Bytes of that head so far.
+    /// Bytes of that head received so far.
     pub(super) head_bytes: usize,
-    /// Whether the last write had to wait.
+    /// Whether the last write was blocked.
     pub(super) is_blocked: bool,
 }
 
-/// Reports the traffic of a [`MeteredStream`] connection.
+/// Reports the traffic of a [`MeteredStream`].
 #[derive(Clone, Default)]
 pub(super) struct Meter(Arc<Mutex<Traffic>>);
 
 impl Meter {
-    /// Ends a turn.
+    /// Returns the traffic and resets its counters.
     pub(super) fn take(&self) -> Traffic {
-        let mut traffic = self.lock();
+        let mut traffic = lock(&self.0);
         let next = Traffic { read: 0, written: 0, has_completed_head: false, ..*traffic };
         std::mem::replace(&mut traffic, next)
     }
-
-    /// No code panics while it holds the lock, so the data is always valid.
-    fn lock(&self) -> MutexGuard<'_, Traffic> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
-/// A connection with a [`Meter`].
 pub(super) struct MeteredStream<S> {
     stream: S,
     meter: Meter,
     frame: FramePosition,
-    /// Whether something was written since the last flush. h2 flushes whenever it is polled.
+    /// Whether anything was written since the last flush. h2 flushes whenever it is polled.
     is_dirty: bool,
 }
 
 /// The position in the sequence of frames.
 struct FramePosition {
-    /// Bytes until the next frame.
+    /// Payload bytes left in the current frame.
     remaining: usize,
-    /// The header of the current frame, and how much of the next one has arrived.
+    /// The header of the current frame, overwritten by the first `filled` bytes of the next one.
     header: [u8; FRAME_HEADER_LEN],
     filled: usize,
 }
@@ -73,22 +66,25 @@ impl FramePosition {
             if self.remaining == 0 {
                 let len = bytes.len().min(FRAME_HEADER_LEN - self.filled);
                 self.header[self.filled..][..len].copy_from_slice(&bytes[..len]);
-                (self.filled, bytes) = ((self.filled + len) % FRAME_HEADER_LEN, &bytes[len..]);
+                self.filled = (self.filled + len) % FRAME_HEADER_LEN;
+                bytes = &bytes[len..];
                 if self.filled > 0 {
                     return;
                 }
-                let [a, b, c, kind, ..] = self.header;
-                self.remaining = usize::from(a) << 16 | usize::from(b) << 8 | usize::from(c);
+                let FrameHeader { length, kind, .. } = FrameHeader::parse(&self.header);
+                self.remaining = length;
                 traffic.is_in_head |= kind == HEADERS;
             }
             let len = bytes.len().min(self.remaining);
-            (self.remaining, bytes) = (self.remaining - len, &bytes[len..]);
+            self.remaining -= len;
+            bytes = &bytes[len..];
             if traffic.is_in_head {
                 traffic.head_bytes += len;
-                let [_, _, _, kind, flags, ..] = self.header;
+                let FrameHeader { kind, flags, .. } = FrameHeader::parse(&self.header);
                 let is_last = matches!(kind, HEADERS | CONTINUATION) && flags & END_HEADERS != 0;
                 if is_last && self.remaining == 0 {
-                    (traffic.is_in_head, traffic.head_bytes) = (false, 0);
+                    traffic.is_in_head = false;
+                    traffic.head_bytes = 0;
                     traffic.has_completed_head = true;
                 }
             }
@@ -97,17 +93,17 @@ impl FramePosition {
 }
 
 impl<S> MeteredStream<S> {
-    /// `buffered` was read from the connection already.
+    /// `buffered` holds the bytes already read from the connection.
     pub(super) fn new(stream: S, buffered: &[u8]) -> (Self, Meter) {
         let meter = Meter::default();
         let mut frame =
             FramePosition { remaining: PREFACE_LEN, header: [0; FRAME_HEADER_LEN], filled: 0 };
-        frame.advance(buffered, &mut meter.lock());
+        frame.advance(buffered, &mut lock(&meter.0));
         (Self { stream, meter: meter.clone(), frame, is_dirty: false }, meter)
     }
 
     fn record(&mut self, written: Poll<io::Result<usize>>) -> Poll<io::Result<usize>> {
-        let mut traffic = self.meter.lock();
+        let mut traffic = lock(&self.meter.0);
         traffic.is_blocked = written.is_pending();
         if let Poll::Ready(Ok(bytes)) = written {
             traffic.written += bytes;
@@ -124,7 +120,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for MeteredStream<S> {
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         let Self { stream, meter, frame, .. } = &mut *self;
-        let mut traffic = meter.lock();
+        let mut traffic = lock(&meter.0);
         if traffic.read >= MAX_READ_PER_TURN {
             cx.waker().wake_by_ref();
             return Poll::Pending;
@@ -167,7 +163,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for MeteredStream<S> {
         }
         let flushed = Pin::new(&mut self.stream).poll_flush(cx);
         self.is_dirty = flushed.is_pending();
-        self.meter.lock().is_blocked = flushed.is_pending();
+        lock(&self.meter.0).is_blocked = flushed.is_pending();
         flushed
     }
 
@@ -191,7 +187,7 @@ mod tests {
             for step in [1, 4, 100] {
                 let (mut metered, meter) = MeteredStream::new((), &[]);
                 for chunk in bytes[..len].chunks(step) {
-                    metered.frame.advance(chunk, &mut meter.lock());
+                    metered.frame.advance(chunk, &mut lock(&meter.0));
                 }
                 let traffic = meter.take();
                 assert_eq!(

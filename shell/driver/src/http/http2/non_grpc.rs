@@ -1,7 +1,6 @@
-//! Requests that are not gRPC.
+//! Serves HTTP/2 requests that are not gRPC.
 //!
-//! The head is written in the words of HTTP/1 and parsed as if it had come so. Thus both protocols
-//! have the same rules.
+//! The head is converted to HTTP/1 syntax and parsed again, so both protocols have the same rules.
 
 use std::task::{Context, Poll, ready};
 
@@ -17,20 +16,19 @@ use quorate_core::base::time::WallTime;
 use super::{Http2Request, RequestBody, ResponseBody};
 use crate::http::BodyError;
 use crate::http::incoming::{Incoming, RequestSource, ServerRequest};
-use crate::http::response::{ServerResponse, date};
-use crate::http::serve::{Server, Service};
+use crate::http::response::{ServerResponse, date, write_raw_header};
+use crate::http::{Server, Service};
 use crate::platform::{ConnectInfo, Platform};
 
 /// Headers that HTTP/2 forbids (RFC 9113, 8.2.2).
 const HOP_BY_HOP: [&str; 6] =
     ["connection", "keep-alive", "proxy-connection", "te", "transfer-encoding", "upgrade"];
 
-/// A request that has come over HTTP/2.
 struct Http2Source {
-    /// Its head, in the words of HTTP/1.
+    /// The request head in HTTP/1 syntax.
     head: Vec<u8>,
     body: RequestBody,
-    /// What is left of the length that the client has announced. h2 enforces it.
+    /// The unread part of the announced Content-Length. h2 enforces it.
     remaining: Option<u64>,
 }
 
@@ -55,13 +53,13 @@ impl RequestSource for Http2Source {
         Poll::Ready(chunk)
     }
 
-    /// The call is dropped when the client gives it up.
+    /// Never resolves: the handler is dropped instead when the client resets the stream.
     fn poll_closed(&mut self, _: &mut Context<'_>) -> Poll<()> {
         Poll::Pending
     }
 }
 
-/// Answers a request as over HTTP/1.
+/// Handles a request as if it had arrived over HTTP/1.
 pub(super) async fn handle<P: Platform, S: Service>(
     server: &Server<P, S>,
     request: Http2Request,
@@ -84,7 +82,7 @@ pub(super) async fn handle<P: Platform, S: Service>(
     };
     match reply {
         Some(reply) => into_response(reply, omit_body, server.platform.wall()),
-        // Nobody reads it.
+        // The client is gone.
         None => Response::new(ResponseBody::EMPTY),
     }
 }
@@ -92,33 +90,28 @@ pub(super) async fn handle<P: Platform, S: Service>(
 fn to_http1_head(parts: &Parts, has_body: bool) -> Vec<u8> {
     let target = parts.uri.path_and_query().map_or("/", |target| target.as_str());
     let mut text = format!("{} {target} HTTP/1.1\r\n", parts.method).into_bytes();
-    let mut field = |name: &str, value: &[u8]| {
-        text.extend_from_slice(name.as_bytes());
-        text.extend_from_slice(b": ");
-        text.extend_from_slice(value);
-        text.extend_from_slice(b"\r\n");
-    };
     let authority = parts.uri.authority();
     if let Some(host) = authority {
-        field("host", host.as_str().as_bytes());
+        write_raw_header("host", host.as_str(), &mut text);
     }
     for (name, value) in &parts.headers {
         if name != HOST || authority.is_none() {
-            field(name.as_str(), value.as_bytes());
+            write_raw_header(name.as_str(), value, &mut text);
         }
     }
     if has_body && !parts.headers.contains_key(CONTENT_LENGTH) {
-        field("transfer-encoding", b"chunked");
+        write_raw_header("transfer-encoding", "chunked", &mut text);
     }
     text.extend_from_slice(b"\r\n");
     text
 }
 
 fn into_response(source: ServerResponse, omit_body: bool, now: WallTime) -> Response<ResponseBody> {
-    let (forbids_body, length) = (source.forbids_body(), source.length());
+    let forbids_body = source.forbids_body();
+    let length = source.length();
     let ServerResponse { mut reply, v2_keys, proxied_headers, streamed } = source;
-    if let Some((marks, body)) = v2_keys {
-        marks.each(|name, value| reply.headers.push((name, value.to_owned())));
+    if let Some((headers, body)) = v2_keys {
+        headers.each(|name, value| reply.headers.push((name, value.to_owned())));
         reply.body = body.into();
     }
     let body = match streamed {
@@ -133,7 +126,7 @@ fn into_response(source: ServerResponse, omit_body: bool, now: WallTime) -> Resp
     let local = reply.headers.iter().map(|(name, value)| (*name, value.as_bytes()));
     let proxied = proxied_headers.iter().map(|(name, value)| (name.as_str(), value.as_slice()));
     for (name, value) in local.chain(proxied) {
-        // What HTTP cannot carry is left out, as over HTTP/1.
+        // Invalid headers are omitted, as over HTTP/1.
         let name = HeaderName::from_bytes(name.as_bytes());
         let (Ok(name), Ok(value)) = (name, HeaderValue::from_bytes(value)) else { continue };
         if !HOP_BY_HOP.contains(&name.as_str()) {

@@ -1,4 +1,4 @@
-//! Bodies of responses.
+//! The bodies of HTTP/2 responses.
 
 use bytes::{Buf, Bytes};
 use hyper::HeaderMap;
@@ -6,21 +6,18 @@ use quorate_core::api::budget::Reservation;
 
 use crate::http::BodyStream;
 
-/// The body of a response.
 pub(crate) enum ResponseBody {
-    /// All of it is known, and the headers that follow it, if any.
+    /// A complete body and its trailers, if any.
     Full(Bytes, Option<HeaderMap>),
-    /// It becomes known in parts.
     Stream(Box<dyn BodyStream>),
 }
 
 impl ResponseBody {
-    /// No body.
     pub(crate) const EMPTY: Self = Self::Full(Bytes::new(), None);
 }
 
-/// Data that h2 has taken. The last chunk of a buffer carries its reservation, which thus lasts until all of
-/// the buffer is written.
+/// A chunk that was handed to h2. The last chunk of a buffer carries the buffer's reservation,
+/// which therefore lasts until the whole buffer is written.
 pub(super) struct ReservedChunk {
     pub(super) data: Bytes,
     pub(super) _reservation: Option<Reservation>,

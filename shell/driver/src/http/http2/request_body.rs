@@ -1,6 +1,6 @@
-//! The body of a request, and the memory of its stream.
+//! The body of an HTTP/2 request, and the memory reservation of its stream.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, ready};
 
 use bytes::{Bytes, BytesMut};
@@ -8,59 +8,49 @@ use h2::RecvStream;
 use quorate_core::api::budget::{Account, BudgetExhausted, Reservation};
 
 use crate::http::BodyError;
+use crate::sync::lock;
 
-/// The body of a request. The service reads it. Meanwhile, the stream's task moves what the service does not
-/// take out of h2 and into the budget, through a clone.
+/// The body of a request. While the service reads it, the stream's task uses a clone to move unread
+/// data out of h2 and into the budget.
 #[derive(Clone)]
 pub(crate) struct RequestBody(Arc<Mutex<BodyState>>);
 
 struct BodyState {
     stream: RecvStream,
-    /// Data that the service has not taken. It still counts towards the stream's flow-control window.
+    /// Data that the service has not read. It still counts toward the flow-control window.
     buffer: BytesMut,
-    /// How the body ends, once that is known.
+    /// Set once the body has ended or failed.
     end: Option<Result<(), h2::Error>>,
-    /// The stream itself, and the buffer.
+    /// Covers the stream itself and `buffer`.
     reservation: Reservation,
 }
 
 impl RequestBody {
     pub(super) fn new(stream: RecvStream, reservation: Reservation) -> Self {
-        Self(Arc::new(Mutex::new(BodyState {
-            stream,
-            buffer: BytesMut::new(),
-            end: None,
-            reservation,
-        })))
+        let state = BodyState { stream, buffer: BytesMut::new(), end: None, reservation };
+        Self(Arc::new(Mutex::new(state)))
     }
 
-    /// No code panics while it holds the lock, so the data is always valid.
-    fn lock(&self) -> MutexGuard<'_, BodyState> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// The account of the client.
     pub(crate) fn account(&self) -> Account {
-        self.lock().reservation.account().clone()
+        lock(&self.0).reservation.account().clone()
     }
 
-    /// Moves the stream into the share of clients without a login.
+    /// Moves the stream into the budget share of anonymous clients.
     ///
     /// # Errors
-    /// It does not fit there.
+    /// That share is exhausted.
     pub(crate) fn make_anonymous(&self) -> Result<(), BudgetExhausted> {
-        self.lock().reservation.make_anonymous()
+        lock(&self.0).reservation.make_anonymous()
     }
 
-    /// Whether no more data will come.
     pub(super) fn is_end_stream(&self) -> bool {
-        let state = self.lock();
+        let state = lock(&self.0);
         state.buffer.is_empty() && state.stream.is_end_stream()
     }
 
     /// Returns the next data, or `None` at the end.
     pub(crate) fn poll_data(&self, cx: &mut Context<'_>) -> Poll<Option<Result<Bytes, BodyError>>> {
-        let state = &mut *self.lock();
+        let state = &mut *lock(&self.0);
         let data = if state.buffer.is_empty() {
             ready!(state.poll_stream(cx))
         } else {
@@ -76,12 +66,12 @@ impl RequestBody {
         Poll::Ready(Some(Ok(data)))
     }
 
-    /// Buffers all that has arrived. Otherwise it would pile up in h2, outside the budget.
+    /// Buffers all received data, which would otherwise pile up in h2, outside the budget.
     ///
     /// # Errors
-    /// It does not fit.
+    /// The client's budget is exhausted.
     pub(super) fn fill_buffer(&self, cx: &mut Context<'_>) -> Result<(), BudgetExhausted> {
-        let state = &mut *self.lock();
+        let state = &mut *lock(&self.0);
         while let Poll::Ready(Some(data)) = state.poll_stream(cx) {
             state.reservation.grow(buffer_cost(data.len()))?;
             state.buffer.extend_from_slice(&data);
@@ -91,7 +81,7 @@ impl RequestBody {
 }
 
 impl BodyState {
-    /// Returns the next data from h2, which is never empty.
+    /// Returns the next non-empty data from h2.
     fn poll_stream(&mut self, cx: &mut Context<'_>) -> Poll<Option<Bytes>> {
         while self.end.is_none() {
             match ready!(self.stream.poll_data(cx)) {

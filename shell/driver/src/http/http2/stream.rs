@@ -1,6 +1,6 @@
-//! Serves one stream: a request and its response.
+//! Serves one HTTP/2 stream: a request and its response.
 
-use std::future::{Future as _, poll_fn};
+use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
@@ -11,28 +11,27 @@ use h2::{Reason, RecvStream, SendStream};
 use hyper::header::{CONTENT_TYPE, HeaderName, HeaderValue};
 use hyper::{HeaderMap, Request, Response, StatusCode};
 use quorate_core::api::budget::{Account, BudgetExhausted};
-use quorate_core::api::v3::frame::CONTENT_TYPE as GRPC;
+use quorate_core::api::v3::frame;
 use quorate_core::api::v3::status::trailers;
 use tracing::debug;
 
 use super::outgoing::ReservedChunk;
 use super::{Http2Request, RequestBody, ResponseBody, non_grpc};
-use crate::http::serve::{Server, Service};
 use crate::http::stall::StallTimer;
-use crate::http::{BodyError, BodyStream};
+use crate::http::{BodyError, BodyStream, Server, Service};
 use crate::platform::{ConnectInfo, Platform};
 
-/// Bytes of a stream with its task, and of the state that a call keeps.
+/// Memory charged for a stream, its task and the state of its call.
 const STREAM_BYTES: usize = 6 << 10;
 
-/// Bytes of a header besides its text.
+/// Memory overhead of a header, besides its name and value.
 const HEADER_BYTES: usize = 96;
 
-/// Bytes that h2 needs to queue a buffer.
+/// Memory that h2 needs to queue a buffer.
 const QUEUED_BYTES: usize = 512;
 
-/// Starts the task of a stream, or refuses it if the client's budget is used up. The task ends soon after the
-/// connection.
+/// Spawns the task of a stream, or refuses the stream if the client's budget is exhausted. The task
+/// finishes soon after the connection closes.
 pub(super) fn spawn<P: Platform, S: Service>(
     client: &Arc<(Arc<Server<P, S>>, ConnectInfo)>,
     account: &Account,
@@ -42,13 +41,14 @@ pub(super) fn spawn<P: Platform, S: Service>(
     let headers = request.headers().iter();
     let headers = headers.map(|(name, value)| HEADER_BYTES + name.as_str().len() + value.len());
     let target = request.uri().path_and_query().map_or(0, |target| target.as_str().len());
-    // Requests that are not gRPC have their head twice more: as text, and parsed.
+    // A request that is not gRPC has two more copies of its head: HTTP/1 text, and parsed.
     let copies = if is_grpc(request.headers()) { 1 } else { 3 };
     match account.reserve(STREAM_BYTES + copies * (target + headers.sum::<usize>())) {
         Ok(reservation) => {
             let call = request.map(|stream| RequestBody::new(stream, reservation));
-            let (server, client) = (&client.0, Arc::clone(client));
-            // The task is moved several times before it begins. In a box, that costs little.
+            let server = &client.0;
+            let client = Arc::clone(client);
+            // The future is moved several times before it runs, which is cheap once it is boxed.
             let task = Box::pin(async move {
                 let (server, caller) = &*client;
                 if let Err(cause) = serve(server, caller, call, respond).await {
@@ -62,7 +62,8 @@ pub(super) fn spawn<P: Platform, S: Service>(
 }
 
 fn is_grpc(headers: &HeaderMap) -> bool {
-    headers.get(CONTENT_TYPE).is_some_and(|kind| kind.as_bytes().starts_with(GRPC.as_bytes()))
+    let content_type = headers.get(CONTENT_TYPE);
+    content_type.is_some_and(|kind| kind.as_bytes().starts_with(frame::CONTENT_TYPE.as_bytes()))
 }
 
 fn refusal(request: &HeaderMap, exhausted: BudgetExhausted) -> Response<()> {
@@ -72,7 +73,7 @@ fn refusal(request: &HeaderMap, exhausted: BudgetExhausted) -> Response<()> {
         return response;
     }
     let headers = response.headers_mut();
-    headers.insert(CONTENT_TYPE, HeaderValue::from_static(GRPC));
+    headers.insert(CONTENT_TYPE, HeaderValue::from_static(frame::CONTENT_TYPE));
     for (name, value) in trailers(&Err(exhausted.into())) {
         headers.extend(value.try_into().ok().map(|value| (HeaderName::from_static(name), value)));
     }
@@ -119,16 +120,16 @@ async fn serve<P: Platform, S: Service>(
         request,
         stall: StallTimer::new(server.admission.limits.send_timeout()),
     };
-    // etcd's clients resume a watch after this reason, and give it up after most others.
+    // etcd's clients resume a watch after this reason, but abandon it after most others.
     sender.send_body(body).await.inspect_err(|_| sender.stream.send_reset(Reason::INTERNAL_ERROR))
 }
 
-/// The error of a stream that the client has reset, or whose connection has ended.
+/// Returns the error for a stream that the client has reset, or whose connection has closed.
 fn reset_error<T>(reset: Result<Reason, h2::Error>) -> Result<T, BodyError> {
     Err(reset.map_or_else(BodyError::from, |reason| h2::Error::from(reason).into()))
 }
 
-/// Sends the body of a response, no faster than the client takes it.
+/// Sends a response body, no faster than the client reads it.
 struct ResponseSender<'a, P: Platform> {
     platform: &'a P,
     stream: SendStream<ReservedChunk>,
@@ -154,8 +155,8 @@ impl<P: Platform> ResponseSender<'_, P> {
         match trailers {
             Some(trailers) => self.stream.send_trailers(trailers)?,
             None => {
-                self.stream
-                    .send_data(ReservedChunk { data: Bytes::new(), _reservation: None }, true)?;
+                let end = ReservedChunk { data: Bytes::new(), _reservation: None };
+                self.stream.send_data(end, true)?;
             }
         }
         Ok(())
@@ -172,13 +173,13 @@ impl<P: Platform> ResponseSender<'_, P> {
         self.poll_client(cx)
     }
 
-    /// Buffers what the client sends. Ends only with an error.
+    /// Buffers the client's input and watches for a reset. Resolves only with an error.
     fn poll_client<T>(&mut self, cx: &mut Context<'_>) -> Poll<Result<T, BodyError>> {
         self.request.fill_buffer(cx)?;
         self.stream.poll_reset(cx).map(reset_error)
     }
 
-    /// Hands `data` to h2 as the flow-control windows allow. So h2 holds only what the socket delays.
+    /// Hands `data` to h2 as flow control allows, so h2 holds only data that waits for the socket.
     async fn send(
         &mut self,
         mut data: Bytes,
@@ -192,9 +193,8 @@ impl<P: Platform> ResponseSender<'_, P> {
             let capacity = poll_fn(|cx| self.poll_capacity(cx, chunks.as_deref_mut())).await?;
             self.stall.record_progress();
             let chunk = data.split_to(capacity.min(data.len()));
-            let reservation = reservation.take_if(|_| data.is_empty());
-            self.stream
-                .send_data(ReservedChunk { data: chunk, _reservation: reservation }, false)?;
+            let _reservation = reservation.take_if(|_| data.is_empty());
+            self.stream.send_data(ReservedChunk { data: chunk, _reservation }, false)?;
         }
         Ok(())
     }
@@ -209,9 +209,7 @@ impl<P: Platform> ResponseSender<'_, P> {
             return Poll::Ready(Ok(capacity));
         }
         if let Poll::Ready(capacity) = self.stream.poll_capacity(cx) {
-            return Poll::Ready(
-                capacity.ok_or_else(BodyError::truncated)?.map_err(BodyError::from),
-            );
+            return Poll::Ready(Ok(capacity.ok_or_else(BodyError::truncated)??));
         }
         if let Poll::Ready(ended) = self.poll_client(cx) {
             return Poll::Ready(ended);

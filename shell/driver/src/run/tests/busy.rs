@@ -1,4 +1,4 @@
-//! A node with much to do must not keep the other tasks of its thread waiting.
+//! Tests that a busy node does not starve the other tasks on its thread.
 
 use quorate_core::base::error::Refusal;
 use quorate_core::base::time::{Instant, Now};
@@ -8,10 +8,10 @@ use quorate_core::interface::{Exit, Input, Output};
 use crate::run::{Driver, DriverOptions, StateMachine};
 use crate::testing::{MemoryPlatform, Network};
 
-/// How many turns the node can have at most.
+/// The node reports starvation after this many turns.
 const MAX_TURNS: u32 = 10_000;
 
-/// A node that has always more to do.
+/// A node whose deadline is always due.
 struct BusyNode {
     turns: u32,
 }
@@ -22,7 +22,7 @@ impl StateMachine for BusyNode {
         if matches!(input, Input::Stop) {
             out.push(Output::Halt(Exit::Stopped { lines: Vec::new() }));
         } else if self.turns == MAX_TURNS {
-            out.push(Output::Halt(Exit::Fault(Refusal::new("nobody else had a turn"))));
+            out.push(Output::Halt(Exit::Fault(Refusal::new("other tasks were starved"))));
         }
     }
 

@@ -1,4 +1,4 @@
-//! The client port.
+//! Tests the HTTP/1 server and the v2 API on the client port.
 
 use std::time::Duration;
 
@@ -22,7 +22,7 @@ async fn send(stream: &mut DuplexStream, request: &str) {
     stream.write_all(request.as_bytes()).await.unwrap();
 }
 
-/// Reads until `until` was seen.
+/// Reads until the received text contains `until`.
 async fn read_until(stream: &mut DuplexStream, until: &str) -> String {
     let mut received = Vec::new();
     while !String::from_utf8_lossy(&received).contains(until) {
@@ -119,7 +119,7 @@ async fn half_closed_client_gets_its_response() {
     }
 }
 
-/// The client may be gone: the end of what it sends is the only sign of that.
+/// A half-close is the only sign that the client may be gone.
 #[tokio::test(start_paused = true)]
 async fn watch_is_cancelled_when_the_client_half_closes() {
     let running = start_listening(Script::default()).await;
@@ -128,7 +128,7 @@ async fn watch_is_cancelled_when_the_client_half_closes() {
     read_until(&mut watcher, "\r\n\r\n").await;
     watcher.shutdown().await.unwrap();
     running.inputs.wait("gone 1", 1).await;
-    assert_eq!(read_to_end(&mut watcher).await, "", "it breaks off");
+    assert_eq!(read_to_end(&mut watcher).await, "", "the watch is aborted");
 }
 
 #[tokio::test(start_paused = true)]
@@ -228,7 +228,7 @@ async fn slow_watcher_is_disconnected() {
     send(&mut watcher, WATCH).await;
     running.inputs.wait("gone 1", 1).await;
     let response = read_to_end(&mut watcher).await;
-    assert!(!response.ends_with("0\r\n\r\n"), "it is no orderly end");
+    assert!(!response.ends_with("0\r\n\r\n"), "the body must not end regularly");
     let events = response.matches("\"action\"").count();
     assert!((1..10_000).contains(&events), "{events}");
     assert_eq!(running.inputs.count("gone"), 1);
@@ -250,7 +250,7 @@ async fn shutdown_fails_pending_requests_and_closes_idle_connections() {
     let response = read_to_end(&mut waiting).await;
     assert!(response.contains("etcdserver: server stopped"), "{response}");
     assert_eq!(read_to_end(&mut idle).await, "");
-    assert_eq!(read_to_end(&mut watcher).await, "", "it breaks off");
+    assert_eq!(read_to_end(&mut watcher).await, "", "the watch is aborted");
     assert_eq!(running.task.await.unwrap(), Exit::Stopped { lines: Vec::new() });
 }
 

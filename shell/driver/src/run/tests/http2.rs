@@ -1,4 +1,4 @@
-//! The timeouts and flow control of HTTP/2, and responses that are not read.
+//! Tests HTTP/2 timeouts and flow control, and clients that do not read their responses.
 
 use std::time::Duration;
 
@@ -27,10 +27,11 @@ async fn send_raw(running: &RunningNode, bytes: &[u8]) -> DuplexStream {
     stream
 }
 
-/// All that the member sends, and the simulated seconds until it closes the connection.
+/// Returns all that the member sends, and the simulated seconds until it closes the connection.
 async fn read_to_end(mut stream: DuplexStream) -> (Vec<u8>, u64) {
-    let (started, mut bytes) = (Instant::now(), Vec::new());
-    timeout(DAY, stream.read_to_end(&mut bytes)).await.expect("the member closes it").unwrap();
+    let started = Instant::now();
+    let mut bytes = Vec::new();
+    timeout(DAY, stream.read_to_end(&mut bytes)).await.expect("the connection closes").unwrap();
     (bytes, started.elapsed().as_secs())
 }
 
@@ -51,7 +52,8 @@ fn open_watch() -> Vec<u8> {
 
 #[tokio::test(start_paused = true)]
 async fn silent_connections_are_closed_at_their_timeouts() {
-    let (running, limits) = (start_listening().await, ClientLimits::default());
+    let running = start_listening().await;
+    let limits = ClientLimits::default();
     let keepalive = Resources::default().keepalive.unwrap();
     let half_head = [&open_watch()[..], b"\0\0\x20\x01\x04\0\0\0\x03\x83"].concat();
     for (bytes, expected) in [
@@ -122,11 +124,12 @@ async fn calls_fail_at_the_client_deadline() {
 #[tokio::test(start_paused = true)]
 async fn stalled_streams_leave_the_connection_usable() {
     let running = start_listening().await;
-    let (mut client, mut writer) = (connect(&running).await, connect(&running).await);
+    let mut client = connect(&running).await;
+    let mut writer = connect(&running).await;
     for key in ["a", "b", "c"] {
         call(&mut writer, put(key, vec![0; 1 << 20])).await.unwrap();
     }
-    // The window of hyper's client has 2 MiB for a stream, and 5 MiB for the connection.
+    // hyper's client has a window of 2 MiB per stream, and 5 MiB for the connection.
     let mut stalled = Vec::new();
     for _ in 0..2 {
         let (sender, body) = ClientBody::channel();
@@ -144,7 +147,7 @@ async fn stalled_streams_leave_the_connection_usable() {
     sleep(Duration::from_millis(1)).await;
     let called =
         timeout(Duration::from_secs(1), call(&mut client, put("d", vec![0; 100_000]))).await;
-    called.expect("the stalled streams do not hold it up").unwrap();
+    called.expect("the stalled streams do not block the call").unwrap();
 }
 
 #[tokio::test(start_paused = true)]
@@ -164,7 +167,7 @@ async fn unread_responses_are_dropped_with_their_memory() {
 
     sleep(Resources::default().send_timeout.unwrap() / 2).await;
     let held = reserved_bytes(&running).await - idle;
-    assert!((1 << 20..4 << 20).contains(&held), "each holds one chunk: {held}");
+    assert!((1 << 20..4 << 20).contains(&held), "each response holds one chunk: {held}");
     sleep(Resources::default().send_timeout.unwrap()).await;
     assert_eq!(reserved_bytes(&running).await, idle);
 }
@@ -208,7 +211,8 @@ async fn health_can_be_watched() {
         assert!(
             matches!(responses.next().await, Some(RpcResponse::HealthCheck(health)) if health.status() == status)
         );
-        assert!(timeout(Duration::from_secs(5), responses.next()).await.is_err(), "it stays open");
+        let next = timeout(Duration::from_secs(5), responses.next()).await;
+        assert!(next.is_err(), "the stream stays open");
     }
 }
 

@@ -1,4 +1,4 @@
-//! What the metrics say about calls of gRPC.
+//! Tests the metrics of gRPC calls.
 
 use http_body_util::BodyExt as _;
 use hyper::client::conn::http2::SendRequest;

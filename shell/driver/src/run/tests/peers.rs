@@ -1,4 +1,4 @@
-//! The links between members.
+//! Tests the links between members, and the peer port.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use super::script::{RunningNode, Script, client_port, peer_port, start};
 use crate::peer::PIPELINE_WORKERS;
 use crate::testing::Network;
 
-/// The members 1 and 2 of a cluster of two.
+/// The script for member 1 or 2 of a two-member cluster.
 fn pair(number: u16) -> Script {
     Script { number, peers: vec![3 - number], ..Script::default() }
 }
@@ -67,8 +67,8 @@ async fn restarted_member_is_reconnected() {
 async fn each_lost_message_reports_the_peer_unreachable() {
     let network = Network::default();
     let one = start(&network, Script { initial_messages: 100, ..pair(1) });
-    // Of the two hundred messages, those that do not fit into the queue of the pipeline are lost at
-    // once. The requests of the others fail.
+    // Of the 200 messages, those that overflow the pipeline's queue are dropped at once. The rest
+    // are lost when their requests fail.
     one.inputs.wait("link 2 Unreachable", 200).await;
     tokio::time::sleep(Duration::from_secs(60)).await;
     assert_eq!(one.inputs.count("link 2 Unreachable"), 200);
@@ -81,12 +81,12 @@ async fn pipeline_carries_messages_without_a_stream() {
     let two = start(&network, pair(2));
     two.inputs.wait("listening Ok", 1).await;
     let one = start(&network, Script { initial_messages: 20, ..pair(1) });
-    // Each worker begins with the peer's first URL, where nothing listens, and moves on.
+    // Each worker starts with the peer's first URL, which has no listener, and then advances.
     one.inputs.wait("link 2 Unreachable", PIPELINE_WORKERS).await;
     tokio::time::sleep(Duration::from_secs(1)).await;
     assert_eq!(one.inputs.count("link 2 Unreachable"), PIPELINE_WORKERS);
-    let buffered = two.inputs.count("message") + two.inputs.count("append");
-    assert_eq!(buffered, 40 - PIPELINE_WORKERS);
+    let received = two.inputs.count("message") + two.inputs.count("append");
+    assert_eq!(received, 40 - PIPELINE_WORKERS);
 }
 
 #[tokio::test(start_paused = true)]
@@ -100,7 +100,7 @@ async fn unknown_peer_gets_responses_through_the_pipeline() {
     tokio::time::sleep(Duration::from_secs(5)).await;
     assert_eq!(newcomer.inputs.count("message") + newcomer.inputs.count("append"), delivered);
     assert_eq!(one.inputs.count("message") + one.inputs.count("append"), delivered);
-    assert_eq!(one.inputs.count("link 3 Connected"), 0, "its streams are refused meanwhile");
+    assert_eq!(one.inputs.count("link 3 Connected"), 0, "an unknown peer gets no streams");
 }
 
 #[tokio::test(start_paused = true)]

@@ -1,4 +1,4 @@
-//! A machine that follows a script, and records its inputs.
+//! A stand-in for the node that follows a script and records its inputs.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -30,7 +30,7 @@ use crate::testing::{MemoryPlatform, Network};
 
 pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(7);
 
-/// The recorded inputs of the machine, one line each.
+/// The node's recorded inputs, one line each.
 #[derive(Clone, Default)]
 pub(super) struct InputLog(Arc<Mutex<Vec<String>>>);
 
@@ -47,7 +47,7 @@ impl InputLog {
         self.all().iter().filter(|line| line.starts_with(prefix)).count()
     }
 
-    /// Waits until an input was recorded often enough. Paused time moves on meanwhile.
+    /// Waits until `times` inputs start with `prefix`. Paused time advances meanwhile.
     pub(super) async fn wait(&self, prefix: &str, times: usize) {
         for _ in 0..100_000 {
             if self.count(prefix) >= times {
@@ -55,28 +55,27 @@ impl InputLog {
             }
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
-        panic!("never heard {prefix} {times} times: {:?}", self.all());
+        panic!("expected {prefix} {times} times: {:?}", self.all());
     }
 }
 
-/// What a machine does.
+/// The behavior of a [`ScriptedNode`].
 #[derive(Clone, Default)]
 pub(super) struct Script {
-    /// Its number: it listens for peers at 1000 more, for clients at 2000 more.
+    /// The member ID. The peer port is 1000 more, and the client port 2000 more.
     pub(super) number: u16,
-    /// The numbers of the others.
+    /// The member IDs of the peers.
     pub(super) peers: Vec<u16>,
-    /// Whether it never becomes ready.
+    /// Whether the node never becomes ready.
     pub(super) unready: bool,
-    /// Whether it sends every message back.
+    /// Whether the node sends every message back.
     pub(super) echo: bool,
-    /// How many messages it sends to each peer at its start.
+    /// How many messages of each kind the node sends to each peer at startup.
     pub(super) initial_messages: u64,
-    /// How many events follow the beginning of a watch, at once.
+    /// How many events immediately follow the start of a watch.
     pub(super) events: usize,
     /// The users of the v2 API.
     pub(super) auth: Arc<Auth>,
-    /// What clients may cost.
     pub(super) resources: Resources,
 }
 
@@ -91,7 +90,6 @@ pub(super) struct ScriptedNode {
     started: bool,
 }
 
-/// A machine that runs.
 pub(super) struct RunningNode {
     pub(super) inputs: InputLog,
     pub(super) platform: MemoryPlatform,
@@ -99,9 +97,9 @@ pub(super) struct RunningNode {
     pub(super) task: JoinHandle<Exit>,
 }
 
-/// Starts a machine.
 pub(super) fn start(network: &Network, script: Script) -> RunningNode {
-    let (inputs, resources) = (InputLog::default(), script.resources);
+    let inputs = InputLog::default();
+    let resources = script.resources;
     let platform = MemoryPlatform::new(network.clone());
     let machine = ScriptedNode {
         script,
@@ -185,15 +183,17 @@ impl ScriptedNode {
         }
     }
 
-    /// A write is answered when it is on disk, a watch begins at once, and `/1/never` waits. A
-    /// write to `/1/greet` also sends messages to the peers, as many as its value says.
+    /// A write completes after a disk sync, a watch starts at once, and `/1/never` never completes.
+    /// A write to `/1/greet` also sends messages to the peers, as many as its value says.
     fn handle_client(&mut self, id: ClientId, request: Request, out: &mut Vec<Output>) {
         match &request {
             Request::Keys(keys) if keys.path == "/1/never" => {}
             Request::Keys(keys) => {
                 if keys.path == "/1/greet" {
                     let count = str::from_utf8(&keys.value).unwrap().parse().unwrap();
-                    self.script.peers.iter().for_each(|peer| self.send_messages(*peer, count, out));
+                    for peer in &self.script.peers {
+                        self.send_messages(*peer, count, out);
+                    }
                 }
                 self.tickets += 1;
                 let ticket = Ticket(self.tickets);
@@ -201,7 +201,7 @@ impl ScriptedNode {
                 self.pending.push((ticket, id, request));
             }
             Request::Members(_) | Request::Progress | Request::Confirm => {
-                unreachable!("no test asks for this")
+                unreachable!("no test sends this request")
             }
             Request::V3(request) => {
                 let response = Box::new(Response::V3(self.handle_v3(request)));
@@ -221,7 +221,7 @@ impl ScriptedNode {
         }
     }
 
-    /// Writes keys, changes users and grants leases at once. No lease ever ends.
+    /// Applies writes, user changes and lease grants immediately. Leases never expire.
     fn handle_v3(&mut self, request: &NodeRequest) -> NodeResponse {
         let keys = &mut self.keys;
         let (proposal, auth_revision) = match request {
@@ -243,7 +243,8 @@ impl ScriptedNode {
             Proposal::LeaseGrant(request) => WriteOutcome::LeaseGrant(keys.grant(request).unwrap()),
             Proposal::Authenticate(request) => {
                 let header = RequestHeader { auth_revision, ..RequestHeader::ANONYMOUS };
-                let (index, now) = (self.view().applied, WallTime::from_unix_nanos(request.time));
+                let index = self.view().applied;
+                let now = WallTime::from_unix_nanos(request.time);
                 let token = self.users.log_in(request, &header, index, now).unwrap();
                 return NodeResponse::Written {
                     outcome: WriteOutcome::Authenticate(token),
@@ -276,7 +277,8 @@ impl ScriptedNode {
 
     /// Sends `count` appends and `count` other messages, which differ in their terms.
     fn send_messages(&self, peer: u16, count: u64, out: &mut Vec<Output>) {
-        let (from, to) = (MemberId(u64::from(self.script.number)), MemberId(u64::from(peer)));
+        let from = MemberId(u64::from(self.script.number));
+        let to = MemberId(u64::from(peer));
         for term in 1..=count {
             let other = Body::HeartbeatResponse { context: Bytes::new() };
             let append = Body::Append { prev: LogId::default(), entries: vec![], commit: term };
@@ -311,8 +313,11 @@ impl StateMachine for ScriptedNode {
                 };
                 self.inputs.record(format!("{kind} {} from {}", message.term, message.from));
                 if self.script.echo {
-                    let (from, to) = (message.to, message.from);
-                    out.push(Output::Send(Message { from, to, ..message }));
+                    out.push(Output::Send(Message {
+                        from: message.to,
+                        to: message.from,
+                        ..message
+                    }));
                 }
             }
             Input::Link { peer, event } => {

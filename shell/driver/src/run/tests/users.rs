@@ -1,4 +1,4 @@
-//! Users of the v3 API on the client port.
+//! Tests v3 authentication on the client port.
 
 use quorate_core::api::v3::{RpcMethod, RpcRequest, RpcResponse};
 use quorate_core::proto::auth::{
@@ -16,10 +16,9 @@ use super::v3::{
 use crate::http::ClientBody;
 use crate::testing::{HASH_TIME, Network};
 
-/// The requests that make a user `root` with the password `pw`, and turn authentication on.
+/// The requests that create the user `root` with the password `pw`, and enable authentication.
 fn enable_auth_requests() -> [RpcRequest; 3] {
-    let (name, password) = ("root".to_owned(), "pw".to_owned());
-    let user = UserAddRequest { name, password, ..UserAddRequest::default() };
+    let user = UserAddRequest { name: "root".into(), password: "pw".into(), ..Default::default() };
     let role = UserGrantRoleRequest { user: "root".to_owned(), role: "root".to_owned() };
     [
         RpcRequest::UserAdd(user),
@@ -29,8 +28,7 @@ fn enable_auth_requests() -> [RpcRequest; 3] {
 }
 
 fn log_in(password: &str) -> RpcRequest {
-    let (name, password) = ("root".to_owned(), password.to_owned());
-    RpcRequest::Authenticate(AuthenticateRequest { name, password })
+    RpcRequest::Authenticate(AuthenticateRequest { name: "root".into(), password: password.into() })
 }
 
 #[tokio::test(start_paused = true)]
@@ -67,16 +65,19 @@ async fn token_in_metadata_identifies_the_user() {
         other => panic!("{other:?}"),
     };
     assert!(next().await.created);
-    // No key changes, but the watch ends at once.
-    let (name, password) = ("root".to_owned(), "new".to_owned());
-    let change = UserChangePasswordRequest { name, password, ..Default::default() };
+    // No key changes, but the new password cancels the watch at once.
+    let change = UserChangePasswordRequest {
+        name: "root".into(),
+        password: "new".into(),
+        ..Default::default()
+    };
     call_with(&mut client, &headers, RpcRequest::UserChangePassword(change)).await.unwrap();
     let ended = next().await;
     assert!(ended.canceled);
     assert!(ended.cancel_reason.ends_with("revision of auth store is old"));
 }
 
-/// Its password takes longer than the client waits. The client comes again later, as programs do.
+/// Verifying the password takes longer than the client's timeout, so the client retries.
 #[tokio::test(start_paused = true)]
 async fn login_retry_reuses_the_verification_of_a_timed_out_attempt() {
     let running = start_listening().await;
@@ -87,14 +88,14 @@ async fn login_retry_reuses_the_verification_of_a_timed_out_attempt() {
     let mut tries = 0;
     while timeout(HASH_TIME / 5, call_with(&mut client, &[], log_in("pw"))).await.is_err() {
         tries += 1;
-        assert!(tries < 3, "what was computed for it is lost");
+        assert!(tries < 3, "the earlier verification was not cached");
         sleep(HASH_TIME * 2).await;
     }
     assert_eq!(tries, 1);
 }
 
-/// Before the v3 API has users, the v2 API protects it. Then `authorization` has a password of the v2
-/// API. At any other time it may have a token.
+/// Until v3 authentication is enabled, the v2 users protect the v3 API, and `authorization` carries
+/// a v2 password. After that, it may carry a token.
 #[tokio::test(start_paused = true)]
 async fn basic_auth_in_metadata_identifies_a_v2_user() {
     let hash = password::hash("pw", [1; 16]);
@@ -107,7 +108,8 @@ async fn basic_auth_in_metadata_identifies_a_v2_user() {
     let running = start(&Network::default(), Script { auth, ..Script::default() });
     running.inputs.wait("listening Ok", 1).await;
     let mut client = connect(&running).await;
-    let (right, wrong) = ("Basic cm9vdDpwdw==", "Basic cm9vdDpiYWQ=");
+    let right = "Basic cm9vdDpwdw==";
+    let wrong = "Basic cm9vdDpiYWQ=";
     for (headers, expected) in [
         (&[][..], Some("7 etcdserver: permission denied: auth is on for the v2 API only")),
         (&[("authorization", "old.1")], Some("7 etcdserver: permission denied: auth is on")),

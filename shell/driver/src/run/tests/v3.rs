@@ -1,4 +1,4 @@
-//! The v3 API on the client port.
+//! Tests the v3 API on the client port.
 
 use bytes::Bytes;
 use http_body_util::BodyExt as _;
@@ -55,7 +55,7 @@ async fn send(
     send_with(sender, path, &[], body).await
 }
 
-/// Sends a call with more headers than it needs.
+/// Sends a call with additional headers.
 pub(super) async fn send_with(
     sender: &mut SendRequest<ClientBody>,
     path: &str,
@@ -69,7 +69,7 @@ pub(super) async fn send_with(
     sender.send_request(request.body(body).unwrap()).await.unwrap()
 }
 
-/// The answers that a body brings.
+/// Decodes the responses in the body of a gRPC call.
 pub(super) struct ResponseReader {
     method: RpcMethod,
     body: Incoming,
@@ -82,8 +82,8 @@ impl ResponseReader {
     pub(super) fn new(method: RpcMethod, response: Response<Incoming>) -> Self {
         let (head, body) = response.into_parts();
         assert_eq!(head.headers[CONTENT_TYPE], "application/grpc");
-        let (reader, data) = (FrameReader::new(usize::MAX), Bytes::new());
-        Self { method, body, reader, data, trailers: head.headers }
+        let reader = FrameReader::new(usize::MAX);
+        Self { method, body, reader, data: Bytes::new(), trailers: head.headers }
     }
 
     pub(super) async fn next(&mut self) -> Option<RpcResponse> {
@@ -98,7 +98,7 @@ impl ResponseReader {
         }
     }
 
-    /// The status and the message, once there are no more answers.
+    /// Returns the status code and message. Asserts that no responses are left.
     pub(super) async fn status(mut self) -> (String, String) {
         assert_eq!(self.next().await, None);
         let text = |name| self.trailers.get(name).map(|text| text.to_str().unwrap().to_owned());
@@ -137,8 +137,11 @@ pub(super) fn put(key: &'static str, value: impl Into<Bytes>) -> RpcRequest {
 }
 
 pub(super) fn range(key: &'static str, range_end: &'static str) -> RpcRequest {
-    let (key, range_end) = (key.into(), range_end.into());
-    RpcRequest::Range(RangeRequest { key, range_end, ..RangeRequest::default() })
+    RpcRequest::Range(RangeRequest {
+        key: key.into(),
+        range_end: range_end.into(),
+        ..RangeRequest::default()
+    })
 }
 
 pub(super) fn watch(key: &'static str) -> RpcRequest {
@@ -153,12 +156,12 @@ async fn unary_grpc_calls_return_responses_and_errors() {
     let running = start_listening().await;
     let mut client = connect(&running).await;
     let Ok(RpcResponse::Put(written)) = call(&mut client, put("a", "1")).await else {
-        panic!("no")
+        panic!("expected a put response")
     };
     assert_eq!(written.header.unwrap().revision, 2);
     assert_eq!(written.header.unwrap().cluster_id, 0xabc);
     let Ok(RpcResponse::Range(read)) = call(&mut client, range("a", "")).await else {
-        panic!("no")
+        panic!("expected a range response")
     };
     assert_eq!(read.kvs[0].value, "1");
     let refused = call(&mut client, range("", "")).await;
@@ -173,7 +176,7 @@ async fn unary_grpc_calls_return_responses_and_errors() {
     assert!(refused.starts_with("8 grpc: received message larger than max"), "{refused}");
 }
 
-/// The windows of the client let only a part pass at a time.
+/// The response is larger than the client's flow-control windows.
 #[tokio::test(start_paused = true)]
 async fn large_response_arrives_complete() {
     let running = start_listening().await;
@@ -182,13 +185,12 @@ async fn large_response_arrives_complete() {
         call(&mut client, put(key, vec![7; 1 << 20])).await.unwrap();
     }
     let Ok(RpcResponse::Range(read)) = call(&mut client, range("a", "z")).await else {
-        panic!("no")
+        panic!("expected a range response")
     };
     assert_eq!((read.count, read.kvs.len()), (8, 8));
     assert!(read.kvs.iter().all(|kv| kv.value.len() == 1 << 20));
 }
 
-/// The keys are those of the beginning, although others are written meanwhile.
 #[tokio::test(start_paused = true)]
 async fn range_stream_reads_one_revision_despite_writes() {
     let running = start_listening().await;
@@ -215,19 +217,20 @@ async fn range_stream_reads_one_revision_despite_writes() {
     assert_eq!(status.1, "etcdserver: key is not provided");
 }
 
-/// Their keys are read as the client takes them.
+/// Such a range is read from the store as the client consumes it.
 #[tokio::test(start_paused = true)]
 async fn range_with_many_keys_arrives_complete() {
     const KEYS: usize = 2500;
     let running = start_listening().await;
     let mut client = connect(&running).await;
     for number in 0..KEYS {
-        let (key, value) = (format!("k{number:04}").into(), vec![7; 500].into());
+        let key = format!("k{number:04}").into();
+        let value = vec![7; 500].into();
         let put = RpcRequest::Put(PutRequest { key, value, ..PutRequest::default() });
         call(&mut client, put).await.unwrap();
     }
     let Ok(RpcResponse::Range(read)) = call(&mut client, range("k", "l")).await else {
-        panic!("no")
+        panic!("expected a range response")
     };
     assert_eq!((read.count, read.kvs.len(), read.more), (KEYS as i64, KEYS, false));
     assert!(read.kvs.is_sorted_by(|a, b| a.key < b.key));
@@ -277,12 +280,12 @@ async fn lock_passes_to_the_next_waiter_after_unlock() {
     let mut waiting = client.clone();
     let next = tokio::spawn(async move { call(&mut waiting, lock(3)).await });
     running.inputs.wait("client", 6).await;
-    // Its key is deleted, so it holds up nobody.
+    // The cancelled waiter's key is deleted, so it does not block the next waiter.
     cancelled.abort();
     running.inputs.wait("client", 7).await;
     assert!(!next.is_finished());
     call(&mut client, unlock("l/1")).await.unwrap();
-    let Ok(RpcResponse::Lock(taken)) = next.await.unwrap() else { panic!("it has no lock") };
+    let Ok(RpcResponse::Lock(taken)) = next.await.unwrap() else { panic!("expected the lock") };
     assert_eq!(taken.key, "l/3");
 }
 
@@ -297,7 +300,7 @@ async fn keep_alive_stream_responds_to_each_request() {
     for id in [1, 2] {
         match responses.next().await {
             Some(RpcResponse::LeaseKeepAlive(renewed)) => {
-                assert_eq!((renewed.id, renewed.ttl), (id, 9))
+                assert_eq!((renewed.id, renewed.ttl), (id, 9));
             }
             other => panic!("{other:?}"),
         }

@@ -1,0 +1,147 @@
+//! The small v3 response streams (health, election, range), and the signal that closes any stream.
+
+use std::pin::Pin;
+use std::task::{Context, Poll};
+
+use quorate_core::api::v3::caller::StreamGuard;
+use quorate_core::api::v3::cost::PinnedHistory;
+use quorate_core::api::v3::observe::ElectionObserver;
+use quorate_core::api::v3::{GrpcCode, RpcError, RpcRequest, RpcResponse, Status};
+use quorate_core::interface::View;
+use quorate_core::proto::health::{HealthCheckResponse, ServingStatus};
+
+use super::{CallMetadata, ResponseStream};
+use crate::client::ClientPort;
+use crate::platform::Platform;
+use crate::published::KeyListener;
+
+/// Resolves when a stream must be closed: on shutdown, or after too long without a leader.
+pub(super) struct StreamCloser(Pin<Box<dyn Future<Output = RpcError> + Send>>);
+
+impl StreamCloser {
+    pub(super) fn new<P: Platform>(port: &ClientPort<P>, needs_leader: bool) -> Self {
+        let port = port.clone();
+        Self(Box::pin(async move {
+            let timeout = port.shared.options.v3.without_leader;
+            let published = &port.shared.published;
+            tokio::select! {
+                biased;
+                () = port.tasks.draining() => RpcError::Stopped,
+                () = published.wait_leaderless(&port.platform, timeout), if needs_leader => {
+                    RpcError::NoLeader
+                }
+            }
+        }))
+    }
+
+    /// Returns the error that closes the stream. Must not be polled again after that.
+    pub(super) fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Status> {
+        self.0.as_mut().poll(cx).map(Status::from)
+    }
+}
+
+/// The `Watch` stream of the gRPC health protocol. It sends a single message, because the health
+/// does not change until shutdown closes the stream.
+pub(super) struct HealthWatch {
+    first: Option<RpcResponse>,
+    closer: StreamCloser,
+}
+
+impl<P: Platform> ClientPort<P> {
+    pub(super) async fn watch_health(
+        &self,
+        request: RpcRequest,
+        metadata: &CallMetadata,
+        closer: StreamCloser,
+    ) -> Result<HealthWatch, Status> {
+        let first = match self.unary(request, metadata).await {
+            Err(Status { code: GrpcCode::NotFound, .. }) => {
+                HealthCheckResponse { status: ServingStatus::ServiceUnknown.into() }.into()
+            }
+            result => result?.into_complete()?,
+        };
+        Ok(HealthWatch { first: Some(first), closer })
+    }
+}
+
+impl ResponseStream for HealthWatch {
+    fn poll_response(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<RpcResponse, Status>>> {
+        match self.first.take() {
+            Some(first) => Poll::Ready(Some(Ok(first))),
+            None => self.closer.poll(cx).map(|status| Some(Err(status))),
+        }
+    }
+}
+
+/// The `Observe` stream, which reports each new leader of an election.
+pub(super) struct ObserveStream<P: Platform> {
+    port: ClientPort<P>,
+    observer: ElectionObserver,
+    listener: KeyListener,
+    closer: StreamCloser,
+    guard: StreamGuard,
+}
+
+impl<P: Platform> ObserveStream<P> {
+    pub(super) fn new(
+        port: ClientPort<P>,
+        observer: ElectionObserver,
+        closer: StreamCloser,
+        guard: StreamGuard,
+    ) -> Self {
+        let published = &port.shared.published;
+        let listener = published.listeners.add();
+        let watched = observer.watched();
+        published.with_view(|view| listener.listen(0, &watched, &view.keys));
+        Self { port, observer, listener, closer, guard }
+    }
+}
+
+impl<P: Platform> ResponseStream for ObserveStream<P> {
+    fn poll_response(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<RpcResponse, Status>>> {
+        self.listener.register_waker(cx.waker());
+        let next = |view: &View| match self.guard.review_observer(&self.observer, view) {
+            Ok(()) => self.observer.next(view).map(Ok),
+            Err(status) => Some(Err(status)),
+        };
+        match self.port.shared.published.with_view(next).flatten() {
+            Some(response) => Poll::Ready(Some(response)),
+            None => self.closer.poll(cx).map(|status| Some(Err(status))),
+        }
+    }
+}
+
+/// A stream whose responses are always ready. Each is built when the client reads it.
+pub(super) struct IterStream<I> {
+    responses: I,
+    history: PinnedHistory,
+    closer: StreamCloser,
+    /// Whether the last poll returned a response.
+    should_yield: bool,
+}
+
+impl<I> IterStream<I> {
+    pub(super) const fn new(responses: I, history: PinnedHistory, closer: StreamCloser) -> Self {
+        Self { responses, history, closer, should_yield: false }
+    }
+}
+
+impl<I: Iterator<Item = RpcResponse> + Send> ResponseStream for IterStream<I> {
+    fn poll_response(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<RpcResponse, Status>>> {
+        // Yield to the loop and other tasks between responses.
+        if self.should_yield {
+            self.should_yield = false;
+            cx.waker().wake_by_ref();
+            return Poll::Pending;
+        }
+        self.should_yield = true;
+        if let Poll::Ready(status) = self.closer.poll(cx) {
+            return Poll::Ready(Some(Err(status)));
+        }
+        Poll::Ready(self.responses.next().map(Ok))
+    }
+
+    fn pinned_history(&self) -> Option<PinnedHistory> {
+        Some(self.history)
+    }
+}

@@ -1,0 +1,106 @@
+//! The state and helpers that the tasks of a peer link share.
+
+use std::sync::Arc;
+
+use hyper::header::{HOST, HeaderName, HeaderValue};
+use hyper::{Method, Request};
+use quorate_core::base::id::MemberId;
+use quorate_core::base::tls::TlsRole;
+use quorate_core::base::url::Url;
+use quorate_core::interface::{Input, LinkEvent};
+
+use super::CONNECT_TIMEOUT;
+use crate::http::{ClientBody, ClientConnection, HttpError, authority};
+use crate::log::MemberNames;
+use crate::platform::{Endpoint, Platform};
+use crate::shared::Shared;
+use crate::shutdown::TaskGroup;
+use crate::watch_channel::WatchReceiver;
+
+/// The state that the peer port and all link tasks share.
+#[derive(Clone)]
+pub(super) struct PeerContext<P: Platform> {
+    pub(super) platform: P,
+    pub(super) tasks: TaskGroup,
+    pub(super) shared: Shared,
+}
+
+impl<P: Platform> PeerContext<P> {
+    /// Sends an input to the node, unless the node has halted.
+    pub(super) fn notify(&self, input: Input) {
+        let _ = self.shared.mailbox.control.send(input);
+    }
+}
+
+/// The tasks' end of the link to one peer.
+#[derive(Clone)]
+pub(super) struct LinkHandle<P: Platform> {
+    pub(super) context: PeerContext<P>,
+    pub(super) peer: MemberId,
+    pub(super) urls: WatchReceiver<Arc<[Url]>>,
+}
+
+impl<P: Platform> LinkHandle<P> {
+    /// Returns the peer's name and ID for log lines.
+    pub(super) fn label(&self) -> String {
+        MemberNames::new(&self.context.shared).label(self.peer)
+    }
+
+    pub(super) fn report(&self, event: LinkEvent) {
+        self.context.notify(Input::Link { peer: self.peer, event });
+    }
+
+    pub(super) async fn connect(&self, url: &Url) -> Result<ClientConnection, HttpError> {
+        let PeerContext { platform, tasks, .. } = &self.context;
+        let to = Endpoint::of(url, TlsRole::Peer);
+        ClientConnection::open(platform, tasks, &to, CONNECT_TIMEOUT).await
+    }
+
+    /// Spawns a task that is dropped when the link is closed.
+    pub(super) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+        let urls = self.urls.clone();
+        self.context.tasks.spawn(&self.context.platform, async move {
+            tokio::select! {
+                biased;
+                () = task => {}
+                () = urls.closed() => {}
+            }
+        });
+    }
+}
+
+/// Rotates through a peer's URLs, advancing after each failure.
+#[derive(Debug, Default)]
+pub(super) struct UrlPicker(usize);
+
+impl UrlPicker {
+    pub(super) fn url(&self, urls: &[Url]) -> Option<Url> {
+        let at = self.0.checked_rem(urls.len())?;
+        urls.get(at).cloned()
+    }
+
+    pub(super) const fn advance(&mut self) {
+        self.0 = self.0.wrapping_add(1);
+    }
+}
+
+/// Builds a request to a peer. `headers` identify the sender.
+pub(super) fn build_request(
+    url: &Url,
+    method: Method,
+    path: &str,
+    headers: Vec<(String, String)>,
+    body: ClientBody,
+) -> Result<Request<ClientBody>, HttpError> {
+    let mut request = Request::new(body);
+    *request.method_mut() = method;
+    *request.uri_mut() = path.parse().map_err(|error| format!("{path}: {error}"))?;
+    let host = HeaderValue::try_from(authority(url.host(), url.port()));
+    request.headers_mut().insert(HOST, host.map_err(|error| format!("{url}: {error}"))?);
+    for (name, value) in headers {
+        let name = HeaderName::try_from(name).map_err(|error| error.to_string())?;
+        let value = HeaderValue::try_from(value).map_err(|error| error.to_string())?;
+        request.headers_mut().insert(name, value);
+    }
+    Ok(request)
+}
