@@ -1,7 +1,7 @@
-//! The command line, with the flags of `etcdctl`.
+//! Parses the command line as `etcdctl` does.
 //!
-//! Flags take one or two dashes and may follow the arguments. What begins with a dash and is no
-//! flag is an argument, if it follows another one: `set /key -5` works.
+//! Flags take one or two dashes and may follow the arguments. An unknown word with a leading dash
+//! is an argument if it follows another argument, so `set /key -5` works.
 
 mod duration;
 #[cfg(test)]
@@ -13,23 +13,22 @@ use std::time::Duration;
 #[derive(Debug)]
 pub(crate) struct Command {
     pub(crate) name: &'static str,
-    /// Other names of it.
     pub(crate) aliases: &'static [&'static str],
-    /// What it does, for the help.
+    /// The one-line summary in the help.
     pub(crate) usage: &'static str,
-    /// Its arguments, for the help.
+    /// The argument synopsis in the help.
     pub(crate) arguments: &'static str,
     pub(crate) description: &'static str,
     pub(crate) flags: &'static [Flag],
     /// The commands of a group.
     pub(crate) commands: &'static [Self],
-    /// What its arguments are, for the completions and for flags behind them.
+    /// The kinds of its arguments, for completions and to recognize global flags after them.
     pub(crate) arg_kinds: &'static [ArgKind],
-    /// Whether its arguments end with a whole command line, so that flags in it are its own.
+    /// Whether its arguments end with another command line, whose flags are not parsed.
     pub(crate) takes_command: bool,
 }
 
-/// The kinds of arguments.
+/// The kind of a positional argument.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ArgKind {
     Key,
@@ -42,16 +41,16 @@ pub(crate) enum ArgKind {
     Text,
 }
 
-/// A flag.
+/// The definition of a flag.
 #[derive(Debug)]
 pub(crate) struct Flag {
-    /// The name, and others for the same flag.
+    /// The canonical name, followed by its aliases.
     pub(crate) names: &'static [&'static str],
     pub(crate) kind: FlagKind,
     pub(crate) help: &'static str,
 }
 
-/// What a flag takes, with the default for the help.
+/// The type of a flag's value, with the default that the help shows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum FlagKind {
     Switch,
@@ -70,38 +69,35 @@ pub(crate) struct ParsedArgs {
 }
 
 impl ParsedArgs {
-    /// The last value of a flag.
+    /// Returns the last value of a flag.
     pub(crate) fn value(&self, flag: &str) -> Option<&str> {
         self.values(flag).last()
     }
 
-    /// All values of a flag.
-    pub(crate) fn values<'a>(&'a self, flag: &str) -> impl Iterator<Item = &'a str> {
-        let mut values: Vec<&str> = Vec::new();
-        values
-            .extend(self.values.iter().filter(|(name, _)| *name == flag).map(|(_, text)| &**text));
-        values.into_iter()
+    /// Returns all values of a repeatable flag.
+    pub(crate) fn values(&self, flag: &str) -> impl Iterator<Item = &str> {
+        self.values.iter().filter(move |(name, _)| *name == flag).map(|(_, text)| text.as_str())
     }
 
     pub(crate) fn is_set(&self, flag: &str) -> bool {
         self.value(flag).is_some_and(|text| parse_bool(text) == Some(true))
     }
 
-    /// The value of a flag for a number; 0 without the flag.
+    /// Returns the value of a numeric flag, or 0 if it is absent.
     pub(crate) fn number(&self, flag: &str) -> i64 {
         self.value(flag).and_then(|text| parse_int(text).ok()).unwrap_or_default()
     }
 
-    /// The value of a flag for a time.
+    /// Returns the value of a duration flag.
     pub(crate) fn duration(&self, flag: &str) -> Option<Duration> {
         self.value(flag).and_then(duration::parse)
     }
 }
 
-/// Reads the flags before a command. Returns them, and what follows them.
+/// Parses the flags before the command. Returns them and the remaining arguments.
 ///
 /// # Errors
-/// What is wrong, in the words of Go's parser.
+/// The message that Go's flag parser would print.
 pub(crate) fn parse_global<'a>(
     flags: &'static [Flag],
     args: &'a [String],
@@ -117,17 +113,16 @@ pub(crate) fn parse_global<'a>(
         if !looks_like_flag(arg) {
             break;
         }
-        at = parse_flag(&[flags], args, at, &mut parsed, &mut names)?;
+        at = parse_flag(flags, args, at, &mut parsed, &mut names)?;
     }
     names.check(flags)?;
     Ok((parsed, &args[at..]))
 }
 
-/// Reads what follows a command. Flags of the whole program may stand there too, and are added to
-/// `global`.
+/// Parses the words after a command. Global flags may appear there too, and are added to `global`.
 ///
 /// # Errors
-/// What is wrong, in the words of Go's parser.
+/// The message that Go's flag parser would print.
 pub(crate) fn parse_command(
     command: &'static Command,
     global_flags: &'static [Flag],
@@ -135,11 +130,11 @@ pub(crate) fn parse_command(
     global: &mut ParsedArgs,
 ) -> Result<ParsedArgs, String> {
     let mut parsed = ParsedArgs::default();
-    let (mut names, mut global_names) = (UsedNames::default(), UsedNames::default());
+    let mut names = UsedNames::default();
     let mut at = 0;
     while let Some(arg) = args.get(at) {
         let has_arguments = !parsed.arguments.is_empty();
-        // Without a separator, the whole rest is the other command.
+        // Without a `--` separator, all remaining words belong to the nested command.
         let is_rest =
             has_arguments && command.takes_command && !args[at..].iter().any(|arg| arg == "--");
         if arg == "--" || is_rest {
@@ -148,16 +143,16 @@ pub(crate) fn parse_command(
             break;
         }
         let is_command_flag = find(command.flags, arg).is_some();
-        // Before the first argument, and after the last one, there is nothing else that it can be.
+        // A global flag is unambiguous only before the first argument or after the last.
         let complete = parsed.arguments.len() >= command.arg_kinds.len();
         let is_global = find(global_flags, arg).is_some_and(|(flag, _)| {
             // Short names mean other things to some commands.
             (arg.len() > 2 || flag.names[0] == "help") && (!has_arguments || complete)
         });
         if is_command_flag || looks_like_flag(arg) && !has_arguments && !is_global {
-            at = parse_flag(&[command.flags], args, at, &mut parsed, &mut names)?;
+            at = parse_flag(command.flags, args, at, &mut parsed, &mut names)?;
         } else if is_global {
-            at = parse_flag(&[global_flags], args, at, global, &mut global_names)?;
+            at = parse_flag(global_flags, args, at, global, &mut UsedNames::default())?;
         } else {
             parsed.arguments.push(arg.clone());
             at += 1;
@@ -167,7 +162,7 @@ pub(crate) fn parse_command(
     Ok(parsed)
 }
 
-/// The names under which flags were given.
+/// The spellings under which flags were given. Using two aliases of one flag is an error.
 #[derive(Default)]
 struct UsedNames(Vec<&'static str>);
 
@@ -187,7 +182,7 @@ fn looks_like_flag(arg: &str) -> bool {
     arg.len() > 1 && arg.starts_with('-')
 }
 
-/// The flag that an argument names, if there is one.
+/// Returns the flag that `arg` names, and the matching alias.
 fn find<'a>(flags: &'a [Flag], arg: &str) -> Option<(&'a Flag, &'static str)> {
     let name = arg.strip_prefix("--").or_else(|| arg.strip_prefix('-'))?;
     let name = name.split('=').next()?;
@@ -197,9 +192,9 @@ fn find<'a>(flags: &'a [Flag], arg: &str) -> Option<(&'a Flag, &'static str)> {
     flags.iter().find_map(matching)
 }
 
-/// Takes the flag at `at`, and returns where it goes on.
+/// Parses the flag at index `at`, and returns the index of the next word.
 fn parse_flag(
-    tables: &[&'static [Flag]],
+    flags: &'static [Flag],
     args: &[String],
     at: usize,
     parsed: &mut ParsedArgs,
@@ -214,7 +209,7 @@ fn parse_flag(
         Some((name, value)) => (name, Some(value.to_owned())),
         None => (bare, None),
     };
-    let Some((flag, name)) = tables.iter().find_map(|flags| find(flags, arg)) else {
+    let Some((flag, name)) = find(flags, arg) else {
         return Err(format!("flag provided but not defined: -{written}"));
     };
     names.0.push(name);
@@ -249,7 +244,7 @@ fn parse_bool(text: &str) -> Option<bool> {
     }
 }
 
-/// Reads a number as Go does: `0x`, `0o`, `0b` and a leading zero have their meaning there.
+/// Parses an integer as Go does: the prefixes `0x`, `0o`, `0b` and `0` select the base.
 fn parse_int(text: &str) -> Result<i64, &'static str> {
     let (negative, digits) = match text.strip_prefix('-') {
         Some(digits) => (true, digits),

@@ -1,4 +1,4 @@
-//! All commands and flags. The parser, the help, the completions and the manual page use this table.
+//! The table of commands and flags, for the parser, the help, completions and the manual page.
 
 use crate::args::ArgKind::{Directory, File, Key, Member, Role, Text, User};
 use crate::args::{ArgKind, Command, Flag, FlagKind};
@@ -368,19 +368,19 @@ pub(crate) static COMMANDS: [Command; 23] = [
             &[],
         )
     },
-    // What the shells ask for completions. The help does not show it.
+    // The hidden command that shells run for completions.
     Command { takes_command: true, ..command(COMPLETE, "", "", &[Text], &[]) },
 ];
 
 /// The name of the command that the shells run for completions.
 pub(crate) const COMPLETE: &str = "complete";
 
-/// The command with a name.
+/// Looks up a command by name or alias.
 pub(crate) fn find(commands: &'static [Command], name: &str) -> Option<&'static Command> {
     commands.iter().find(|command| command.name == name || command.aliases.contains(&name))
 }
 
-/// The commands that the help shows.
+/// Returns the commands that the help shows.
 pub(crate) fn visible(commands: &'static [Command]) -> impl Iterator<Item = &'static Command> {
     commands.iter().filter(|command| command.name != COMPLETE)
 }

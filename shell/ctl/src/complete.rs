@@ -1,21 +1,20 @@
-//! Completions for the shells: commands, flags, and the keys and members of the cluster.
+//! Shell completions: commands, flags, and the cluster's keys, members, users and roles.
 //!
-//! A shell passes the line up to the cursor to `quorate ctl complete`, and gets one candidate a
-//! line.
+//! A shell passes the line up to the cursor to `quorate ctl complete`, which prints one candidate
+//! per line.
 
 use quorate_shell::Platform;
 
 use crate::args::{ArgKind, Command, Flag, FlagKind, ParsedArgs, parse_command, parse_global};
 use crate::commands::{COMMANDS, GLOBAL_FLAGS, find, visible};
 use crate::console::Console;
-use crate::keys::KeyAction;
-use crate::members;
-use crate::net::ClusterClient;
+use crate::keys::{KeyAction, Node};
+use crate::net::{ClusterClient, basic_auth};
 use crate::settings::{Api, Environment, Settings, TlsFiles};
 use crate::store::KeysClient;
 use crate::users;
 
-/// The commands for the completions and the manual page of the whole program.
+/// Describes `quorate ctl` to clap, for the binary's completions and manual page.
 pub fn command() -> clap::Command {
     let root = clap::Command::new("ctl")
         .about("Read and change keys, members and users of a cluster, like etcdctl.")
@@ -51,7 +50,7 @@ fn arg(flag: &'static Flag) -> clap::Arg {
     arg.action(action)
 }
 
-/// What a shell needs besides the completions of clap, so that it also asks this program.
+/// Returns the script that extends clap's static completions to call `quorate ctl complete`.
 pub fn script(shell: &str) -> &'static str {
     match shell {
         "bash" => include_str!("complete/bash.sh"),
@@ -61,8 +60,8 @@ pub fn script(shell: &str) -> &'static str {
     }
 }
 
-/// Prints the candidates for the last word of a line. It says nothing about errors, because the
-/// user is still typing.
+/// Prints the candidates for the last word of a line. Errors are silent, because the user is still
+/// typing.
 pub(crate) async fn print<P: Platform>(
     line: &str,
     environment: &Environment,
@@ -72,11 +71,8 @@ pub(crate) async fn print<P: Platform>(
     let mut words = split_words(line);
     let last = words.pop().unwrap_or_default();
     let start = words.iter().position(|word| word == "ctl").map_or(0, |at| at + 1);
-    let (mut global, rest) = match parse_global(&GLOBAL_FLAGS, &words[start.min(words.len())..]) {
-        Ok((global, rest)) => (global, rest.to_vec()),
-        Err(_) => return,
-    };
-    let candidates = match completion_for(&rest, &last, &mut global) {
+    let Ok((mut global, rest)) = parse_global(&GLOBAL_FLAGS, &words[start..]) else { return };
+    let candidates = match completion_for(rest, &last, &mut global) {
         Completion::Words(candidates) => candidates,
         Completion::FromCluster(argument) => {
             let Ok(settings) = Settings::new(&global, environment) else { return };
@@ -92,9 +88,11 @@ pub(crate) async fn print<P: Platform>(
     }
 }
 
-/// Splits a line as a shell does, as far as keys need it. The last word may be empty.
+/// Splits a line into words, with basic shell quoting. The last word may be empty.
 fn split_words(line: &str) -> Vec<String> {
-    let (mut words, mut quote, mut escaped) = (vec![String::new()], None, false);
+    let mut words = vec![String::new()];
+    let mut quote = None;
+    let mut escaped = false;
     for c in line.chars() {
         let Some(word) = words.last_mut() else { continue };
         match (c, quote) {
@@ -122,7 +120,7 @@ enum Completion {
     FromCluster(ArgKind),
 }
 
-/// What the word after `words` can be.
+/// Determines the candidates for `last`, the word after `words`.
 fn completion_for(words: &[String], last: &str, global: &mut ParsedArgs) -> Completion {
     let names = |commands| visible(commands).map(|command| command.name.to_owned()).collect();
     let flags = |flags: &'static [Flag]| -> Vec<String> {
@@ -164,14 +162,14 @@ async fn query_candidates<P: Platform>(
     argument: ArgKind,
     last: &str,
 ) -> Option<Vec<String>> {
-    // No password can be asked for now.
+    // Completion cannot prompt, so a user without a password is ignored.
     let user = settings.user.as_ref().and_then(|(name, password)| Some((name, password.as_ref()?)));
     let user = user.map(|(name, password)| (name.as_str(), password.as_str()));
-    let basic = user.map(crate::run::basic_auth);
+    let basic = user.map(|(name, password)| basic_auth(name, password));
     let cluster = ClusterClient::new(platform, settings, basic, Console::new()).await.ok()?;
     match argument {
         ArgKind::Member => {
-            let members = members::list(&cluster).await.ok()?;
+            let members = cluster.members().await.ok()?;
             Some(members.into_iter().map(|member| member.id).collect())
         }
         ArgKind::User => users::names(&cluster, "user").await.ok(),
@@ -189,7 +187,7 @@ async fn query_candidates<P: Platform>(
                 quorum: false,
             };
             let found = store.execute(&action).await.ok()?.node.nodes.unwrap_or_default();
-            let name = |node: &crate::keys::Node| {
+            let name = |node: &Node| {
                 let key = String::from_utf8(node.key.0.clone()).ok()?;
                 // The user may leave out the first slash.
                 let key = if last.is_empty() || last.starts_with('/') || settings.api == Api::V3 {

@@ -1,8 +1,8 @@
-//! What the user sees.
+//! Writes the client's output, escaping control characters for terminals.
 //!
-//! Keys, values and names come from others. If they could send control characters to a terminal,
-//! they could rewrite what it shows, or worse. So a terminal gets those as `\x1b`. A pipe or a file
-//! gets every byte as it is, because programs read them.
+//! Keys, values and names are untrusted. With control characters they could rewrite the screen, or
+//! worse, so a terminal gets escapes such as `\x1b`. Pipes and files get the bytes unchanged,
+//! because programs read them.
 
 use std::borrow::Cow;
 use std::fmt::Write as _;
@@ -26,7 +26,7 @@ impl Console {
         self.print("\n");
     }
 
-    /// Prints text as it is.
+    /// Prints text without a line feed.
     pub(crate) fn print(self, text: impl AsRef<[u8]>) {
         let text = text.as_ref();
         let escaped = if self.out_is_terminal { escape_controls(text) } else { Cow::from(text) };
@@ -34,14 +34,14 @@ impl Console {
         let _ = out.write_all(&escaped).and_then(|()| out.flush());
     }
 
-    /// Sends a command to the terminal itself. Other outputs do not get it.
+    /// Writes an escape sequence, if standard output is a terminal.
     pub(crate) fn send_escape(self, sequence: &str) {
         if self.out_is_terminal {
             let _ = stdout().write_all(sequence.as_bytes());
         }
     }
 
-    /// Prints text to the standard error, as it is.
+    /// Prints text to standard error, without a line feed.
     pub(crate) fn eprint(self, text: impl AsRef<[u8]>) {
         let text = text.as_ref();
         let escaped = if self.err_is_terminal { escape_controls(text) } else { Cow::from(text) };
@@ -49,7 +49,7 @@ impl Console {
     }
 }
 
-/// Replaces what a terminal would not just show. Line feeds and tabs stay.
+/// Escapes control characters and invalid UTF-8, except for line feeds and tabs.
 pub(crate) fn escape_controls(text: &[u8]) -> Cow<'_, [u8]> {
     let plain = |byte: &u8| matches!(byte, b' '..=b'~' | b'\n' | b'\t');
     if text.iter().all(plain) {
@@ -76,7 +76,7 @@ pub(crate) fn escape_controls(text: &[u8]) -> Cow<'_, [u8]> {
     Cow::from(escaped.into_bytes())
 }
 
-/// Whether a character is invisible and changes the order or the lines of others.
+/// Whether a character is invisible, and may change text direction or break lines.
 const fn is_format_control(c: char) -> bool {
     matches!(
         c,

@@ -1,6 +1,6 @@
-//! How a command fails: what it prints, and its exit status. Both are etcdctl's.
+//! The client's errors and exit statuses. Messages and statuses match etcdctl's.
 
-/// The command line is wrong, or a user, a role or a member.
+/// The command line is invalid, or a user, role or member command failed.
 pub(crate) const BAD_ARGUMENTS: u8 = 1;
 /// No member can be reached.
 pub(crate) const BAD_CONNECTION: u8 = 2;
@@ -8,35 +8,34 @@ pub(crate) const BAD_CONNECTION: u8 = 2;
 pub(crate) const NO_COMMAND: u8 = 3;
 /// A member has refused the request.
 pub(crate) const SERVER_ERROR: u8 = 4;
-/// The cluster is not well.
+/// The cluster is unhealthy.
 pub(crate) const NOT_HEALTHY: u8 = 5;
 
 /// Why a command has failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct CliError {
     pub(crate) status: u8,
-    /// The text for the standard error, with its line feeds.
+    /// The message for standard error, including line feeds.
     pub(crate) text: String,
 }
 
 /// Why a request has failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct RequestError {
-    /// The cause in words.
     pub(crate) text: String,
     /// The cause at each endpoint, if all have failed.
     pub(crate) causes: Vec<String>,
-    /// Whether no connection was possible, at any endpoint.
+    /// Whether every endpoint was unreachable.
     pub(crate) unreachable: bool,
 }
 
 impl RequestError {
-    /// A single cause.
+    /// Creates an error with a single cause.
     pub(crate) fn new(text: impl Into<String>) -> Self {
         Self { text: text.into(), causes: Vec::new(), unreachable: false }
     }
 
-    /// All endpoints have failed.
+    /// Creates the error for a request that failed at every endpoint.
     pub(crate) fn all_endpoints(causes: Vec<String>, unreachable: bool) -> Self {
         let mut text = "client: etcd cluster is unavailable or misconfigured".to_owned();
         for (number, cause) in causes.iter().enumerate() {
@@ -45,7 +44,7 @@ impl RequestError {
         Self { text, causes, unreachable }
     }
 
-    /// The failure of a command for keys.
+    /// Formats the error as key commands report it, with the given exit status.
     pub(crate) fn with_status(&self, status: u8) -> CliError {
         let mut text = format!("Error:  {}\n", self.text);
         if !self.causes.is_empty() {
@@ -57,19 +56,24 @@ impl RequestError {
         CliError { status, text }
     }
 
-    /// The failure of a command for members, users or roles.
-    pub(crate) fn to_plain(&self) -> CliError {
+    /// Formats the error as key commands report it, with [`SERVER_ERROR`].
+    pub(crate) fn into_server_error(self) -> CliError {
+        self.with_status(SERVER_ERROR)
+    }
+
+    /// Formats the error as member, user and role commands report it.
+    pub(crate) fn into_plain(self) -> CliError {
         CliError::new(format!("{}\n", self.text))
     }
 }
 
 impl CliError {
-    /// A failure with status 1.
+    /// Creates an error with the status [`BAD_ARGUMENTS`].
     pub(crate) fn new(text: impl Into<String>) -> Self {
         Self { status: BAD_ARGUMENTS, text: text.into() }
     }
 
-    /// A command for keys lacks an argument.
+    /// Creates the error for a key command that lacks an argument.
     pub(crate) fn missing_argument(name: &str) -> Self {
         Self::new(format!("Error:  {name} required\n"))
     }

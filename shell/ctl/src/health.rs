@@ -6,20 +6,20 @@ use quorate_shell::Platform;
 use serde_json::Value;
 
 use crate::console::Console;
-use crate::failure::{CliError, NOT_HEALTHY, SERVER_ERROR};
-use crate::members::{self, Member};
-use crate::net::{ClusterClient, Request};
+use crate::failure::{CliError, NOT_HEALTHY};
+use crate::net::{ClusterClient, Member, Request};
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
+/// Prints the health of each member, once or every [`CHECK_INTERVAL`].
 pub(crate) async fn print<P: Platform>(
     cluster: &ClusterClient<P>,
     console: Console,
     forever: bool,
 ) -> Result<(), CliError> {
-    let members = members::list(cluster).await.map_err(|error| {
+    let members = cluster.members().await.map_err(|error| {
         console.println("cluster may be unhealthy: failed to list members");
-        error.with_status(SERVER_ERROR)
+        error.into_server_error()
     })?;
     loop {
         let mut healthy = 0;
@@ -40,7 +40,7 @@ pub(crate) async fn print<P: Platform>(
     }
 }
 
-/// Asks a member at one of its URLs after the other. Returns whether it is healthy.
+/// Tries a member's client URLs in turn. Returns whether the member is healthy.
 async fn check_member<P: Platform>(
     cluster: &ClusterClient<P>,
     console: Console,
@@ -56,8 +56,7 @@ async fn check_member<P: Platform>(
         let health = response.and_then(|response| {
             let body: Value =
                 serde_json::from_slice(&response.body).map_err(|error| error.to_string())?;
-            Ok(matches!(&body["health"], Value::String(text) if text == "true")
-                || body["health"] == Value::Bool(true))
+            Ok(body["health"] == "true" || body["health"] == true)
         });
         match health {
             Ok(healthy) => {

@@ -1,14 +1,14 @@
-//! The help, in the form in which `etcdctl` prints it.
+//! Renders the help in the format of `etcdctl`.
 
 use std::fmt::Write as _;
 
 use crate::args::{Command, Flag, FlagKind};
 use crate::commands::{COMMANDS, GLOBAL_FLAGS, HELP, visible};
 
-/// The name of the program in its texts.
+/// The client's name in help and messages.
 pub(crate) const PROGRAM: &str = "quorate ctl";
 
-/// The help of the whole program.
+/// Returns the top-level help of `quorate ctl`.
 pub fn program() -> String {
     let mut text = format!(
         "NAME:\n   {PROGRAM} - A simple command line client for etcd and Quorate.\n\nUSAGE:\n   \
@@ -24,7 +24,7 @@ pub fn program() -> String {
     text
 }
 
-/// The help of a command. `path` names it after the program, such as `member list`.
+/// Returns the help of a command. `path` is its full name, such as `member list`.
 pub(crate) fn command(path: &str, command: &'static Command) -> String {
     if !command.commands.is_empty() {
         return group(command);
@@ -63,7 +63,7 @@ fn push_commands(text: &mut String, commands: &'static [Command]) {
     }
 }
 
-/// The options of a command end with a line of blanks.
+/// Appends the options section. As in `etcdctl`, it ends with a line of spaces.
 fn push_options<'a>(text: &mut String, flags: impl Iterator<Item = &'a Flag>) {
     text.push_str("\nOPTIONS:\n   ");
     for line in option_lines(flags) {

@@ -1,4 +1,4 @@
-//! Keys, whichever API serves them: what is asked, what is answered, how it is printed.
+//! Key operations and their responses, in a form that is common to the v2 and v3 APIs.
 
 pub(crate) mod export;
 mod print;
@@ -11,7 +11,7 @@ pub(crate) use print::{format_response, format_tree};
 
 use serde::{Deserialize, Deserializer};
 
-/// What is asked of the keys.
+/// An operation on keys.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum KeyAction {
     Get {
@@ -19,7 +19,7 @@ pub(crate) enum KeyAction {
         sorted: bool,
         quorum: bool,
     },
-    /// Reads what is below a directory.
+    /// Lists a directory.
     List {
         directory: String,
         recursive: bool,
@@ -28,9 +28,9 @@ pub(crate) enum KeyAction {
     },
     Set {
         key: String,
-        /// A directory has none.
+        /// `None` creates a directory.
         value: Option<Vec<u8>>,
-        /// In seconds; 0 for ever.
+        /// The TTL in seconds, or 0 for none.
         ttl: u64,
         /// Whether the key must exist already.
         exist: Option<bool>,
@@ -50,25 +50,25 @@ pub(crate) enum KeyAction {
     },
 }
 
-/// What a key must have for a change.
+/// The condition of a compare-and-swap or compare-and-delete.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Precondition {
-    /// Its value; any if empty.
+    /// The expected value; any if empty.
     pub(crate) value: String,
-    /// The index of its last change; any if 0.
+    /// The expected modification index; any if 0.
     pub(crate) index: u64,
 }
 
-/// What to wait for.
+/// The parameters of a watch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct WatchOptions {
     pub(crate) key: String,
     pub(crate) recursive: bool,
-    /// The first index that counts; 0 from now on.
+    /// The first index to report, or 0 to start from now.
     pub(crate) since: u64,
 }
 
-/// An answer about keys.
+/// The response to a key operation, or a watch event, in the form of the v2 API.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(crate) struct KeysResponse {
@@ -94,7 +94,7 @@ pub(crate) struct Node {
     pub(crate) ttl: i64,
 }
 
-/// Text that may have any bytes, because the v3 API has no others.
+/// A key or value. The v3 API allows arbitrary bytes.
 #[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct ByteString(pub(crate) Vec<u8>);
 

@@ -1,11 +1,10 @@
-//! `quorate ctl`: a client with the words, flags and outputs of `etcdctl` for the v2 API.
+//! `quorate ctl`: a client with the commands, flags and output of `etcdctl` for the v2 API.
 //!
-//! Old scripts run with only the program's name changed. The same words reach the keys of the v3
-//! API, and `status` tells whether the cluster is well.
+//! Existing scripts run with only the binary's name changed. The same commands also work on the
+//! keys of the v3 API, and `status` reports whether the cluster is healthy.
 //!
-//! The grammar of the command line (`args`, `commands`), the outputs (`keys`) and the exit
-//! statuses (`failure`) need no server. Connections come from a [`Platform`], like those of the
-//! server.
+//! The command-line grammar (`args`, `commands`), the output formats (`keys`) and the exit statuses
+//! (`failure`) need no server. Connections come from a [`Platform`], as the server's do.
 
 mod args;
 mod commands;
@@ -21,13 +20,10 @@ mod password;
 pub mod progress;
 mod run;
 mod settings;
-mod status;
 mod store;
-mod transfer;
 mod users;
-mod watch;
 
-use quorate_shell::{Platform, join};
+use quorate_shell::Platform;
 use tokio::signal::ctrl_c;
 
 use args::{Command, ParsedArgs, parse_command, parse_global};
@@ -42,9 +38,9 @@ pub use complete::{command, script};
 pub use help::program as help;
 pub use settings::TlsFiles;
 
-/// Runs a command line, without the name of the program, and returns the exit status.
+/// Runs a command line, without the binary's name, and returns the exit status.
 ///
-/// `platform` makes the connections. It gets the files for TLS, and may refuse them.
+/// `platform` creates the network platform from the TLS files, and may reject them.
 pub async fn run<P: Platform>(
     args: &[String],
     environment: Vec<(String, String)>,
@@ -62,11 +58,11 @@ pub async fn run<P: Platform>(
 
 /// What a command line asks for.
 enum Invocation<'a> {
-    /// This text.
+    /// Print this text.
     Text(String),
-    /// This command, of this group if it is in one.
+    /// Run a command. The first field is its group, or its own name if it has none.
     Command(&'static str, &'static Command, ParsedArgs),
-    /// Completions for this line.
+    /// Print the completions for this line.
     Completions(&'a str),
 }
 
@@ -106,7 +102,7 @@ async fn start<P: Platform>(
     }
 }
 
-/// Prints what is wrong with the command line, and the help. The failure repeats the cause.
+/// Prints a usage error and the help. The returned error repeats the cause, as `etcdctl` does.
 fn usage_error(console: Console, separator: &str, cause: &str, help: &str) -> CliError {
     console.print(format!("Incorrect Usage{separator}{cause}\n\n{help}"));
     CliError::new(format!("{cause}\n"))
@@ -144,7 +140,7 @@ fn parse<'a>(
         return help_for(&COMMANDS, rest, "");
     }
     if command.commands.is_empty() {
-        return parse_leaf(command, (command.name, command.name), rest, global, console);
+        return parse_leaf(command, command.name, command.name, rest, global, console);
     }
     match rest {
         [] => Ok(Invocation::Text(help::command(name, command))),
@@ -163,12 +159,12 @@ fn parse<'a>(
             let found = find(command.commands, name)
                 .ok_or_else(|| unknown_command(command.commands, name))?;
             let path = format!("{} {}", command.name, found.name);
-            parse_leaf(found, (command.name, &path), rest, global, console)
+            parse_leaf(found, command.name, &path, rest, global, console)
         }
     }
 }
 
-/// `help`, maybe with the name of a command. `group` is the group in which it stands.
+/// Handles `help [COMMAND]` within `group`, which is empty at the top level.
 fn help_for<'a>(
     commands: &'static [Command],
     args: &[String],
@@ -188,10 +184,11 @@ fn help_for<'a>(
     Ok(Invocation::Text(text))
 }
 
-/// A command that is no group. `path` names it in the help.
+/// Parses the arguments of a command that is not a group. `path` is its full name.
 fn parse_leaf<'a>(
     command: &'static Command,
-    (group, path): (&'static str, &str),
+    group: &'static str,
+    path: &str,
     args: &[String],
     global: &mut ParsedArgs,
     console: Console,

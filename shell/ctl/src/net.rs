@@ -1,28 +1,33 @@
-//! Requests to the members of a cluster, over any platform.
+//! The client's HTTP layer: requests, connection pooling and failover between members.
 
 mod cluster;
 mod connection;
 mod discovery;
 
-pub(crate) use cluster::ClusterClient;
+pub(crate) use cluster::{ClusterClient, Member};
 pub(crate) use connection::PendingResponse;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use serde::de::DeserializeOwned;
 
-/// A request, whichever member gets it.
+use crate::failure::RequestError;
+
+/// An HTTP request that any member can serve.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Request {
     pub(crate) method: &'static str,
     /// The path, percent-encoded, with the query.
     pub(crate) path: String,
-    /// The type of the body.
     pub(crate) content_type: Option<&'static str>,
     pub(crate) body: Bytes,
-    /// Whether it may be sent to another member if nobody knows whether it had an effect.
+    /// Whether it may be retried at another member when its outcome is unknown.
     pub(crate) retryable: bool,
-    /// Whether the answer takes as long as it takes.
+    /// Whether it is exempt from the timeouts, as a watch is.
     pub(crate) long_poll: bool,
-    /// The value of the header `Authorization`, unless it is that of the user.
+    /// A v3 auth token, which replaces the user's credentials in the `Authorization` header.
     pub(crate) token: Option<String>,
 }
 
@@ -39,9 +44,26 @@ impl Request {
         }
     }
 
-    /// A request with a body in JSON.
+    /// Creates a request with a JSON body.
     pub(crate) fn json(method: &'static str, path: impl Into<String>, body: String) -> Self {
         let content_type = Some("application/json");
         Self { method, content_type, body: body.into(), ..Self::get(path) }
     }
+}
+
+/// Parses a JSON response body.
+pub(crate) fn decode<T: DeserializeOwned>(body: &[u8]) -> Result<T, RequestError> {
+    serde_json::from_slice(body).map_err(|error| {
+        RequestError::new(format!("the endpoint is probably no member of a cluster: {error}"))
+    })
+}
+
+/// Percent-encodes a name for use as a path segment.
+pub(crate) fn escape_segment(name: &str) -> String {
+    utf8_percent_encode(name, NON_ALPHANUMERIC).to_string()
+}
+
+/// Returns the `Authorization` header value for HTTP basic authentication.
+pub(crate) fn basic_auth(name: &str, password: &str) -> String {
+    format!("Basic {}", STANDARD.encode(format!("{name}:{password}")))
 }

@@ -1,4 +1,4 @@
-//! Asks for passwords.
+//! Prompts for passwords on standard input.
 
 use std::io::{IsTerminal as _, stdin};
 
@@ -12,7 +12,7 @@ use crate::failure::CliError;
 /// The exit status after Ctrl-C.
 const INTERRUPTED: u8 = 130;
 
-/// Reads a line from the standard input. A terminal does not show it.
+/// Prints `prompt` and reads a line from standard input, with terminal echo disabled.
 pub(crate) async fn prompt(console: Console, prompt: &str) -> Result<String, CliError> {
     console.print(prompt);
     let original = disable_echo();
@@ -37,7 +37,7 @@ pub(crate) async fn prompt(console: Console, prompt: &str) -> Result<String, Cli
     }
 }
 
-/// Keeps a terminal from showing what is typed. Returns how it was before.
+/// Disables terminal echo, and returns the previous terminal settings.
 fn disable_echo() -> Option<Termios> {
     let original = stdin().is_terminal().then(|| tcgetattr(stdin()).ok()).flatten()?;
     let mut hidden = original.clone();

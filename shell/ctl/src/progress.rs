@@ -1,4 +1,4 @@
-//! Progress of what takes longer than two seconds: a bar on a terminal, lines in a log.
+//! Reports the progress of long operations: a bar on a terminal, periodic lines otherwise.
 
 use std::fmt::Display;
 use std::io::{IsTerminal as _, Write as _, stderr};
@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use indicatif::{HumanBytes, ProgressBar, ProgressDrawTarget, ProgressStyle};
 
-/// How long nothing is shown.
+/// Operations that finish within this time show no progress.
 const INITIAL_DELAY: Duration = Duration::from_secs(2);
 /// The time between two lines.
 const LOG_INTERVAL: Duration = Duration::from_secs(10);
@@ -21,19 +21,19 @@ pub enum Unit {
     Keys,
 }
 
-/// The progress of one piece of work.
+/// The progress of one operation.
 #[derive(Debug)]
 pub struct Progress {
     label: &'static str,
     unit: Unit,
     bar: ProgressBar,
     on_terminal: bool,
-    /// When the next sign is due.
+    /// When the bar appears or the next line is printed.
     due: Mutex<Instant>,
 }
 
 impl Progress {
-    /// `label` names the work, such as `reading`. The total may be unknown at first, and 0.
+    /// Starts tracking. `label` names the operation, such as `reading`. `total` is 0 if unknown.
     ///
     /// # Panics
     /// Never: the templates are part of this file.
@@ -42,19 +42,19 @@ impl Progress {
             Unit::Bytes => "{prefix} {wide_bar} {bytes}/{total_bytes}, {eta} left",
             Unit::Keys => "{prefix} {wide_bar} {pos}/{len} keys, {eta} left",
         };
-        let style = ProgressStyle::with_template(style).expect("the template is sound");
+        let style = ProgressStyle::with_template(style).expect("the template is valid");
         let bar = ProgressBar::with_draw_target(Some(total), ProgressDrawTarget::hidden());
         let bar = bar.with_style(style).with_prefix(label);
         let due = Mutex::new(Instant::now() + INITIAL_DELAY);
         Self { label, unit, bar, on_terminal: stderr().is_terminal(), due }
     }
 
-    /// More is to be done.
+    /// Increases the total.
     pub fn inc_length(&self, delta: u64) {
         self.bar.inc_length(delta);
     }
 
-    /// More has been done.
+    /// Advances the position.
     pub fn inc(&self, delta: u64) {
         self.bar.inc(delta);
         let mut due = self.due.lock().unwrap_or_else(PoisonError::into_inner);
@@ -70,14 +70,14 @@ impl Progress {
         }
     }
 
-    /// All is done, or has failed. The bar disappears.
+    /// Removes the bar, after success or failure.
     pub fn finish_and_clear(&self) {
         self.bar.finish_and_clear();
     }
 }
 
 impl Display for Progress {
-    /// A line for a log.
+    /// Formats a progress line for non-terminal output.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let (done, total) = (self.bar.position(), self.bar.length().unwrap_or_default());
         let is_known = total > done;

@@ -1,4 +1,8 @@
-//! Carries out a command.
+//! Validates and executes a parsed command.
+
+mod status;
+mod transfer;
+mod watch;
 
 use std::io::{Read as _, stdin};
 
@@ -6,16 +10,16 @@ use quorate_shell::Platform;
 
 use crate::args::{Command, ParsedArgs};
 use crate::console::Console;
-use crate::failure::{BAD_ARGUMENTS, CliError, NO_COMMAND, SERVER_ERROR};
+use crate::failure::{CliError, NO_COMMAND, RequestError};
 use crate::keys::{self, KeyAction, KeysResponse, Precondition};
-use crate::net::ClusterClient;
+use crate::net::{ClusterClient, basic_auth};
 use crate::settings::{Api, Format, Settings};
 use crate::store::KeysClient;
-use crate::{health, members, password, status, transfer, users, watch};
+use crate::{health, members, password, users};
 
 /// A command with its arguments.
 pub(crate) struct CommandRun<'a> {
-    /// The group of the command, or the command itself.
+    /// The command's group, or its own name if it has none.
     pub(crate) group: &'static str,
     pub(crate) command: &'static Command,
     pub(crate) args: &'a ParsedArgs,
@@ -23,18 +27,15 @@ pub(crate) struct CommandRun<'a> {
     pub(crate) console: Console,
 }
 
-/// What a command says if it gets arguments that it does not take.
-const NO_ARGUMENTS: &str = "No arguments accepted\n";
-
 impl CommandRun<'_> {
-    /// Checks the arguments that can be checked without a cluster. `etcdctl` does that for some
-    /// commands only; others first connect.
+    /// Validates the arguments before connecting. `etcdctl` does this only for some commands; the
+    /// rest connect first.
     pub(crate) fn check(&self) -> Result<(), CliError> {
         let count = self.args.arguments.len();
         let usage_error = |text: &str| Err(CliError::new(text));
         match (self.group, self.command.name) {
             ("member" | "user" | "role", "list") | ("auth", _) if count > 0 => {
-                usage_error(NO_ARGUMENTS)
+                usage_error("No arguments accepted\n")
             }
             ("member", "add") if count != 2 => {
                 usage_error("Provide a name and a single member peerURL\n")
@@ -68,12 +69,13 @@ impl CommandRun<'_> {
         }
     }
 
-    /// Carries the command out.
+    /// Executes the command.
     pub(crate) async fn run<P: Platform>(&self, platform: P) -> Result<(), CliError> {
         let user = self.credentials().await?;
         let user = user.as_ref().map(|(name, password)| (name.as_str(), password.as_str()));
-        // The v3 API wants a token instead.
-        let basic = user.filter(|_| self.settings.api == Api::V2).map(basic_auth);
+        // The v3 API uses a token instead.
+        let basic = user.filter(|_| self.settings.api == Api::V2);
+        let basic = basic.map(|(name, password)| basic_auth(name, password));
         let cluster = ClusterClient::new(platform, self.settings, basic, self.console).await?;
         let console = self.console;
         match self.group {
@@ -92,10 +94,10 @@ impl CommandRun<'_> {
         let second = self.args.arguments.get(1).map(String::as_str).unwrap_or_default();
         match (self.group, self.command.name) {
             ("member", "list") => members::print(&cluster, console).await,
-            ("member", "add") => members::add(&cluster, console, (first, second)).await,
+            ("member", "add") => members::add(&cluster, console, first, second).await,
             ("member", "remove") => members::remove(&cluster, console, first).await,
-            ("member", _) => members::update(&cluster, console, (first, second)).await,
-            ("auth", name) => users::auth(&cluster, console, name == "enable").await,
+            ("member", _) => members::update(&cluster, console, first, second).await,
+            ("auth", name) => users::auth(&cluster, console, name).await,
             (kind @ ("user" | "role"), "list") => users::print(&cluster, console, kind).await,
             ("user", name) => {
                 let prompts = name == "passwd" || name == "add" && !first.contains(':');
@@ -104,22 +106,22 @@ impl CommandRun<'_> {
                 } else {
                     String::new()
                 };
-                users::user(&cluster, console, (name, first), self.args, password).await
+                users::user(&cluster, console, name, first, self.args, password).await
             }
             ("role", name) => {
                 let changes = matches!(name, "grant" | "revoke");
                 let permission = changes.then(|| users::Permission::new(self.args)).transpose()?;
-                users::role(&cluster, console, (name, first), permission).await
+                users::role(&cluster, console, name, first, permission).await
             }
             _ => {
                 let store = KeysClient::new(self.settings.api, &cluster, user).await;
-                let store = store.map_err(|error| error.with_status(SERVER_ERROR))?;
+                let store = store.map_err(RequestError::into_server_error)?;
                 self.run_key_command(&store, first).await
             }
         }
     }
 
-    /// The user and the password, which may have to be asked for.
+    /// Returns the user name and password, prompting for the password if it was not given.
     async fn credentials(&self) -> Result<Option<(String, String)>, CliError> {
         Ok(match self.settings.user.clone() {
             None => None,
@@ -128,7 +130,6 @@ impl CommandRun<'_> {
         })
     }
 
-    /// The commands for keys.
     async fn run_key_command<P: Platform>(
         &self,
         store: &KeysClient<'_, P>,
@@ -145,14 +146,12 @@ impl CommandRun<'_> {
             _ => {}
         }
         let action = self.action(key)?;
-        let response =
-            store.execute(&action).await.map_err(|error| error.with_status(SERVER_ERROR))?;
+        let response = store.execute(&action).await.map_err(RequestError::into_server_error)?;
         let simple = self.settings.format == Format::Simple;
         match self.command.name {
             "get" if response.node.dir => {
-                let text =
-                    format!("{}: is a directory\n", String::from_utf8_lossy(&response.node.key.0));
-                Err(CliError { status: BAD_ARGUMENTS, text })
+                let key = String::from_utf8_lossy(&response.node.key.0);
+                Err(CliError::new(format!("{key}: is a directory\n")))
             }
             "mkdir" | "setdir" | "updatedir" if simple => Ok(()),
             "rm" | "rmdir" if simple && response.node.dir => Ok(()),
@@ -163,7 +162,7 @@ impl CommandRun<'_> {
         }
     }
 
-    /// The action of a command that changes or reads one key.
+    /// Builds the action for a command that reads or changes one key.
     fn action(&self, key: &str) -> Result<KeyAction, CliError> {
         let args = self.args;
         let key = key.to_owned();
@@ -178,8 +177,7 @@ impl CommandRun<'_> {
         };
         Ok(match self.command.name {
             "get" => {
-                let (sorted, quorum) = (args.is_set("sort"), args.is_set("quorum"));
-                KeyAction::Get { key, sorted, quorum }
+                KeyAction::Get { key, sorted: args.is_set("sort"), quorum: args.is_set("quorum") }
             }
             "mk" if args.is_set("in-order") => {
                 KeyAction::CreateInOrder { directory: key, value: self.value()?, ttl }
@@ -206,7 +204,7 @@ impl CommandRun<'_> {
         })
     }
 
-    /// The second argument, or the standard input.
+    /// Returns the value to write: the second argument, or else standard input.
     fn value(&self) -> Result<Vec<u8>, CliError> {
         if let Some(value) = self.args.arguments.get(1) {
             return Ok(value.clone().into_bytes());
@@ -230,8 +228,7 @@ impl CommandRun<'_> {
             sorted: args.is_set("sort"),
             quorum: args.is_set("quorum"),
         };
-        let response =
-            store.execute(&action).await.map_err(|error| error.with_status(SERVER_ERROR))?;
+        let response = store.execute(&action).await.map_err(RequestError::into_server_error)?;
         if self.settings.format == Format::Simple {
             self.console.print(keys::format_tree(&response, args.is_set("p")));
         } else {
@@ -240,17 +237,11 @@ impl CommandRun<'_> {
         Ok(())
     }
 
-    /// Prints an answer about one key.
-    pub(crate) fn print(&self, response: &KeysResponse) {
+    /// Prints the response for one key in the selected format.
+    fn print(&self, response: &KeysResponse) {
         match keys::format_response(response, &self.settings.format) {
             Ok(text) => self.console.print(text),
             Err(text) => self.console.eprint(text),
         }
     }
-}
-
-pub(crate) fn basic_auth((name, password): (&str, &str)) -> String {
-    use base64::Engine as _;
-    use base64::engine::general_purpose::STANDARD;
-    format!("Basic {}", STANDARD.encode(format!("{name}:{password}")))
 }

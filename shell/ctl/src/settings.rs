@@ -1,4 +1,4 @@
-//! The settings of the whole program: flags before variables, in the order of `etcdctl`.
+//! The client's global settings. Flags override environment variables, as in `etcdctl`.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use crate::failure::CliError;
 
 const DEFAULT_ENDPOINTS: &str = "http://127.0.0.1:2379,http://127.0.0.1:4001";
 
-/// The variables of the environment, by name.
+/// The environment variables.
 pub(crate) struct Environment(Vec<(String, String)>);
 
 impl Environment {
@@ -15,28 +15,28 @@ impl Environment {
         Self(variables)
     }
 
-    /// A variable that is set and not empty.
+    /// Returns a variable's value, unless it is unset or empty.
     fn get(&self, name: &str) -> Option<&str> {
         let found = self.0.iter().find(|(known, value)| known == name && !value.is_empty());
         found.map(|(_, value)| value.as_str())
     }
 }
 
-/// The API whose keys are meant.
+/// The API that key commands use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Api {
     V2,
     V3,
 }
 
-/// The files for TLS; empty if they are not given.
+/// The paths of the TLS files. A path is empty if it was not given.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TlsFiles {
     /// The client's certificate.
     pub certificate: String,
-    /// Its key.
+    /// The private key of the certificate.
     pub key: String,
-    /// The authorities that are trusted, instead of those of the system.
+    /// The CAs to trust instead of the system's.
     pub ca: String,
 }
 
@@ -46,7 +46,7 @@ pub(crate) enum Format {
     Simple,
     Extended,
     Json,
-    /// There is no such format.
+    /// An unknown format, which is reported only when a response is printed.
     Unknown(String),
 }
 
@@ -63,7 +63,7 @@ pub(crate) struct Settings {
     /// Whether endpoints without TLS may come from DNS.
     pub(crate) insecure_discovery: bool,
     pub(crate) tls: TlsFiles,
-    /// The name of the user, and the password if that was given.
+    /// The user name, and the password if it was given.
     pub(crate) user: Option<(String, Option<String>)>,
     pub(crate) timeout: Duration,
     pub(crate) total_timeout: Duration,
@@ -72,8 +72,10 @@ pub(crate) struct Settings {
 }
 
 impl Settings {
+    /// Combines the global flags with the environment.
+    ///
     /// # Errors
-    /// There is no such API, or a certificate without its key.
+    /// The API version is unknown, or only one of certificate and key is given.
     pub(crate) fn new(parsed: &ParsedArgs, environment: &Environment) -> Result<Self, CliError> {
         let flag = |name: &str| parsed.value(name).filter(|text| !text.is_empty());
         let flag_or_env = |name: &str, variable: &str| {
@@ -86,7 +88,7 @@ impl Settings {
                 return Err(CliError::new(format!("unsupported API version {other}\n")));
             }
         };
-        // The client of the v3 API has names of its own.
+        // etcdctl uses different variable names for the v3 API.
         let with_v3_env = |name: &str, variable: &str, v3_variable: &str| {
             let other =
                 || environment.get(v3_variable).filter(|_| api == Api::V3).map(str::to_owned);
@@ -135,7 +137,7 @@ impl Settings {
     }
 }
 
-/// Reads a list as people write it: with blanks, quotes, and without `http://`.
+/// Parses a list of endpoints, tolerating spaces, quotes and a missing `http://`.
 fn parse_endpoints(text: &str) -> Vec<String> {
     let trimmed = |text: &str| {
         let quotes = ['"', '\'', '“', '”', '‘', '’'];

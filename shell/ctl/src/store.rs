@@ -1,4 +1,4 @@
-//! The keys of either API.
+//! Dispatches key operations and watches to the v2 or the v3 API.
 
 use std::collections::VecDeque;
 
@@ -9,7 +9,7 @@ use crate::keys::{KeyAction, KeysResponse, WatchOptions, v2, v3};
 use crate::net::{ClusterClient, PendingResponse};
 use crate::settings::Api;
 
-/// The keys that are meant.
+/// A client for the keys of the selected API.
 pub(crate) enum KeysClient<'a, P> {
     V2(&'a ClusterClient<P>),
     V3(v3::V3Client<'a, P>),
@@ -27,23 +27,22 @@ impl<'a, P: Platform> KeysClient<'a, P> {
         })
     }
 
-    /// Carries out an action.
+    /// Executes an action.
     pub(crate) async fn execute(&self, action: &KeyAction) -> Result<KeysResponse, RequestError> {
-        match self {
-            Self::V2(cluster) => parse_response(&cluster.send(&v2::request(action)).await?),
-            Self::V3(keys) => keys.execute(action).await,
-        }
+        self.execute_with_progress(action, |_| {}).await
     }
 
-    /// Reads a whole directory. `on_chunk` is told of the length of each part, as it comes.
-    pub(crate) async fn read_all(
+    /// Like [`Self::execute`], and calls `on_chunk` with the length of each v2 response chunk.
+    pub(crate) async fn execute_with_progress(
         &self,
         action: &KeyAction,
         on_chunk: impl FnMut(usize),
     ) -> Result<KeysResponse, RequestError> {
         match self {
             Self::V2(cluster) => {
-                parse_response(&cluster.send_with_progress(&v2::request(action), on_chunk).await?)
+                let response = cluster.send_with_progress(&v2::request(action), on_chunk).await?;
+                let empty = || RequestError::new("client: response body is empty");
+                v2::parse_response(&response)?.ok_or_else(empty)
             }
             Self::V3(keys) => keys.execute(action).await,
         }
@@ -54,17 +53,11 @@ impl<'a, P: Platform> KeysClient<'a, P> {
     }
 }
 
-fn parse_response(
-    response: &quorate_core::base::http::CallResponse,
-) -> Result<KeysResponse, RequestError> {
-    v2::parse_response(response)?.ok_or_else(|| RequestError::new("client: response body is empty"))
-}
-
-/// Events, one after the other.
+/// A stream of watch events.
 pub(crate) struct Watcher<'a, P> {
     store: &'a KeysClient<'a, P>,
     options: WatchOptions,
-    /// The answer of the v3 API, and what has come of its next line.
+    /// The open v3 response, and the incomplete line received so far.
     stream: Option<(PendingResponse, Vec<u8>)>,
     ready: VecDeque<KeysResponse>,
 }
@@ -80,7 +73,7 @@ impl<P: Platform> Watcher<'_, P> {
         Ok(event)
     }
 
-    /// The v2 API ends its answer after one event. It may also end without one.
+    /// Long-polls the v2 API, whose response ends after one event, or sometimes without any.
     async fn next_v2(&self, cluster: &ClusterClient<P>) -> Result<KeysResponse, RequestError> {
         loop {
             let response = cluster.send(&v2::watch_request(&self.options)).await?;
@@ -90,7 +83,7 @@ impl<P: Platform> Watcher<'_, P> {
         }
     }
 
-    /// The v3 API sends a line for each group of events.
+    /// Reads from the v3 stream, which has one line for each batch of events.
     async fn next_v3(&mut self, keys: &v3::V3Client<'_, P>) -> Result<KeysResponse, RequestError> {
         loop {
             if let Some(event) = self.ready.pop_front() {
@@ -98,12 +91,12 @@ impl<P: Platform> Watcher<'_, P> {
             }
             let (request, range) = keys.watch_request(&self.options);
             if self.stream.is_none() {
-                self.stream = Some((keys.open_stream(&request).await?, Vec::new()));
+                self.stream = Some((keys.cluster.open_stream(&request).await?, Vec::new()));
             }
             let Some((incoming, line)) = &mut self.stream else { continue };
             match incoming.next_chunk().await {
                 Some(Ok(chunk)) => line.extend_from_slice(&chunk),
-                // The member is gone. Another one continues from the same revision.
+                // The stream broke. Reconnect, possibly to another member, at the same revision.
                 Some(Err(_)) | None => {
                     self.stream = None;
                     continue;

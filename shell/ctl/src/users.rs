@@ -1,21 +1,14 @@
-//! `user`, `role` and `auth`: who may read and write which keys of the v2 API.
+//! `user`, `role` and `auth`: manage the users and permissions of the v2 API.
 
-use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use quorate_shell::Platform;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::args::ParsedArgs;
 use crate::console::Console;
-use crate::failure::CliError;
+use crate::failure::{CliError, RequestError};
 use crate::keys::v2::clean_path;
-use crate::members::{decode, expect_status};
-use crate::net::{ClusterClient, Request};
-
-/// A name as part of a path.
-pub(crate) fn escape_segment(name: &str) -> String {
-    utf8_percent_encode(name, NON_ALPHANUMERIC).to_string()
-}
+use crate::net::{ClusterClient, Request, decode, escape_segment};
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
@@ -37,13 +30,13 @@ struct Patterns {
     write: Option<Vec<String>>,
 }
 
-/// The names in a list of users or roles.
+/// Lists the names of all users or roles. `kind` is `user` or `role`.
 pub(crate) async fn names<P: Platform>(
     cluster: &ClusterClient<P>,
     kind: &str,
 ) -> Result<Vec<String>, CliError> {
-    let body = expect_status(cluster, &Request::get(format!("/v2/auth/{kind}s")), &[200]).await;
-    let list = body.and_then(|body| decode::<Value>(&body)).map_err(|error| error.to_plain())?;
+    let body = cluster.expect_status(&Request::get(format!("/v2/auth/{kind}s")), &[200]).await;
+    let list: Value = body.and_then(|body| decode(&body)).map_err(RequestError::into_plain)?;
     let listed = list[format!("{kind}s")].as_array().cloned().unwrap_or_default();
     Ok(listed.iter().filter_map(|entry| entry[kind].as_str()).map(str::to_owned).collect())
 }
@@ -58,16 +51,17 @@ async fn call<P: Platform>(
         Some(body) => Request::json(method, path, body.to_string()),
         None => Request { method, ..Request::get(path) },
     };
-    expect_status(cluster, &request, &[200, 201]).await.map_err(|error| error.to_plain())
+    cluster.expect_status(&request, &[200, 201]).await.map_err(RequestError::into_plain)
 }
 
 /// `auth enable` and `auth disable`
 pub(crate) async fn auth<P: Platform>(
     cluster: &ClusterClient<P>,
     console: Console,
-    enable: bool,
+    command: &str,
 ) -> Result<(), CliError> {
-    let (method, done) = if enable { ("PUT", "Enabled") } else { ("DELETE", "Disabled") };
+    let (method, done) =
+        if command == "enable" { ("PUT", "Enabled") } else { ("DELETE", "Disabled") };
     call(cluster, method, "/v2/auth/enable".to_owned(), None).await?;
     console.println(format!("Authentication {done}"));
     Ok(())
@@ -79,15 +73,18 @@ pub(crate) async fn print<P: Platform>(
     console: Console,
     kind: &str,
 ) -> Result<(), CliError> {
-    names(cluster, kind).await?.iter().for_each(|name| console.println(name));
+    for name in names(cluster, kind).await? {
+        console.println(name);
+    }
     Ok(())
 }
 
-/// The commands about one user. `password` is the new one, if it was asked for.
+/// Runs a `user` command on one user. `password` is the new password, if it was prompted for.
 pub(crate) async fn user<P: Platform>(
     cluster: &ClusterClient<P>,
     console: Console,
-    (command, name): (&str, &str),
+    command: &str,
+    name: &str,
     args: &ParsedArgs,
     password: String,
 ) -> Result<(), CliError> {
@@ -104,11 +101,11 @@ pub(crate) async fn user<P: Platform>(
         }
         "get" => {
             let body = call(cluster, "GET", path(name), None).await?;
-            let user: Value = decode(&body).map_err(|error| error.to_plain())?;
+            let user: Value = decode(&body).map_err(RequestError::into_plain)?;
             let roles = user["roles"].as_array().cloned().unwrap_or_default();
             let roles: Vec<&str> = roles.iter().filter_map(|role| role["role"].as_str()).collect();
             let name = user["user"].as_str().unwrap_or(name);
-            // etcdctl prints a blank more for each role.
+            // etcdctl prints one extra space for each role.
             let blanks = " ".repeat(roles.len());
             console.println(format!("User: {name}\nRoles: {blanks}{}", roles.join(" ")));
         }
@@ -133,7 +130,7 @@ pub(crate) async fn user<P: Platform>(
     Ok(())
 }
 
-/// What a role may get: a pattern, and whether for reading and for writing.
+/// A permission to grant or revoke: a key pattern, with read and write access.
 pub(crate) struct Permission<'a> {
     path: &'a str,
     read: bool,
@@ -161,17 +158,18 @@ impl<'a> Permission<'a> {
     }
 }
 
-/// The commands about one role.
+/// Runs a `role` command on one role.
 pub(crate) async fn role<P: Platform>(
     cluster: &ClusterClient<P>,
     console: Console,
-    (command, name): (&str, &str),
+    command: &str,
+    name: &str,
     permission: Option<Permission<'_>>,
 ) -> Result<(), CliError> {
     let path = format!("/v2/auth/roles/{}", escape_segment(name));
     let read = async || -> Result<Role, CliError> {
         let body = call(cluster, "GET", path.clone(), None).await?;
-        decode(&body).map_err(|error| error.to_plain())
+        decode(&body).map_err(RequestError::into_plain)
     };
     match (command, permission) {
         ("add", _) => {
@@ -191,7 +189,7 @@ pub(crate) async fn role<P: Platform>(
             let kv = json!({ "kv": { "read": list(reads), "write": list(writes) } });
             let body = json!({ "role": name, verb: kv });
             let body = call(cluster, "PUT", path.clone(), Some(body)).await?;
-            let after: Role = decode(&body).map_err(|error| error.to_plain())?;
+            let after: Role = decode(&body).map_err(RequestError::into_plain)?;
             if before.permissions == after.permissions {
                 let already = if verb == "grant" { "granted" } else { "revoked" };
                 console.print(format!("Role unchanged; already {already}"));
@@ -203,10 +201,9 @@ pub(crate) async fn role<P: Platform>(
             console.println(format!("Role: {role}"));
             for (kind, patterns) in [("Read", kv.read), ("Write", kv.write)] {
                 console.println(format!("KV {kind}:"));
-                patterns
-                    .iter()
-                    .flatten()
-                    .for_each(|pattern| console.println(format!("\t{pattern}")));
+                for pattern in patterns.iter().flatten() {
+                    console.println(format!("\t{pattern}"));
+                }
             }
         }
     }

@@ -1,35 +1,29 @@
 //! `quorate backup`: saves a backup from a running member to a file.
 //!
-//! `quorate_core::tools::backup` decides what to request and checks the answer. This module writes the
-//! file.
+//! `quorate_core::tools::backup` builds the requests and verifies the response. This module writes
+//! the file.
 
-use std::fs::File;
 use std::io::{Error, ErrorKind, Seek as _, SeekFrom, Write as _};
-use std::path::{Path, PathBuf};
-use std::process::ExitCode;
+use std::path::PathBuf;
 
 use quorate_core::Config;
 use quorate_core::base::error::Refusal;
-use quorate_core::base::http::Call;
+use quorate_core::base::http::{Call, CallResponse};
 use quorate_core::tools::backup::fetch::BackupSources;
 use quorate_core::tools::backup::{self, BackupError, BackupHeader, BackupReader};
 use quorate_shell::{FetchResult, fetch};
 use tempfile::NamedTempFile;
 
-use crate::exit::run_command;
 use crate::flags::CommandLine;
-use crate::new_dir::{parent, progress_bar};
-use crate::platform::TokioPlatform;
+use crate::new_dir::progress_bar;
+use crate::platform::{TokioPlatform, parent_dir, sync_dir};
 use crate::serve::runtime;
 
 /// The default client URL of a member on this machine.
 const DEFAULT_ENDPOINTS: &str = "http://127.0.0.1:2379";
 
-pub(crate) fn main(parsed: &CommandLine) -> ExitCode {
-    run_command(parsed, take_backup)
-}
-
-fn take_backup(parsed: &CommandLine) -> Result<Vec<String>, Refusal> {
+/// Tries the endpoints in turn until one sends an intact backup. Returns the lines to print.
+pub(crate) fn run(parsed: &CommandLine) -> Result<Vec<String>, Refusal> {
     let to = parsed.local("to").filter(|to| !to.is_empty());
     let to = to.ok_or_else(|| backup::missing_flag("backup", "to", "the file to write"))?;
     let endpoints = parsed.local("endpoints").unwrap_or(DEFAULT_ENDPOINTS);
@@ -52,14 +46,14 @@ fn take_backup(parsed: &CommandLine) -> Result<Vec<String>, Refusal> {
     }
 }
 
-/// Why a member gave no backup.
+/// Why a download from one member failed. The next member may still succeed.
 enum DownloadError {
-    Refused(quorate_core::base::http::CallResponse),
+    Refused(CallResponse),
     Damaged(BackupError),
     Broken(String),
 }
 
-/// Why the download was stopped.
+/// Why this process aborted a download.
 enum AbortReason {
     Damaged(BackupError),
     Unwritable(Error),
@@ -79,11 +73,14 @@ impl BackupFile {
             return Err(backup::exists(to));
         }
         // The temporary file is readable by its owner only, from the start.
-        let file = tempfile::Builder::new().prefix(".quorate-backup-").tempfile_in(parent(&path));
+        let file =
+            tempfile::Builder::new().prefix(".quorate-backup-").tempfile_in(parent_dir(&path));
         file.map(|file| Self { path, file })
             .map_err(|error| backup::unwritable(to, &error.to_string()))
     }
 
+    /// Replaces the file's contents with one member's backup. The outer error is a local write
+    /// failure, which no other member can fix.
     async fn download(
         &mut self,
         platform: &TokioPlatform,
@@ -93,7 +90,8 @@ impl BackupFile {
         let unwritable = |error: Error| backup::unwritable(&path, &error.to_string());
         let file = self.file.as_file_mut();
         file.set_len(0).and_then(|()| file.seek(SeekFrom::Start(0))).map_err(unwritable)?;
-        let (mut reader, bar) = (BackupReader::checking(), progress_bar("receiving", 0));
+        let mut reader = BackupReader::checking();
+        let bar = progress_bar("receiving", 0);
         let fetched = fetch(platform, call, |bytes| {
             bar.inc_length(bytes.len() as u64);
             bar.inc(bytes.len() as u64);
@@ -125,10 +123,6 @@ impl BackupFile {
             ErrorKind::AlreadyExists => backup::exists(&path_text),
             _ => unwritable(&failure.error),
         })?;
-        sync_dir(parent(&path)).map_err(|error| unwritable(&error))
+        sync_dir(parent_dir(&path)).map_err(|error| unwritable(&error))
     }
-}
-
-fn sync_dir(dir: &Path) -> Result<(), Error> {
-    File::open(dir)?.sync_all()
 }

@@ -1,7 +1,7 @@
 //! Writes to standard output and standard error.
 //!
-//! Either may fail: a terminal is closed, a journal goes away, a disk with the log is full.
-//! `println!` panics then, so nothing here uses it.
+//! Writes can fail: the terminal is closed, the journal exits, or the disk with the log is full.
+//! `println!` would panic in those cases, so the binary never uses it.
 
 use std::fmt::Display;
 use std::io::{ErrorKind, Write as _, stderr, stdout};
@@ -17,7 +17,7 @@ pub(crate) fn error(line: impl Display) {
     let _ = writeln!(stderr(), "{line}");
 }
 
-/// Writes requested text to standard output. The reader may close it early. Any other error is
+/// Writes a command's output to standard output. A broken pipe is ignored. Any other error is
 /// printed and sets the exit status.
 pub(crate) fn text(text: &str) -> ExitCode {
     let mut out = stdout();

@@ -1,32 +1,29 @@
-//! `quorate ctl`: the client. `quorate_ctl` has all of it but the connections.
+//! `quorate ctl`: runs the client of the `quorate_ctl` crate on real connections.
 
 use std::process::ExitCode;
 
 use quorate_core::Config;
+use quorate_core::base::error::Refusal;
 use quorate_core::config::Settings;
 use quorate_ctl::TlsFiles;
 use tokio::runtime::Runtime;
 
-use crate::exit::refuse;
 use crate::platform::TokioPlatform;
 use crate::serve::runtime;
 
-pub(crate) fn main(args: &[String]) -> ExitCode {
-    let runtime = match runtime() {
-        Ok(runtime) => runtime,
-        Err(refusal) => return refuse(&refusal),
-    };
+pub(crate) fn run(args: &[String]) -> Result<ExitCode, Refusal> {
+    let runtime = runtime()?;
     let variables = std::env::vars_os().map(|(name, value)| {
         (name.to_string_lossy().into_owned(), value.to_string_lossy().into_owned())
     });
     let future = quorate_ctl::run(args, variables.collect(), |files| platform(&runtime, files));
     let status = runtime.block_on(future);
-    // Someone may still be asked for a password.
+    // A password prompt may still be blocked on standard input.
     runtime.shutdown_background();
-    ExitCode::from(status)
+    Ok(ExitCode::from(status))
 }
 
-/// Connections as a member of the cluster makes them, with the same checks of certificates.
+/// Creates a platform that connects and verifies certificates exactly as a member does.
 fn platform(runtime: &Runtime, files: &TlsFiles) -> Result<TokioPlatform, String> {
     let mut settings = Settings::new();
     for (flag, file) in [

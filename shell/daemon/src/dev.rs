@@ -8,17 +8,16 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use quorate_core::base::error::Refusal;
 use quorate_core::base::note::Readiness;
 use quorate_core::config::{Config, RecordingConfig, Settings};
-use quorate_core::interface::Exit;
 use quorate_shell::ReadinessListener;
 use tracing::info_span;
 
-use crate::exit::{print_exit, refuse};
+use crate::exit::print_exit;
 use crate::flags::CommandLine;
 use crate::platform::TokioPlatform;
 use crate::serve::{MemberRunner, run_all, runtime};
 use crate::{console, fd_limit, signals, start_log};
 
-/// One member of the cluster: its name and its ports.
+/// The name and ports of one member.
 struct DevMember {
     name: &'static str,
     client: u16,
@@ -34,46 +33,33 @@ const MEMBERS: [DevMember; 3] = [
 const CLUSTER_TOKEN: &str = "quorate-dev";
 const DEFAULT_DIR: &str = "quorate-dev";
 
-pub(crate) fn main(parsed: &CommandLine) -> ExitCode {
+/// Runs the cluster until it is stopped or a member fails.
+pub(crate) fn run(parsed: &CommandLine) -> Result<ExitCode, Refusal> {
     let dir = Path::new(parsed.local("dir").unwrap_or(DEFAULT_DIR));
-    match run_cluster(parsed, dir) {
-        Ok(exits) => report_exits(&exits),
-        Err(refusal) => refuse(&refusal),
-    }
-}
-
-fn run_cluster(parsed: &CommandLine, dir: &Path) -> Result<Vec<Exit>, Refusal> {
     let runtime = Arc::new(runtime()?);
-    let mut members = Vec::new();
+    let mut configs = Vec::new();
     for spec in &MEMBERS {
-        let config = Config::validate(settings(parsed, spec, dir), TokioPlatform::random())?;
-        members.push((spec, config));
+        configs.push(Config::validate(settings(parsed, spec, dir), TokioPlatform::random())?);
     }
     start_log(parsed)?;
-    fd_limit::distribute(members.iter_mut().map(|(_, config)| config));
+    fd_limit::distribute(&mut configs);
     let welcome =
         Arc::new(WelcomeBanner { dir: dir.into(), not_ready: AtomicUsize::new(MEMBERS.len()) });
-    let members: Vec<_> = members
-        .into_iter()
-        .map(|(spec, config)| {
-            let command_line = vec!["quorate".to_owned(), "dev".to_owned()];
-            let span = Some(info_span!("member", node = %spec.name));
-            let mut member = MemberRunner::new(
-                &runtime,
-                &config,
-                command_line,
-                &RecordingConfig::default(),
-                span,
-            )?;
-            member.on_readiness(Arc::clone(&welcome).listener());
-            Ok(member)
-        })
-        .collect::<Result<_, Refusal>>()?;
+    let recording = RecordingConfig::default();
+    let mut members = Vec::new();
+    for (spec, config) in MEMBERS.iter().zip(&configs) {
+        let command_line = vec!["quorate".to_owned(), "dev".to_owned()];
+        let span = Some(info_span!("member", node = %spec.name));
+        let mut member = MemberRunner::new(&runtime, config, command_line, &recording, span)?;
+        member.on_readiness(Arc::clone(&welcome).listener());
+        members.push(member);
+    }
     let stoppers = members.iter().map(MemberRunner::stopper).collect();
     let recorders = members.iter().map(MemberRunner::recording_toggle).collect();
-    signals::install(runtime.handle(), stoppers, recorders, None)
-        .map_err(|error| Refusal::new(format!("cannot handle signals: {error}")))?;
-    Ok(run_all(&runtime, members))
+    signals::install(runtime.handle(), stoppers, recorders, None)?;
+    // A failing member stops the rest, so only the worst exit is reported.
+    let exits = run_all(&runtime, members);
+    Ok(exits.iter().rev().max_by_key(|exit| exit.code()).map_or(ExitCode::SUCCESS, print_exit))
 }
 
 fn settings(parsed: &CommandLine, spec: &DevMember, dir: &Path) -> Settings {
@@ -92,7 +78,7 @@ fn settings(parsed: &CommandLine, spec: &DevMember, dir: &Path) -> Settings {
         .flag("initial-cluster-token", CLUSTER_TOKEN)
 }
 
-/// The text that is printed once every member serves. Until then, a start may still be refused.
+/// The banner that is printed once every member serves. Until then, startup may still fail.
 struct WelcomeBanner {
     dir: PathBuf,
     /// Members that do not serve yet.
@@ -100,7 +86,7 @@ struct WelcomeBanner {
 }
 
 impl WelcomeBanner {
-    /// The readiness listener of one member.
+    /// Returns the readiness listener for one member.
     fn listener(self: Arc<Self>) -> ReadinessListener {
         let was_ready = AtomicBool::new(false);
         Box::new(move |readiness, _| {
@@ -129,11 +115,4 @@ fn print_welcome(dir: &Path) {
     ));
     console::line(format_args!("  curl {}/v2/keys/hello", address(&MEMBERS[1])));
     console::line("Press Ctrl-C to stop it. The next start continues with the same data.");
-}
-
-/// Prints the worst exit and returns its status. Once one member fails, the others are only
-/// stopped.
-fn report_exits(exits: &[Exit]) -> ExitCode {
-    let worst = exits.iter().rev().max_by_key(|exit| exit.code());
-    worst.map_or(ExitCode::SUCCESS, print_exit)
 }

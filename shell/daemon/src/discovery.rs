@@ -1,5 +1,5 @@
-//! `quorate discovery`: a public discovery service. Its tokens are in its own store or in a
-//! cluster.
+//! `quorate discovery`: a public discovery service, which stores its tokens in an embedded member
+//! or in an external cluster.
 
 use std::process::ExitCode;
 use std::time::Duration;
@@ -8,13 +8,13 @@ use quorate_core::Config;
 use quorate_core::api::discovery_service::{Backend, ServiceConfig};
 use quorate_core::base::error::Refusal;
 use quorate_core::base::secret::redact;
-use quorate_core::config::{GivenValue, Resources, Settings, ValueSource};
+use quorate_core::config::{Resources, Settings};
 use quorate_core::interface::Exit;
 use quorate_shell::{DiscoveryFrontend, DriverOptions, Stopper};
 use tokio::runtime::Runtime;
 use tracing::info;
 
-use crate::exit::{print_exit, refuse};
+use crate::exit::print_exit;
 use crate::flags::CommandLine;
 use crate::notify::ServiceManager;
 use crate::platform::TokioPlatform;
@@ -25,7 +25,7 @@ const DEFAULT_LISTEN_URL: &str = "http://localhost:8087";
 const DEFAULT_DATA_DIR: &str = "discovery.quorate";
 const DEFAULT_TOKEN_TTL_SECS: u64 = 7 * 24 * 60 * 60;
 
-/// Where the tokens are kept.
+/// The service, by where it stores its tokens.
 enum DiscoveryServer {
     /// In a member in this process.
     Embedded(Box<MemberRunner>),
@@ -49,14 +49,8 @@ impl DiscoveryServer {
     }
 }
 
-pub(crate) fn main(parsed: &CommandLine) -> ExitCode {
-    match prepare(parsed) {
-        Ok((service, runtime)) => print_exit(&service.run(&runtime)),
-        Err(refusal) => refuse(&refusal),
-    }
-}
-
-fn prepare(parsed: &CommandLine) -> Result<(DiscoveryServer, Runtime), Refusal> {
+/// Runs the service until it is stopped.
+pub(crate) fn run(parsed: &CommandLine) -> Result<ExitCode, Refusal> {
     let backend = parsed.local("endpoints").map(parse_backend).transpose()?;
     if let (Some(_), Some(dir)) = (&backend, parsed.settings.given("data-dir")) {
         return Err(Refusal::new("Set only one of flags -endpoints and -data-dir.")
@@ -68,39 +62,39 @@ fn prepare(parsed: &CommandLine) -> Result<(DiscoveryServer, Runtime), Refusal> 
     let mut config = Config::validate(settings, TokioPlatform::random())?;
     // This member stays the only one of its cluster, so it needs no peer port.
     config.listen_peer_urls.clear();
-    let rules = rules(parsed, &config)?;
+    let service_config = service_config(parsed, &config)?;
+    let public_url = redact(&service_config.public_url).to_string();
     let runtime = runtime()?;
     start_log(parsed)?;
     fd_limit::distribute([&mut config]);
     let (service, manager) = match backend {
         None => {
             let dir = &config.data_dir;
-            info!("a discovery service at {} with data directory {dir}", redact(&rules.public_url));
-            let mut member = MemberRunner::for_discovery(&runtime, &config, rules);
+            info!("a discovery service at {public_url} with data directory {dir}");
+            let mut member = MemberRunner::for_discovery(&runtime, &config, service_config);
             let manager = member.notify_manager();
             (DiscoveryServer::Embedded(Box::new(member)), manager)
         }
         Some(backend) => {
-            info!(
-                "a discovery service at {} with its tokens in {backend}",
-                redact(&rules.public_url)
-            );
+            info!("a discovery service at {public_url} with its tokens in {backend}");
             config.security.check_listeners(&[], &config.listen_client_urls)?;
             let platform = TokioPlatform::new(runtime.handle().clone(), &config, None);
             let resources = Resources::of(&config);
-            let (options, listen) = (DriverOptions::of(&config), config.listen_client_urls);
-            let front = DiscoveryFrontend::new(platform, listen, options, rules, backend);
+            let options = DriverOptions::of(&config);
+            let listen = config.listen_client_urls;
+            let front = DiscoveryFrontend::new(platform, listen, options, service_config, backend);
             let mut front = front.with_resources(resources);
             let manager = ServiceManager::from_environment(None);
-            manager.iter().for_each(|manager| front.on_readiness(manager.listener()));
+            if let Some(manager) = &manager {
+                front.on_readiness(manager.listener());
+            }
             (DiscoveryServer::External(Box::new(front)), manager)
         }
     };
-    // A recording would show the tokens.
+    // SIGUSR1 starts no recording here, because a recording would leak the tokens.
     let recorders = Vec::<fn()>::new();
-    signals::install(runtime.handle(), vec![service.stopper()], recorders, manager)
-        .map_err(|error| Refusal::new(format!("cannot handle signals: {error}")))?;
-    Ok((service, runtime))
+    signals::install(runtime.handle(), vec![service.stopper()], recorders, manager)?;
+    Ok(print_exit(&service.run(&runtime)))
 }
 
 fn parse_backend(text: &str) -> Result<Backend, Refusal> {
@@ -111,15 +105,12 @@ fn parse_backend(text: &str) -> Result<Backend, Refusal> {
     })
 }
 
-/// The settings of the member that keeps the tokens.
+/// Returns the settings of the embedded member.
 fn settings(parsed: &CommandLine) -> Settings {
     let listen = parsed.local("listen").unwrap_or(DEFAULT_LISTEN_URL);
     let mut settings = parsed.settings.clone();
     if settings.given("data-dir").is_none() {
-        settings.set(
-            "data-dir",
-            GivenValue { text: DEFAULT_DATA_DIR.to_owned(), source: ValueSource::Flag },
-        );
+        settings = settings.flag("data-dir", DEFAULT_DATA_DIR);
     }
     if let Some(file) = parsed.local("endpoints-ca-file") {
         settings = settings.flag("discovery-ca-file", file);
@@ -130,10 +121,9 @@ fn settings(parsed: &CommandLine) -> Settings {
         .flag("advertise-client-urls", listen)
 }
 
-fn rules(parsed: &CommandLine, config: &Config) -> Result<ServiceConfig, Refusal> {
-    let first =
-        config.listen_client_urls.first().map(|url| url.as_str().to_owned()).unwrap_or_default();
-    let url = parsed.local("public-url").map_or(first, str::to_owned);
+fn service_config(parsed: &CommandLine, config: &Config) -> Result<ServiceConfig, Refusal> {
+    let first = config.listen_client_urls.first().map_or("", |url| url.as_str());
+    let url = parsed.local("public-url").unwrap_or(first);
     let seconds = match parsed.local("token-ttl").map(str::parse) {
         None => DEFAULT_TOKEN_TTL_SECS,
         Some(Ok(seconds)) if seconds > 0 => seconds,

@@ -1,4 +1,4 @@
-//! How a command ends: its last output and its exit status.
+//! Prints the result of a command and turns it into an exit status.
 
 use std::process::ExitCode;
 
@@ -10,22 +10,18 @@ use crate::console;
 use crate::flags::CommandLine;
 use crate::logging;
 
-/// Runs a command that has no log. Prints the notices about its command line first, then its result
-/// or why it was refused.
+/// Runs a one-shot command that has no log. Prints the command line's warnings, then the result.
 pub(crate) fn run_command(
     parsed: &CommandLine,
     work: impl FnOnce(&CommandLine) -> Result<Vec<String>, Refusal>,
-) -> ExitCode {
+) -> Result<ExitCode, Refusal> {
     for notice in &parsed.notices {
         console::error(format_args!("quorate: warning: {notice}"));
     }
-    match work(parsed) {
-        Ok(lines) => {
-            lines.iter().for_each(console::line);
-            ExitCode::SUCCESS
-        }
-        Err(refusal) => refuse(&refusal),
+    for line in work(parsed)? {
+        console::line(line);
     }
+    Ok(ExitCode::SUCCESS)
 }
 
 /// Prints a refusal and returns its exit status.
@@ -34,10 +30,14 @@ pub(crate) fn refuse(refusal: &Refusal) -> ExitCode {
     ExitCode::from(refusal.code())
 }
 
-/// Reports how a member ended, and returns the exit status.
+/// Reports why a member exited, and returns the exit status.
 pub(crate) fn print_exit(exit: &Exit) -> ExitCode {
     match exit {
-        Exit::Stopped { lines } => lines.iter().for_each(|line| info!("{line}")),
+        Exit::Stopped { lines } => {
+            for line in lines {
+                info!("{line}");
+            }
+        }
         Exit::Refused(refusal) | Exit::Fault(refusal) => print_refusal(refusal),
     }
     ExitCode::from(exit.code())
@@ -45,7 +45,7 @@ pub(crate) fn print_exit(exit: &Exit) -> ExitCode {
 
 fn print_refusal(refusal: &Refusal) {
     if logging::bypasses_stderr() {
-        // Standard error does not have the log, so the log needs the reason too.
+        // The log goes elsewhere, so it needs its own copy of the reason.
         let hints: String = refusal.hints.iter().map(|hint| format!("; {hint}")).collect();
         error!("{}{hints}", refusal.message);
     }

@@ -1,7 +1,7 @@
-//! `quorate explain`: what a start would do, without doing it.
+//! `quorate explain`: a dry run of a member's startup.
 //!
-//! `quorate_core::tools::explain` runs the start and keeps it from changing anything. This module lets it read,
-//! and prints what was found.
+//! `quorate_core::tools::explain` runs the startup read-only. This module drives it and prints the
+//! findings.
 
 use std::process::ExitCode;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -11,18 +11,19 @@ use quorate_core::base::time::{Instant, Now};
 use quorate_core::base::timer::Timer;
 use quorate_core::config::Settings;
 use quorate_core::interface::{Input, Output};
-use quorate_core::tools::explain::{Explainer, Findings, PeerReport};
+use quorate_core::tools::explain::{Explainer, Findings};
 use quorate_shell::{Driver, Platform as _, StateMachine};
 use serde_json::{Value, json};
-use tokio::runtime::Runtime;
+use tracing::level_filters::LevelFilter;
 use tracing::warn;
 
-use crate::flags::{self, CommandLine};
+use crate::flags::{self, CommandLine, ConfigFormat};
 use crate::platform::TokioPlatform;
 use crate::{console, logging, serve};
 
-pub(crate) fn main(mut parsed: CommandLine) -> ExitCode {
-    let log = logging::capture();
+/// Prints the findings. The exit status says whether the member would start.
+pub(crate) fn run(mut parsed: CommandLine) -> ExitCode {
+    let log = logging::capture(LevelFilter::INFO);
     for notice in &parsed.notices {
         warn!("{notice}");
     }
@@ -39,10 +40,10 @@ pub(crate) fn main(mut parsed: CommandLine) -> ExitCode {
     }
 }
 
-/// Runs the start.
+/// Runs the startup without side effects.
 ///
 /// # Errors
-/// The settings are refused.
+/// The settings are invalid.
 fn dry_run(parsed: &CommandLine) -> Result<Findings, Refusal> {
     let config = serve::config(parsed)?;
     let runtime = serve::runtime()?;
@@ -52,17 +53,15 @@ fn dry_run(parsed: &CommandLine) -> Result<Findings, Refusal> {
     let shared = SharedExplainer(Arc::new(Mutex::new(explainer)));
     runtime.block_on(Driver::new(platform.clone(), shared.clone(), options).run());
     let mut findings = shared.explainer().findings().clone();
-    findings.peers.iter_mut().for_each(|peer| probe_certificate(&runtime, &platform, peer));
+    for peer in &mut findings.peers {
+        if let Some(certificate) = runtime.block_on(platform.certificate_at(&peer.url)) {
+            peer.certificate = certificate;
+        }
+    }
     Ok(findings)
 }
 
-fn probe_certificate(runtime: &Runtime, platform: &TokioPlatform, peer: &mut PeerReport) {
-    if let Some(certificate) = runtime.block_on(platform.certificate_at(&peer.url)) {
-        peer.certificate = certificate;
-    }
-}
-
-/// The start, while the driver runs it and afterwards.
+/// Shares the explainer with the driver, so that its findings can be read after the run.
 #[derive(Clone, Debug)]
 struct SharedExplainer(Arc<Mutex<Explainer>>);
 
@@ -88,15 +87,12 @@ fn as_text(findings: &Findings, log: &[String], settings: &Settings) -> String {
         lines.push("the log would say:".to_owned());
         lines.extend(log.iter().map(|line| format!("  {line}")));
     }
-    let mut text = lines.join("\n");
-    text.push_str("\n\n");
-    text.push_str(&flags::print_config(settings, false));
-    text
+    format!("{}\n\n{}", lines.join("\n"), flags::print_config(settings, ConfigFormat::Text))
 }
 
 fn as_json(findings: &Findings, log: &[String], settings: &Settings) -> String {
-    let settings =
-        serde_json::from_str(&flags::print_config(settings, true)).unwrap_or(Value::Null);
+    let settings = flags::print_config(settings, ConfigFormat::Json);
+    let settings = serde_json::from_str(&settings).unwrap_or(Value::Null);
     let mut all = json!(findings);
     if let Value::Object(all) = &mut all {
         all.insert("log".to_owned(), json!(log));

@@ -1,11 +1,10 @@
-//! Raises the limit of open files, and divides it among the members of this process.
+//! Raises the open file limit, and divides it among the members in this process.
 
 use quorate_core::Config;
-use quorate_core::config::ClientLimits;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tracing::{info, warn};
 
-/// Raises the soft limit of open files as far as the members need it, and divides it among them.
+/// Raises the soft limit as far as the members need, and gives each an equal share.
 ///
 /// Services start with a soft limit of 1024, for the sake of programs that use `select`. Any
 /// program may raise it up to the hard limit.
@@ -15,13 +14,13 @@ pub(crate) fn distribute<'a>(configs: impl IntoIterator<Item = &'a mut Config>) 
     let limit = raise_limit(wanted);
     let members = configs.len() as u64;
     for config in &mut configs {
-        let before: ClientLimits = config.limits;
+        let before = config.limits;
         config.limits.share(limit / members);
         info!("{}", config.limits.describe(limit, &before));
     }
 }
 
-/// Returns the limit that applies from now on.
+/// Raises the soft limit towards `wanted`, and returns the resulting limit.
 fn raise_limit(wanted: u64) -> u64 {
     let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
     let soft = current.unwrap_or(u64::MAX);

@@ -5,24 +5,19 @@
 mod etcd_dir;
 mod quorate_dir;
 
-use std::process::ExitCode;
-
 use quorate_core::base::error::Refusal;
+use quorate_core::storage::provenance::Provenance;
 use quorate_core::tools::import::{
     ImportComparison, ImportedMember, V3ImportSummary, compare_with_state,
 };
 
-use crate::exit::run_command;
 use crate::flags::CommandLine;
 use crate::new_dir::DataDirBuilder;
 use crate::platform::separate_wal_dir;
 use etcd_dir::EtcdDir;
 
-pub(crate) fn main(parsed: &CommandLine) -> ExitCode {
-    run_command(parsed, run_import)
-}
-
-fn run_import(parsed: &CommandLine) -> Result<Vec<String>, Refusal> {
+/// Imports the directory, or with `-check` compares it. Returns the lines to print.
+pub(crate) fn run(parsed: &CommandLine) -> Result<Vec<String>, Refusal> {
     let from = parsed.local("from").ok_or_else(|| {
         Refusal::new("'quorate import' needs -from DIR, the data directory of an etcd member")
             .of_syntax()
@@ -41,11 +36,11 @@ fn run_import(parsed: &CommandLine) -> Result<Vec<String>, Refusal> {
     let new_dir = DataDirBuilder::new(to, wal_dir.as_deref(), "importing")?;
     let (imported, state) = etcd.read()?;
     let lines = describe(&imported, to);
-    new_dir.with_etcd3_origin(etcd.has_database()).create(imported.into(), state)?;
+    let provenance = if etcd.has_database() { Provenance::Etcd3 } else { Provenance::Current };
+    new_dir.create(imported.into(), state, provenance)?;
     Ok(lines)
 }
 
-/// Describes what was imported.
 fn describe(imported: &ImportedMember, to: &str) -> Vec<String> {
     let owner = imported.owner;
     let mut lines = vec![format!(
@@ -79,7 +74,7 @@ fn describe(imported: &ImportedMember, to: &str) -> Vec<String> {
     lines
 }
 
-/// Reports the result of a comparison.
+/// Describes the result of `-check`. Any difference is an error.
 fn report_comparison(
     from: &str,
     to: &str,

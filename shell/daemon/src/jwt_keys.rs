@@ -1,4 +1,4 @@
-//! The keys for the signed tokens of the v3 API.
+//! Loads the keys that sign and verify the JWTs of the v3 API.
 
 use std::{fmt, fs};
 
@@ -21,7 +21,7 @@ use rustls::pki_types::PrivateKeyDer;
 
 use crate::platform::{read_private_key, read_public_key};
 
-/// etcd 3.4 signs with more salt than the standard allows.
+/// etcd 3.4 signs with a longer PSS salt than the standard allows.
 const LONG_SALT_256: RsaParameters = with_long_salt(RSA_PSS_2048_8192_SHA256);
 const LONG_SALT_384: RsaParameters = with_long_salt(RSA_PSS_2048_8192_SHA384);
 const LONG_SALT_512: RsaParameters = with_long_salt(RSA_PSS_2048_8192_SHA512);
@@ -30,7 +30,7 @@ const fn with_long_salt(standard: RsaParameters) -> RsaParameters {
     standard.with_pss_salt_length(RsaPssSaltLength::Max)
 }
 
-/// The keys, as `-auth-token` names them.
+/// The keys that `-auth-token` names.
 pub(crate) struct JwtKeys {
     params: JwtOptions,
     kind: KeyMaterial,
@@ -38,8 +38,8 @@ pub(crate) struct JwtKeys {
 
 enum KeyMaterial {
     Secret(hmac::Key),
-    /// The public key is there once for each way to verify.
     Pair {
+        /// The public key, parsed once for each accepted verification algorithm.
         public: Vec<ParsedPublicKey>,
         private: Option<SigningKey>,
     },
@@ -50,7 +50,7 @@ enum SigningKey {
     Ecdsa(EcdsaKeyPair),
 }
 
-/// How aws-lc names an algorithm.
+/// The aws-lc parameters of a JWT algorithm, for signing and for verification.
 enum LcAlgorithm {
     Rsa(&'static dyn RsaEncoding, &'static [&'static dyn VerificationAlgorithm]),
     Ecdsa(&'static EcdsaSigningAlgorithm, &'static [&'static dyn VerificationAlgorithm]),
@@ -61,7 +61,7 @@ impl JwtKeys {
     /// Reads the keys.
     ///
     /// # Errors
-    /// A file cannot be read, or its key does not fit.
+    /// A file cannot be read, or its key does not match the algorithm.
     pub(crate) fn load(tokens: &JwtConfig) -> Result<Self, Refusal> {
         let refused = |cause| {
             Refusal::new(format!("cannot use the keys of -auth-token: {cause}"))
@@ -112,9 +112,7 @@ impl LcAlgorithm {
     fn parse_private(&self, key: &PrivateKeyDer<'_>) -> Option<SigningKey> {
         match (self, key) {
             (Self::Rsa(encoding, _), PrivateKeyDer::Pkcs1(key)) => {
-                RsaKeyPair::from_der(key.secret_pkcs1_der())
-                    .ok()
-                    .map(|key| SigningKey::Rsa(key, *encoding))
+                Some(SigningKey::Rsa(RsaKeyPair::from_der(key.secret_pkcs1_der()).ok()?, *encoding))
             }
             (Self::Rsa(encoding, _), PrivateKeyDer::Pkcs8(key)) => {
                 let key = RsaKeyPair::from_pkcs8(key.secret_pkcs8_der());
@@ -188,46 +186,38 @@ impl Signer for JwtKeys {
 
 impl fmt::Debug for JwtKeys {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Keys").field("terms", &self.params).finish_non_exhaustive()
+        f.debug_struct("JwtKeys").field("params", &self.params).finish_non_exhaustive()
     }
 }
 
 fn lc_algorithm(algorithm: JwtAlgorithm) -> LcAlgorithm {
-    match (algorithm.family, algorithm.digest) {
-        (KeyFamily::Rsa, HashAlgorithm::Sha256) => {
-            LcAlgorithm::Rsa(&RSA_PKCS1_SHA256, &[&RSA_PKCS1_2048_8192_SHA256])
-        }
-        (KeyFamily::Rsa, HashAlgorithm::Sha384) => {
-            LcAlgorithm::Rsa(&RSA_PKCS1_SHA384, &[&RSA_PKCS1_2048_8192_SHA384])
-        }
-        (KeyFamily::Rsa, HashAlgorithm::Sha512) => {
-            LcAlgorithm::Rsa(&RSA_PKCS1_SHA512, &[&RSA_PKCS1_2048_8192_SHA512])
-        }
-        (KeyFamily::RsaPss, HashAlgorithm::Sha256) => {
-            LcAlgorithm::Rsa(&RSA_PSS_SHA256, &[&RSA_PSS_2048_8192_SHA256, &LONG_SALT_256])
-        }
-        (KeyFamily::RsaPss, HashAlgorithm::Sha384) => {
-            LcAlgorithm::Rsa(&RSA_PSS_SHA384, &[&RSA_PSS_2048_8192_SHA384, &LONG_SALT_384])
-        }
-        (KeyFamily::RsaPss, HashAlgorithm::Sha512) => {
-            LcAlgorithm::Rsa(&RSA_PSS_SHA512, &[&RSA_PSS_2048_8192_SHA512, &LONG_SALT_512])
-        }
-        (KeyFamily::Ecdsa, HashAlgorithm::Sha256) => {
-            LcAlgorithm::Ecdsa(&ECDSA_P256_SHA256_FIXED_SIGNING, &[&ECDSA_P256_SHA256_FIXED])
-        }
-        (KeyFamily::Ecdsa, HashAlgorithm::Sha384) => {
-            LcAlgorithm::Ecdsa(&ECDSA_P384_SHA384_FIXED_SIGNING, &[&ECDSA_P384_SHA384_FIXED])
-        }
-        (KeyFamily::Ecdsa, HashAlgorithm::Sha512) => {
-            LcAlgorithm::Ecdsa(&ECDSA_P521_SHA512_FIXED_SIGNING, &[&ECDSA_P521_SHA512_FIXED])
-        }
-        (KeyFamily::Hmac, HashAlgorithm::Sha256) => LcAlgorithm::Hmac(hmac::HMAC_SHA256),
-        (KeyFamily::Hmac, HashAlgorithm::Sha384) => LcAlgorithm::Hmac(hmac::HMAC_SHA384),
-        (KeyFamily::Hmac, HashAlgorithm::Sha512) => LcAlgorithm::Hmac(hmac::HMAC_SHA512),
+    use HashAlgorithm::{Sha256, Sha384, Sha512};
+    use LcAlgorithm::{Ecdsa, Hmac, Rsa};
+    match algorithm.family {
+        KeyFamily::Rsa => match algorithm.digest {
+            Sha256 => Rsa(&RSA_PKCS1_SHA256, &[&RSA_PKCS1_2048_8192_SHA256]),
+            Sha384 => Rsa(&RSA_PKCS1_SHA384, &[&RSA_PKCS1_2048_8192_SHA384]),
+            Sha512 => Rsa(&RSA_PKCS1_SHA512, &[&RSA_PKCS1_2048_8192_SHA512]),
+        },
+        KeyFamily::RsaPss => match algorithm.digest {
+            Sha256 => Rsa(&RSA_PSS_SHA256, &[&RSA_PSS_2048_8192_SHA256, &LONG_SALT_256]),
+            Sha384 => Rsa(&RSA_PSS_SHA384, &[&RSA_PSS_2048_8192_SHA384, &LONG_SALT_384]),
+            Sha512 => Rsa(&RSA_PSS_SHA512, &[&RSA_PSS_2048_8192_SHA512, &LONG_SALT_512]),
+        },
+        KeyFamily::Ecdsa => match algorithm.digest {
+            Sha256 => Ecdsa(&ECDSA_P256_SHA256_FIXED_SIGNING, &[&ECDSA_P256_SHA256_FIXED]),
+            Sha384 => Ecdsa(&ECDSA_P384_SHA384_FIXED_SIGNING, &[&ECDSA_P384_SHA384_FIXED]),
+            Sha512 => Ecdsa(&ECDSA_P521_SHA512_FIXED_SIGNING, &[&ECDSA_P521_SHA512_FIXED]),
+        },
+        KeyFamily::Hmac => match algorithm.digest {
+            Sha256 => Hmac(hmac::HMAC_SHA256),
+            Sha384 => Hmac(hmac::HMAC_SHA384),
+            Sha512 => Hmac(hmac::HMAC_SHA512),
+        },
     }
 }
 
-/// How to make keys that fit.
+/// Returns the openssl commands that generate keys for `algorithm`.
 fn keygen_hint(algorithm: JwtAlgorithm) -> String {
     let curve = match algorithm.digest {
         HashAlgorithm::Sha256 => "prime256v1",
@@ -250,7 +240,7 @@ mod tests {
 
     use super::*;
 
-    /// The remedy of each refusal makes the keys of this test.
+    /// The test generates its keys with the commands that the error hint suggests.
     #[test]
     fn every_sign_method_works_with_keys_from_its_hint() {
         for name in ["RS256", "RS384", "RS512", "PS256", "PS384", "PS512"]

@@ -1,4 +1,4 @@
-//! Sets up the log.
+//! Sets up logging with `tracing`: format, level and outputs.
 
 mod outputs;
 
@@ -20,13 +20,13 @@ use tracing_subscriber::{Registry, fmt};
 
 use outputs::LogSinks;
 
-/// Fields that text lines show besides the message. The others repeat what the message says, for
-/// programs that read the lines as JSON.
+/// The fields that text lines show besides the message. All other fields repeat the message, for
+/// consumers of the JSON format.
 const TEXT_FIELDS: [&str; 2] = ["error", "port"];
 /// The field of a span that distinguishes several members in one process.
 const NODE_FIELD: &str = "node";
 
-/// The length at which a field of a text line is cut off.
+/// The length at which a field of a text line is truncated.
 const MAX_FIELD_BYTES: usize = 16 << 10;
 
 /// The log level, once the log has started.
@@ -35,10 +35,10 @@ static LEVEL: OnceLock<Handle<LevelFilter, Registry>> = OnceLock::new();
 /// Whether the log goes to standard error.
 static ON_STDERR: OnceLock<bool> = OnceLock::new();
 
-/// Starts the log as the flags say.
+/// Starts logging as configured.
 ///
 /// # Errors
-/// A file for the log cannot be written.
+/// A log file cannot be opened for writing.
 pub(crate) fn start(logging: &LogConfig) -> Result<(), Refusal> {
     let outputs = LogSinks::open(&logging.outputs)?;
     let _ = ON_STDERR.set(outputs.has_stderr());
@@ -56,7 +56,7 @@ pub(crate) fn start(logging: &LogConfig) -> Result<(), Refusal> {
     Ok(())
 }
 
-/// Writes the fields of a line of text.
+/// Returns the field formatter of the text format.
 fn text_fields() -> impl for<'a> FormatFields<'a> + Send + Sync + 'static {
     debug_fn(|writer: &mut Writer<'_>, field: &Field, value: &dyn Debug| match field.name() {
         "message" | NODE_FIELD => writer.write_str(&sanitize(value)),
@@ -65,8 +65,8 @@ fn text_fields() -> impl for<'a> FormatFields<'a> + Send + Sync + 'static {
     })
 }
 
-/// A field as text of bounded length, without control characters. Messages quote keys, names and
-/// responses that others chose, and those must not forge a line or steer a terminal.
+/// Formats a field with bounded length and escaped control characters. Messages quote untrusted
+/// keys, names and responses, which must not forge a log line or control a terminal.
 fn sanitize(value: &dyn Debug) -> String {
     let mut line = String::new();
     for character in format!("{value:?}").chars() {
@@ -74,7 +74,7 @@ fn sanitize(value: &dyn Debug) -> String {
             line.push('…');
             break;
         }
-        // The others separate lines, or change the direction of the text.
+        // The Unicode ranges are line separators and bidirectional overrides.
         let is_unsafe = character.is_control()
             || matches!(character, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
         if is_unsafe {
@@ -86,17 +86,17 @@ fn sanitize(value: &dyn Debug) -> String {
     line
 }
 
-/// Lines of the log that are kept in memory.
+/// Log lines that are captured in memory.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct CapturedLog(Arc<Mutex<Vec<u8>>>);
 
 impl CapturedLog {
-    /// The lines so far, without their times.
+    /// Returns all captured lines, without timestamps.
     pub(crate) fn lines(&self) -> Vec<String> {
         lines(&self.0.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// Takes the lines since the last time.
+    /// Removes and returns the captured lines.
     pub(crate) fn take(&self) -> Vec<String> {
         lines(&std::mem::take(&mut *self.0.lock().unwrap_or_else(PoisonError::into_inner)))
     }
@@ -116,13 +116,8 @@ impl io::Write for CapturedLog {
     }
 }
 
-/// Starts a log that is kept instead of written.
-pub(crate) fn capture() -> CapturedLog {
-    capture_from(LevelFilter::INFO)
-}
-
-/// As [`capture`], with everything from this level on.
-pub(crate) fn capture_from(level: LevelFilter) -> CapturedLog {
+/// Starts capturing log events of `level` and above in memory, instead of writing them.
+pub(crate) fn capture(level: LevelFilter) -> CapturedLog {
     let captured = CapturedLog::default();
     let writer = captured.clone();
     let layer = fmt::layer().with_ansi(false).without_time().with_target(false);
@@ -139,7 +134,7 @@ pub(crate) fn bypasses_stderr() -> bool {
 /// Changes the log level of the whole process.
 pub(crate) fn set_level(level: Level) {
     if let Some(handle) = LEVEL.get() {
-        // It fails only once the log is gone.
+        // Reloading fails only after the subscriber was dropped.
         let _ = handle.reload(filter(level));
     }
 }

@@ -1,7 +1,7 @@
-//! `quorate`: the server program.
+//! The `quorate` binary.
 //!
-//! It gives the driver the real machine: flags, log, signals, sockets and the disk. `quorate-core`
-//! decides what the server does.
+//! This crate connects the driver to the operating system: flags, logging, signals, sockets and the
+//! disk. `quorate-core` decides what the server does.
 
 mod backup;
 mod console;
@@ -29,43 +29,45 @@ mod signals;
 
 use std::process::ExitCode;
 
+use exit::run_command;
 use flags::{Command, CommandLine};
 use quorate_core::base::error::Refusal;
 
-/// The system's allocator keeps most of a large store's memory after its deletion, because one
-/// thread allocates the store and readers on other threads free the last of it.
+/// The system allocator retains most of a large store's memory after its deletion, because one
+/// thread allocates the store and readers on other threads free the last references.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
-    // The kernel would turn a few used pages into whole huge pages, and so take up again the memory
-    // that a store has given back. Kernels without huge pages refuse the call.
+    // The kernel would collapse a few used pages into whole huge pages, and so reclaim memory that
+    // a store has released. The call fails harmlessly on kernels without huge pages.
     let _ = rustix::thread::disable_transparent_huge_pages(true);
     mmap::exit_on_corruption();
-    let parsed = match flags::parse(std::env::args_os().skip(1), std::env::vars_os()) {
-        Ok(parsed) => parsed,
-        Err(refusal) => return exit::refuse(&refusal),
-    };
+    run().unwrap_or_else(|refusal| exit::refuse(&refusal))
+}
+
+fn run() -> Result<ExitCode, Refusal> {
+    let parsed = flags::parse(std::env::args_os().skip(1), std::env::vars_os())?;
     match &parsed.command {
-        Command::Print(text) => console::text(text),
-        Command::PrintConfig { json } => serve::print_config(&parsed, *json),
-        Command::Serve | Command::Join => serve::main(parsed),
-        Command::Ctl(args) => ctl::main(args),
-        Command::Dev => dev::main(&parsed),
-        Command::Import => import::main(&parsed),
-        Command::Backup => backup::main(&parsed),
-        Command::Restore => restore::main(&parsed),
-        Command::ResetRoot => reset_root::main(&parsed),
-        Command::Discovery => discovery::main(&parsed),
-        Command::Explain => explain::main(parsed),
-        Command::ReplayOptions(options) => replay::main(options),
+        Command::Print(text) => Ok(console::text(text)),
+        Command::PrintConfig(format) => serve::print_config(&parsed, *format),
+        Command::Serve | Command::Join => serve::run(parsed),
+        Command::Ctl(args) => ctl::run(args),
+        Command::Dev => dev::run(&parsed),
+        Command::Import => run_command(&parsed, import::run),
+        Command::Backup => run_command(&parsed, backup::run),
+        Command::Restore => run_command(&parsed, restore::run),
+        Command::ResetRoot => run_command(&parsed, reset_root::run),
+        Command::Discovery => discovery::run(&parsed),
+        Command::Explain => Ok(explain::run(parsed)),
+        Command::Replay(dirs) => replay::run(&parsed, dirs),
     }
 }
 
-/// The exit status after a bug.
+/// The exit status after a bug or detected corruption (`EX_SOFTWARE`).
 const EXIT_FAULT: u8 = 70;
 
-/// Starts the log as the command line says, and logs the notices about the command line.
+/// Starts logging as configured, and logs the command line's warnings.
 ///
 /// # Errors
 /// An output of the log cannot be opened.

@@ -1,5 +1,5 @@
-//! How much memory this process may use: the lowest limit of the machine, its control groups and
-//! its own limits.
+//! Detects how much memory this process may use: the minimum of physical memory, cgroup limits and
+//! rlimits.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -7,10 +7,9 @@ use std::path::{Path, PathBuf};
 use procfs::process::{LimitValue, Process};
 use procfs::{Current as _, Meminfo};
 
-/// Where control groups are mounted.
 const CGROUP_MOUNT: &str = "/sys/fs/cgroup";
 
-/// Returns the limit in bytes, or `None` if the system does not tell any.
+/// Returns the limit in bytes, or `None` if the system reports none.
 pub(crate) fn limit() -> Option<u64> {
     let machine = Meminfo::current().ok().map(|memory| memory.mem_total);
     let groups = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
@@ -31,13 +30,13 @@ pub(crate) fn is_address_space_limited() -> bool {
     limits.is_ok_and(|limits| matches!(limits.max_address_space.soft_limit, LimitValue::Value(_)))
 }
 
-/// The lowest limit of the control groups that `/proc/self/cgroup` names, and of their ancestors.
-/// In a container the names are often the host's, and only the mount itself exists.
+/// Returns the lowest limit of the cgroups listed in `/proc/self/cgroup` and of their ancestors.
+/// In a container the paths are often the host's, and only the mount point itself exists.
 fn cgroup_limit(cgroups: &str, mount: &Path) -> Option<u64> {
     let files = cgroups.lines().flat_map(|line| {
         let mut fields = line.splitn(3, ':').skip(1);
-        let (controllers, path) =
-            (fields.next().unwrap_or_default(), fields.next().unwrap_or_default());
+        let controllers = fields.next().unwrap_or_default();
+        let path = fields.next().unwrap_or_default();
         // Above `memory.high`, the kernel throttles the process until it seems to hang.
         let (mount, names): (_, &[&str]) = match controllers {
             "" => (mount.to_owned(), &["memory.max", "memory.high"]),
@@ -61,11 +60,11 @@ mod tests {
 
     #[test]
     fn lowest_cgroup_limit_applies() {
-        let dir = tempfile::tempdir().expect("a directory");
+        let dir = tempfile::tempdir().unwrap();
         let write = |path: &str, content: &str| {
             let file = dir.path().join(path);
-            fs::create_dir_all(file.parent().expect("it has one")).expect("a directory is made");
-            fs::write(file, content).expect("a file is written");
+            fs::create_dir_all(file.parent().unwrap()).unwrap();
+            fs::write(file, content).unwrap();
         };
         let limit_of = |cgroups: &str| cgroup_limit(cgroups, dir.path());
         assert_eq!(limit_of("0::/a/b\n"), None);

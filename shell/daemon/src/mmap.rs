@@ -1,6 +1,6 @@
-//! Memory-mapped files, and the failures that come with them.
+//! Memory-mapped files, and the handling of their I/O errors.
 //!
-//! The kernel can reclaim the pages of a mapped file, so a store can be larger than the memory. This is
+//! The kernel can reclaim the pages of a mapped file, so a store can be larger than memory. This is
 //! the only module with unsafe code.
 #![allow(unsafe_code)]
 
@@ -17,22 +17,22 @@ use crate::EXIT_FAULT;
 const CORRUPTION_HINT: &str =
     "  hint: check the disk, then start again: a start verifies every file\n";
 
-/// The content of a file that nobody changes any more. The file may be closed, renamed or removed.
+/// Maps an immutable file. The file may be closed, renamed or removed afterwards.
 ///
 /// # Errors
 /// The file system cannot map files, or the address space is used up.
 pub(crate) fn map(file: &File) -> io::Result<Bytes> {
     // The mapping is private, because some network file systems refuse shared ones.
-    // SAFETY: a slice requires that the mapped bytes do not change. Segments and snapshots are written
-    // under a temporary name and never again, and the lock of the data directory keeps other members
-    // out. Files to restore or import are documented to be at rest. If a foreign program writes to one
-    // anyway, the readers see other bytes, which they treat as untrusted: they check bounds and
-    // checksums. If it truncates one, `exit_on_corruption` ends the process.
+    // SAFETY: a slice requires that the mapped bytes do not change. Segments and snapshots are
+    // written once, under a temporary name, and the data directory's lock keeps other members out.
+    // Files to restore or import are documented to be at rest. If another process writes to one
+    // anyway, readers see different bytes, which they treat as untrusted: they check bounds and
+    // checksums. If it truncates one, `exit_on_corruption` terminates the process.
     let mapping = unsafe { MmapOptions::new().map_copy_read_only(file) }?;
     Ok(Bytes::from_owner(MappedFile(Some(mapping))))
 }
 
-/// Has the process exit with a message if a mapped page cannot be read, or has a damaged value.
+/// Makes the process exit with a message if a mapped page is unreadable or a value is corrupt.
 pub(crate) fn exit_on_corruption() {
     let default_hook = panic::take_hook();
     panic::set_hook(Box::new(move |panic| match panic.payload_as_str() {
@@ -50,7 +50,7 @@ pub(crate) fn exit_on_corruption() {
         signal_exit();
     };
     // SAFETY: the handler calls only `write` and `_exit`, which are async-signal-safe.
-    // Without the handler, the signal ends the process too, only without a message.
+    // If registration fails, SIGBUS still terminates the process, only without a message.
     let _ = unsafe { signal_hook_registry::register(libc::SIGBUS, on_sigbus) };
 }
 
@@ -64,18 +64,19 @@ fn signal_exit() {
     unsafe { libc::_exit(EXIT_FAULT.into()) }
 }
 
-/// Drops a value on a background thread. To unmap or close the last reference to a removed file frees
-/// its blocks, which takes too long for the loop and for the disk thread.
+/// Drops a value on a background thread. Releasing the last reference to a removed file frees its
+/// blocks, which takes too long for the driver loop or the disk thread.
 pub(crate) fn drop_in_background(value: impl Send + 'static) {
     static QUEUE: LazyLock<mpsc::Sender<Box<dyn Send>>> = LazyLock::new(|| {
         let (queue, values) = mpsc::channel();
-        // Without a thread, the receiver is gone, and each value is dropped where it is sent.
+        // If spawning fails, the receiver is dropped, and `send` drops each value in place.
         let _ = thread::Builder::new().spawn(move || values.into_iter().for_each(drop));
         queue
     });
     let _ = QUEUE.send(Box::new(value));
 }
 
+/// A mapping that is unmapped in the background. `None` only while it is being dropped.
 struct MappedFile(Option<Mmap>);
 
 impl AsRef<[u8]> for MappedFile {

@@ -1,11 +1,11 @@
-//! Creates a data directory atomically. It is written beside its final place, and moved there once
-//! all of it is durable. An existing directory may be a mounted volume or a symbolic link, which
-//! cannot be replaced. Then the data is written inside it.
+//! Creates a data directory atomically, for `quorate import` and `quorate restore`.
 //!
-//! The core decides what the directory holds.
+//! The core decides the contents. They are written to a sibling staging directory, which is renamed
+//! once it is durable. An existing target may be a mount point or a symbolic link, which cannot be
+//! replaced, so in that case the staging directory is inside the target.
 
 use std::fmt::Display;
-use std::fs::{self, DirBuilder, File};
+use std::fs::{self, DirBuilder};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
@@ -20,26 +20,25 @@ use quorate_core::storage::wal::SEGMENT_BYTES;
 use quorate_ctl::progress::{Progress, Unit};
 use quorate_shell::{DiskExecutor, FileOps as _};
 
-use crate::platform::{DataDir, TokioPlatform};
+use crate::platform::{DataDir, TokioPlatform, parent_dir, sync_dir};
 
 /// A data directory to create.
 pub(crate) struct DataDirBuilder<'a> {
     dir: &'a str,
-    /// The directory of its log, if that is separate.
+    /// The separate log directory, if any.
     wal_dir: Option<&'a str>,
-    /// Where it is written until it is complete.
+    /// The directory that is written until it is complete.
     staging: PathBuf,
     /// Whether `staging` is inside `dir`.
     is_nested: bool,
-    provenance: Provenance,
 }
 
 impl<'a> DataDirBuilder<'a> {
-    /// `operation` names the work, such as `importing`. It is part of the name of the staging
-    /// directory.
+    /// Checks that the target is usable. `operation`, such as `importing`, becomes part of the
+    /// staging directory's name.
     ///
     /// # Errors
-    /// The directory is not empty, or an earlier attempt was cut off.
+    /// The directory is not empty, or an earlier attempt was interrupted.
     pub(crate) fn new(
         dir: &'a str,
         wal_dir: Option<&'a str>,
@@ -53,37 +52,32 @@ impl<'a> DataDirBuilder<'a> {
         if staging.exists() {
             return Err(staging_exists(&staging));
         }
-        require_empty(dir, ("data directory", "-data-dir"))?;
+        require_empty(dir, "data directory", "-data-dir")?;
         if let Some(wal_dir) = wal_dir {
-            require_empty(wal_dir, ("log directory", "-wal-dir"))?;
+            require_empty(wal_dir, "log directory", "-wal-dir")?;
         }
-        Ok(Self { dir, wal_dir, staging, is_nested, provenance: Provenance::Current })
+        Ok(Self { dir, wal_dir, staging, is_nested })
     }
 
-    /// The same directory, for data that etcd 3 wrote if `is_etcd3`.
-    pub(crate) fn with_etcd3_origin(self, is_etcd3: bool) -> Self {
-        let provenance = if is_etcd3 { Provenance::Etcd3 } else { Provenance::Current };
-        Self { provenance, ..self }
-    }
-
-    /// An existing directory on the file system that will hold the data.
+    /// Returns an existing directory on the file system that will hold the data.
     pub(crate) fn file_system(&self) -> &Path {
         nearest_dir(&self.staging)
     }
 
-    /// Writes the directory, and moves it to its place. If that fails, the staging directory is
-    /// deleted, so that the next attempt finds none. For `state`, see [`DataDirWriter::with_state`].
+    /// Writes the directory and moves it into place. On failure the staging directory is deleted,
+    /// so that the command can be retried. For `state`, see [`DataDirWriter::with_state`].
     ///
     /// # Errors
-    /// The disk failed, or another process was faster.
+    /// The disk failed, or another process created the directory first.
     pub(crate) fn create(
         self,
         content: DataDirContent,
         state: Option<StateSnapshot>,
+        provenance: Provenance,
     ) -> Result<(), Refusal> {
         self.create_staging()?;
         let result = self
-            .write(content, state)
+            .write(content, state, provenance)
             .and_then(|()| self.move_into_place().map_err(|error| create_error(self.dir, &error)));
         if result.is_err() {
             // The first error is the one to report.
@@ -92,10 +86,10 @@ impl<'a> DataDirBuilder<'a> {
         result
     }
 
-    /// Creates the staging directory. It then belongs to this process alone.
+    /// Creates the staging directory. This fails if it exists, so it also acts as a lock.
     fn create_staging(&self) -> Result<(), Refusal> {
-        let mut parent_dir = DataDir::new(parent(&self.staging).to_owned());
-        parent_dir.make_dir("").map_err(|error| create_error(self.dir, &error.message))?;
+        let mut parent = DataDir::new(parent_dir(&self.staging).to_owned());
+        parent.make_dir("").map_err(|error| create_error(self.dir, &error.message))?;
         let created = DirBuilder::new().mode(0o700).create(&self.staging);
         created.map_err(|error| match error.kind() {
             ErrorKind::AlreadyExists => staging_exists(&self.staging),
@@ -103,21 +97,26 @@ impl<'a> DataDirBuilder<'a> {
         })
     }
 
-    fn write(&self, content: DataDirContent, state: Option<StateSnapshot>) -> Result<(), Refusal> {
+    fn write(
+        &self,
+        content: DataDirContent,
+        state: Option<StateSnapshot>,
+        provenance: Provenance,
+    ) -> Result<(), Refusal> {
         let mut estimate = state.as_ref().map_or(0, StateSnapshot::encoded_len);
         let files = DataDir::new(self.staging.clone()).with_wal_dir(self.wal_dir);
         let mut executor = DiskExecutor::new(files);
-        let mut script = DiskOps::default();
-        let mut making =
-            DataDirWriter::begin(content, TokioPlatform::random(), SEGMENT_BYTES, &mut script)
+        let mut pending = DiskOps::default();
+        let mut writer =
+            DataDirWriter::begin(content, TokioPlatform::random(), SEGMENT_BYTES, &mut pending)
                 .with_log_in(self.wal_dir)
-                .with_provenance(self.provenance)
+                .with_provenance(provenance)
                 .with_state(state);
         let mut finished = false;
         let bar = progress_bar("writing", estimate);
         while !finished {
             let mut completions = Vec::new();
-            let ops: Vec<Op> = script.drain().collect();
+            let ops: Vec<Op> = pending.drain().collect();
             let bytes: u64 = ops.iter().map(bytes_written).sum();
             bar.inc_length(bytes.saturating_sub(estimate));
             estimate = estimate.saturating_sub(bytes);
@@ -125,7 +124,7 @@ impl<'a> DataDirBuilder<'a> {
             executor.run(ops, &mut |done| completions.push(done));
             assert!(!completions.is_empty(), "no disk operation is under way");
             for done in completions {
-                finished |= making.handle(&done, &mut script)?;
+                finished |= writer.handle(&done, &mut pending)?;
             }
         }
         bar.finish_and_clear();
@@ -136,17 +135,17 @@ impl<'a> DataDirBuilder<'a> {
         let dir = Path::new(self.dir);
         if !self.is_nested {
             fs::rename(&self.staging, dir)?;
-            return File::open(parent(dir))?.sync_all();
+            return sync_dir(parent_dir(dir));
         }
         // This rename makes `dir` a data directory.
         fs::rename(self.staging.join(ROOT), dir.join(ROOT))?;
         fs::remove_dir_all(&self.staging)?;
-        File::open(dir)?.sync_all()
+        sync_dir(dir)
     }
 }
 
-/// Refuses a directory that holds more than lock files and what the system puts into each.
-fn require_empty(dir: &str, (label, flag): (&str, &str)) -> Result<(), Refusal> {
+/// Fails if a directory holds anything but lock files and entries that the system creates.
+fn require_empty(dir: &str, label: &str, flag: &str) -> Result<(), Refusal> {
     let listing = DataDir::new(dir.into()).list("").map_err(|error| {
         Refusal::new(format!("cannot use the {label} {dir}: {}", error.message))
             .hint(format!("nothing was changed; use another {flag}"))
@@ -158,22 +157,16 @@ fn require_empty(dir: &str, (label, flag): (&str, &str)) -> Result<(), Refusal> 
         .hint(format!("nothing was changed; use a {flag} that is empty or does not exist")))
 }
 
-/// The directory that contains `path`.
-pub(crate) fn parent(path: &Path) -> &Path {
-    path.parent().filter(|path| !path.as_os_str().is_empty()).unwrap_or_else(|| Path::new("."))
-}
-
-/// `path`, or the nearest directory above it that exists.
+/// Returns `path` if it is a directory, or else its nearest existing ancestor.
 pub(crate) fn nearest_dir(path: &Path) -> &Path {
     path.ancestors().find(|path| path.is_dir()).unwrap_or_else(|| Path::new("."))
 }
 
-/// The progress of reading or writing so many bytes.
+/// Creates a progress bar for a total of `bytes`.
 pub(crate) fn progress_bar(label: &'static str, bytes: u64) -> Progress {
     Progress::new(label, Unit::Bytes, bytes)
 }
 
-/// The bytes that an operation writes.
 fn bytes_written(op: &Op) -> u64 {
     match op {
         Op::Write { bytes, .. } => bytes.len() as u64,
@@ -181,7 +174,6 @@ fn bytes_written(op: &Op) -> u64 {
     }
 }
 
-/// The refusal if the staging directory already exists.
 fn staging_exists(staging: &Path) -> Refusal {
     Refusal::new(format!("{} already exists", staging.display()))
         .hint("an earlier attempt was interrupted, or another one is running")
@@ -218,26 +210,26 @@ mod tests {
     #[test]
     fn failed_attempt_can_be_retried() {
         for exists in [false, true] {
-            let parent_dir = tempfile::tempdir().unwrap();
-            let dir = parent_dir.path().join("infra0");
+            let parent = tempfile::tempdir().unwrap();
+            let dir = parent.path().join("infra0");
             if exists {
                 fs::create_dir(&dir).unwrap();
             }
             let builder = || DataDirBuilder::new(dir.to_str().unwrap(), None, "restoring");
             let new = builder().unwrap();
-            // Another program comes in between.
+            // Another process creates the directory in the meantime.
             let foreign = dir.join(ROOT).join("theirs");
             fs::create_dir_all(&foreign).unwrap();
-            let refusal = new.create(content(), None).unwrap_err();
+            let refusal = new.create(content(), None, Provenance::Current).unwrap_err();
             assert!(
                 refusal.message.starts_with("cannot create the data directory "),
                 "{refusal:?}"
             );
             assert!(foreign.exists());
             fs::remove_dir_all(dir.join(ROOT)).unwrap();
-            builder().unwrap().create(content(), None).unwrap();
+            builder().unwrap().create(content(), None, Provenance::Current).unwrap();
             assert!(dir.join(ROOT).exists());
-            for path in [parent_dir.path(), dir.as_path()] {
+            for path in [parent.path(), dir.as_path()] {
                 assert_eq!(fs::read_dir(path).unwrap().count(), 1, "nothing else is left");
             }
         }
@@ -255,7 +247,7 @@ mod tests {
         let state = StateSnapshot { v3: Some(v3), ..StateSnapshot::default() };
         let dir = tempfile::tempdir().unwrap();
         let new = DataDirBuilder::new(dir.path().to_str().unwrap(), None, "restoring").unwrap();
-        new.create(content(), Some(state.clone())).unwrap();
+        new.create(content(), Some(state.clone()), Provenance::Current).unwrap();
         let file = fs::read_dir(dir.path().join(snap::DIR)).unwrap().next().unwrap().unwrap();
         let (_, snapshot) = snap::decode(&fs::read(file.path()).unwrap().into()).unwrap();
         assert!(snapshot.data == state.encode());

@@ -1,9 +1,8 @@
-//! Reports to the service manager that started this process, if it listens, with systemd's
-//! `sd_notify(3)`.
+//! Notifies systemd, or a compatible service manager, with the `sd_notify(3)` protocol.
 //!
-//! `READY=1` is sent once the member serves clients, or waits for another machine. So
-//! `systemctl start` can start the machines of a new cluster one after the other. Otherwise it
-//! would block on the first, which waits for the others.
+//! `READY=1` is sent once the member serves clients or waits for another machine. This lets
+//! `systemctl start` start a new cluster one machine at a time. Otherwise it would block on the
+//! first member, which waits for its peers.
 
 use std::ffi::OsStr;
 use std::io;
@@ -22,32 +21,31 @@ use tracing::warn;
 /// The maximum length of a status in bytes. systemd ignores messages of more than 4096.
 const MAX_STATUS_BYTES: usize = 1024;
 
-/// How often the pulse is checked in each interval of the watchdog. So one late pulse does not get
-/// the member killed.
+/// Liveness checks per watchdog interval. With several, one late check does not get the member
+/// killed.
 const CHECKS_PER_INTERVAL: u32 = 4;
 
-/// How long a stop waits for a manager that does not take messages.
+/// How long shutdown waits for an unresponsive manager.
 const STOP_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// The service manager.
+/// A handle to the thread that notifies the service manager.
 #[derive(Clone, Debug)]
 pub(crate) struct ServiceManager(Sender<Notification>);
 
-/// A report to the service manager.
 #[derive(Debug)]
 enum Notification {
     /// What the member waits for, or that it serves.
     Status(String),
     Reloaded,
-    /// The process is stopping. The sender hears when the manager has been told.
+    /// The process is stopping. The channel is signalled once the message has been sent.
     Stopping(SyncSender<()>),
 }
 
 impl ServiceManager {
-    /// Connects to the service manager that the environment names, if there is one. If it has a
-    /// watchdog, it gets signs of life as long as `pulse` beats. Without a `pulse` there is no loop
-    /// that could hang, and it always gets them.
-    pub(crate) fn from_environment(pulse: Option<LivenessProbe>) -> Option<Self> {
+    /// Connects to the service manager that `NOTIFY_SOCKET` names, if any. Its watchdog is pinged
+    /// while `probe` reports that the driver loop is alive. Without a probe there is no loop that
+    /// could hang, so it is always pinged.
+    pub(crate) fn from_environment(probe: Option<LivenessProbe>) -> Option<Self> {
         let path = std::env::var_os("NOTIFY_SOCKET").filter(|path| !path.is_empty())?;
         let connected = address(&path).and_then(|to| Ok((UnixDatagram::unbound()?, to)));
         let (socket, to) = connected
@@ -57,7 +55,7 @@ impl ServiceManager {
         let is_this_process =
             number("WATCHDOG_PID").is_none_or(|pid| pid == u64::from(process::id()));
         let interval = number("WATCHDOG_USEC").filter(|usec| is_this_process && *usec > 0);
-        let watchdog = interval.map(|usec| (pulse, Duration::from_micros(usec)));
+        let watchdog = interval.map(|usec| (probe, Duration::from_micros(usec)));
         let (sender, receiver) = channel();
         // Sending blocks while the manager is busy, so it has its own thread.
         thread::spawn(move || {
@@ -73,13 +71,13 @@ impl ServiceManager {
         Box::new(move |_, text| manager.send(Notification::Status(text.to_owned())))
     }
 
-    /// Reports that the process reads its files again.
+    /// Reports that the process is reloading its files.
     pub(crate) fn reloaded(&self) {
         self.send(Notification::Reloaded);
     }
 
-    /// Reports that the process is stopping. Waits until that is sent, because the process may end
-    /// soon after. A manager that does not listen holds it up only for a moment.
+    /// Reports that the process is stopping. Waits up to [`STOP_TIMEOUT`] until the message is
+    /// sent, because the process may exit soon after.
     pub(crate) fn stopping(&self) {
         let (ack, sent) = sync_channel(1);
         self.send(Notification::Stopping(ack));
@@ -87,12 +85,12 @@ impl ServiceManager {
     }
 
     fn send(&self, notification: Notification) {
-        // The thread ends with the process.
+        // The receiving thread lives as long as the process.
         let _ = self.0.send(notification);
     }
 }
 
-/// The address of a socket: a path, or an abstract name after `@`.
+/// Parses a socket address: a path, or an abstract name after `@`.
 fn address(path: &OsStr) -> io::Result<SocketAddr> {
     match path.as_bytes().strip_prefix(b"@") {
         Some(name) => SocketAddr::from_abstract_name(name),
@@ -100,8 +98,8 @@ fn address(path: &OsStr) -> io::Result<SocketAddr> {
     }
 }
 
-/// Forwards news until all senders are gone, and signs of life as long as the pulse beats. `send`
-/// returns whether the manager has taken a message.
+/// Forwards notifications until all senders are dropped, and pings the watchdog while the probe
+/// succeeds. `send` returns whether the manager accepted a message.
 fn forward(
     receiver: &Receiver<Notification>,
     watchdog: Option<&(Option<LivenessProbe>, Duration)>,
@@ -130,8 +128,8 @@ fn forward(
             }
             Err(RecvTimeoutError::Disconnected) => return,
             Err(RecvTimeoutError::Timeout) => {
-                let Some((pulse, interval)) = watchdog else { continue };
-                if pulse.as_ref().is_none_or(LivenessProbe::is_alive) {
+                let Some((probe, interval)) = watchdog else { continue };
+                if probe.as_ref().is_none_or(LivenessProbe::is_alive) {
                     send("WATCHDOG=1");
                 }
                 next_check = Instant::now() + *interval / CHECKS_PER_INTERVAL;
@@ -179,7 +177,7 @@ mod tests {
             received.borrow_mut().push(text.to_owned());
             true
         });
-        assert_eq!(sent.try_recv(), Ok(()), "who stops hears that it was sent");
+        assert_eq!(sent.try_recv(), Ok(()), "STOPPING=1 must be acknowledged");
         assert_eq!(
             received.into_inner(),
             [

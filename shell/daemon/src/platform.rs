@@ -1,17 +1,16 @@
-//! The real machine: tokio's sockets and timers, the system's clocks, one disk thread.
+//! The production [`Platform`]: tokio's sockets and timers, the system clocks and a disk thread.
 
 mod disk;
-mod disk_space;
 mod files;
+mod host_stats;
 mod listener;
 mod probe;
-mod process_stats;
 mod resolver;
 #[cfg(test)]
 mod tests;
 mod tls;
 
-pub(crate) use files::{DataDir, resolve_wal_dir, separate_wal_dir};
+pub(crate) use files::{DataDir, parent_dir, resolve_wal_dir, separate_wal_dir, sync_dir};
 pub(crate) use tls::{read_private_key, read_public_key};
 
 use std::borrow::Cow;
@@ -42,14 +41,14 @@ use listener::{BoundListener, ListenerSet};
 use resolver::DnsResolver;
 use tls::{IncomingConnection, MaybeTlsStream, TlsManager};
 
-/// How long a member has to show its certificate.
+/// The timeout for fetching a peer's certificate.
 const CERTIFICATE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The pause before each piece of a snapshot. Without it, a snapshot takes a whole processor, which
-/// triples the p99.9 of writes on two cores. The core makes the pieces larger if they fall behind.
+/// The delay before each snapshot chunk. Without it, a snapshot occupies a whole CPU, which triples
+/// the p99.9 write latency on two cores. The core enlarges the chunks if the snapshot falls behind.
 const SNAPSHOT_CHUNK_DELAY: Duration = Duration::from_millis(3);
 
-/// The machine as one member sees it.
+/// The operating system resources of one member.
 #[derive(Clone, Debug)]
 pub(crate) struct TokioPlatform {
     runtime: Handle,
@@ -57,52 +56,46 @@ pub(crate) struct TokioPlatform {
     wal_dir: Option<Arc<str>>,
     tls: Arc<TlsManager>,
     resolver: DnsResolver,
-    dialler: Dialer,
+    dialer: Dialer,
     listeners: ListenerSet,
+    /// The zero point of the monotonic clock.
     origin: StdInstant,
     span: Option<Span>,
-    /// Whether no port is bound and no directory is locked.
+    /// Whether ports and directory locks are only probed, not taken.
     is_dry_run: bool,
 }
 
 impl TokioPlatform {
-    /// `span` marks the log lines of this member, if several share a process.
+    /// Creates the platform. `span` marks this member's log lines if several share a process.
     pub(crate) fn new(runtime: Handle, config: &Config, span: Option<Span>) -> Self {
-        let data_dir = Arc::new(PathBuf::from(&config.data_dir));
-        let wal_dir = config.storage.wal_dir.as_deref().map(Arc::from);
-        let (tls, resolver) =
-            (Arc::new(TlsManager::new(config)), DnsResolver::new(config.resolver));
-        let (dialler, listeners, origin) =
-            (Dialer::default(), ListenerSet::default(), StdInstant::now());
-        let is_dry_run = false;
         Self {
             runtime,
-            data_dir,
-            wal_dir,
-            tls,
-            resolver,
-            dialler,
-            listeners,
-            origin,
+            data_dir: Arc::new(PathBuf::from(&config.data_dir)),
+            wal_dir: config.storage.wal_dir.as_deref().map(Arc::from),
+            tls: Arc::new(TlsManager::new(config)),
+            resolver: DnsResolver::new(config.resolver),
+            dialer: Dialer::default(),
+            listeners: ListenerSet::default(),
+            origin: StdInstant::now(),
             span,
-            is_dry_run,
+            is_dry_run: false,
         }
     }
 
-    /// Binds no port and locks no directory, and only finds out whether that would work.
+    /// Makes the platform only check whether it could bind ports and lock directories.
     pub(crate) fn dry_run(self) -> Self {
         Self { listeners: ListenerSet::dry_run(), is_dry_run: true, ..self }
     }
 
-    /// The certificate of the member at a peer URL, in words. `None` if it has none, or refuses the
-    /// connection.
+    /// Describes the certificate of the member at a peer URL. Returns `None` if the member has none
+    /// or refuses the connection.
     pub(crate) async fn certificate_at(&self, url: &str) -> Option<String> {
         let url = Url::parse(url).ok().filter(|url| url.scheme() == Scheme::Https)?;
         let to = Endpoint::of(&url, TlsRole::Peer);
         self.connect(&to, CERTIFICATE_TIMEOUT).await.ok()?.certificate()
     }
 
-    /// Connects to the first address of `to` that answers.
+    /// Connects to the first reachable address of `to`.
     async fn connect_tcp(&self, to: &Endpoint, limit: Duration) -> io::Result<TcpStream> {
         let Endpoint { host, port, .. } = to;
         let started = StdInstant::now();
@@ -113,13 +106,13 @@ impl TokioPlatform {
         let addresses = addresses.map_err(io::Error::other)?;
         let remaining = limit.saturating_sub(started.elapsed());
         let attempt = async |address| listener::configure(TcpStream::connect(address).await?);
-        self.dialler.connect(self, (host, addresses), remaining, attempt).await
+        self.dialer.connect(self, (host, addresses), remaining, attempt).await
     }
 
-    /// Random bytes from the system.
+    /// Returns random bytes from the kernel.
     ///
     /// # Panics
-    /// If the system has no source of randomness. No identity can be made without one.
+    /// If the system has no source of randomness. A member cannot create its identity without one.
     pub(crate) fn random() -> [u8; 32] {
         let mut bytes = [0; 32];
         let filled = rustix::rand::getrandom(&mut bytes, rustix::rand::GetRandomFlags::empty());
@@ -133,10 +126,8 @@ async fn with_timeout<T>(
     limit: Duration,
     connecting: impl Future<Output = io::Result<T>>,
 ) -> io::Result<T> {
-    match timeout(limit, connecting).await {
-        Ok(connected) => connected,
-        Err(_) => Err(io::Error::new(io::ErrorKind::TimedOut, "connection timed out")),
-    }
+    let timed_out = |_| io::Error::new(io::ErrorKind::TimedOut, "connection timed out");
+    timeout(limit, connecting).await.map_err(timed_out)?
 }
 
 impl Platform for TokioPlatform {
@@ -180,7 +171,7 @@ impl Platform for TokioPlatform {
             let unknown = |cause| format!("listen {url}: cannot resolve {}: {cause}", url.host());
             resolved.map_err(|cause| ListenError::Address(unknown(cause)))?
         };
-        self.listeners.bind((url, role), &addresses, &self.tls)
+        self.listeners.bind(url, role, &addresses, &self.tls)
     }
 
     async fn connect(&self, to: &Endpoint, limit: Duration) -> io::Result<MaybeTlsStream> {
@@ -228,20 +219,20 @@ impl Platform for TokioPlatform {
         Box::pin(async {
             match handle.await {
                 Ok(result) => result,
-                // The work has panicked, which is a bug. Standard error has the message.
+                // The closure panicked, which is a bug. The panic hook has printed the message.
                 Err(_) => std::future::pending().await,
             }
         })
     }
 
     fn vitals(&self) -> Option<ProcessStats> {
-        process_stats::read()
+        host_stats::process()
     }
 
     async fn surroundings(&self) -> HostInfo {
         let dirs = [Some(self.data_dir.to_string_lossy()), self.wal_dir.as_deref().map(Cow::from)];
         let dirs = dirs.into_iter().flatten().map(Cow::into_owned).collect();
-        HostInfo { disks: disk_space::disks(dirs).await, certificates: self.tls.certificates() }
+        HostInfo { disks: host_stats::disks(dirs).await, certificates: self.tls.certificates() }
     }
 
     fn log_at(&self, level: Level) {

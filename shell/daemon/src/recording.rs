@@ -1,6 +1,6 @@
 //! Records a running member, for `quorate replay`.
 //!
-//! The loop of the member writes down its inputs, and another thread writes the files ([`files`]).
+//! The driver loop encodes the member's inputs, and another thread writes the files ([`files`]).
 
 mod files;
 
@@ -27,22 +27,22 @@ use crate::platform::TokioPlatform;
 
 pub(crate) use files::{SUFFIX, list};
 
-/// Where a member is recorded if no flag says it, in its data directory.
+/// The default of `-record`, relative to the data directory.
 const DEFAULT_DIR: &str = "quorate/recording";
 
-/// Events are passed on to the other thread once they have this many bytes, or after this time.
+/// Events are handed to the writer thread once they reach this size, or after this interval.
 const FLUSH_BYTES: usize = 256 << 10;
 const FLUSH_INTERVAL: Duration = Duration::from_millis(100);
 
-/// A new file begins after this part of all that a recording may take.
+/// A new file starts whenever the current one has taken `1 / FILE_COUNT` of `-record-bytes`.
 const FILE_COUNT: u64 = 4;
 
-/// The largest state that a file can begin with. A frame holds less than 4 GiB, and an encoded state
-/// can be larger than its estimate.
+/// The largest state that a file can start with. A frame holds less than 4 GiB, and an encoded
+/// state can be larger than its estimate.
 const MAX_STATE_BYTES: u64 = 1 << 30;
 
-/// The state may take the memory divided by this. Its copies take up to five times its size as it is
-/// written, and the member needs the rest.
+/// The state may use at most this fraction of memory. Its copies take up to five times its size
+/// while it is written, and the member needs the rest.
 const STATE_MEMORY_DIVISOR: u64 = 10;
 
 /// Switches a recording on and off.
@@ -50,7 +50,6 @@ const STATE_MEMORY_DIVISOR: u64 = 10;
 pub(crate) struct RecordingToggle(Arc<AtomicBool>);
 
 impl RecordingToggle {
-    /// Switches it on if it was off, and off if it was on.
     pub(crate) fn toggle(&self) {
         self.0.fetch_not(Ordering::Relaxed);
     }
@@ -64,22 +63,22 @@ impl RecordingToggle {
     }
 }
 
-/// A member, and its recording if there is one.
+/// A node that records its inputs while its toggle is on.
 #[derive(Debug)]
 pub(crate) struct RecordedNode {
     node: Node,
-    switch: RecordingToggle,
+    toggle: RecordingToggle,
     name: String,
     dir: PathBuf,
-    /// The most that the recording may take, in bytes.
+    /// The maximum size of all files, in bytes.
     limit: u64,
     /// The largest state that can be recorded, in bytes.
     state_limit: u64,
     redactor: Redactor,
     files: Option<RecordingWriter>,
-    /// Writes down what happens. `None` while nothing is recorded, or until the files have caught up.
-    tape: Option<Recorder>,
-    /// How many bytes the current file has got, besides its beginning.
+    /// `None` while recording is off, and after a gap until the writer has caught up.
+    recorder: Option<Recorder>,
+    /// The bytes in the current file, excluding the initial state.
     written: u64,
     last_flush: Instant,
 }
@@ -90,58 +89,59 @@ impl RecordedNode {
             Some(dir) => PathBuf::from(dir),
             None => Path::new(&config.data_dir).join(DEFAULT_DIR),
         };
-        let switch = RecordingToggle::default();
-        switch.set(recording.dir.is_some());
+        let toggle = RecordingToggle::default();
+        toggle.set(recording.dir.is_some());
         Self {
             node,
-            switch,
+            toggle,
             name: config.name.clone(),
             dir,
             limit: recording.bytes,
             state_limit: state_limit(memory::limit()),
             redactor: Redactor::new(TokioPlatform::random(), !recording.values),
             files: None,
-            tape: None,
+            recorder: None,
             written: 0,
             last_flush: Instant::default(),
         }
     }
 
-    /// The switch of the recording.
-    pub(crate) fn switch(&self) -> RecordingToggle {
-        self.switch.clone()
+    /// Returns a handle that turns the recording on and off.
+    pub(crate) fn toggle(&self) -> RecordingToggle {
+        self.toggle.clone()
     }
 
-    /// Begins, goes on with or ends the recording after a turn of the member.
+    /// Starts, continues or stops the recording after an iteration of the driver loop.
     fn end_turn(&mut self, now: Now) {
-        if let Some(tape) = &mut self.tape {
-            tape.turn();
+        if let Some(recorder) = &mut self.recorder {
+            recorder.turn();
         }
-        match (&self.files, self.switch.is_on()) {
+        match (&self.files, self.toggle.is_on()) {
             (None, false) => {}
             (None, true) => {
                 if let Some(copy) = self.copy()
                     && self.open()
                 {
-                    self.begin_file(now, copy, false);
+                    self.begin_file(now, copy, FileStart::Fresh);
                 }
             }
             (Some(_), false) => {
                 self.flush(now);
-                (self.tape, self.files) = (None, None);
+                self.recorder = None;
+                self.files = None;
                 info!("the recording in {} has ended", self.dir.display());
             }
             (Some(files), true) if files.has_failed() => {
-                // The reason was logged.
-                self.switch.set(false);
-                (self.tape, self.files) = (None, None);
+                // The writer thread has logged the reason.
+                self.toggle.set(false);
+                self.recorder = None;
+                self.files = None;
             }
             (Some(_), true) => self.advance(now),
         }
     }
 
-    /// A copy of the member to begin a file with. If the state is too large for that, the recording is
-    /// switched off.
+    /// Copies the member for the start of a file. Turns recording off if the state is too large.
     fn copy(&self) -> Option<MemberCopy> {
         let copy = self.node.copy()?;
         self.check_size(copy.bytes()).then_some(copy)
@@ -159,11 +159,11 @@ impl RecordedNode {
             "cannot record this member: each file begins with a copy of the store and the recent log, \
              which is made in memory; they have {bytes} bytes, and at most {limit} fit"
         );
-        self.switch.set(false);
+        self.toggle.set(false);
         false
     }
 
-    /// Opens the directory. Returns whether it can be written.
+    /// Starts the writer thread. Returns false, and turns recording off, if that fails.
     fn open(&mut self) -> bool {
         match RecordingWriter::open(&self.dir, self.limit, self.redactor.clone()) {
             Ok(files) => {
@@ -173,17 +173,18 @@ impl RecordedNode {
             }
             Err(cause) => {
                 warn!("cannot record this member in {}: {cause}", self.dir.display());
-                self.switch.set(false);
+                self.toggle.set(false);
                 false
             }
         }
     }
 
+    /// Flushes and rotates files when due, or resumes after a gap once the writer is idle.
     fn advance(&mut self, now: Now) {
         let Some(files) = &self.files else { return };
-        match &self.tape {
-            Some(tape) => {
-                if tape.waiting() >= FLUSH_BYTES
+        match &self.recorder {
+            Some(recorder) => {
+                if recorder.waiting() >= FLUSH_BYTES
                     || now.mono.since(self.last_flush) >= FLUSH_INTERVAL
                 {
                     self.flush(now);
@@ -192,46 +193,52 @@ impl RecordedNode {
                     && let Some(copy) = self.copy()
                 {
                     self.flush(now);
-                    self.begin_file(now, copy, true);
+                    self.begin_file(now, copy, FileStart::Continuation);
                 }
             }
             None if files.is_idle() => {
                 if let Some(copy) = self.copy() {
-                    self.begin_file(now, copy, false);
+                    self.begin_file(now, copy, FileStart::Fresh);
                 }
             }
             None => {}
         }
     }
 
-    /// Begins a file.
-    fn begin_file(&mut self, now: Now, copy: MemberCopy, continues: bool) {
+    fn begin_file(&mut self, now: Now, copy: MemberCopy, start: FileStart) {
         let head = RecordingHeader {
             release: env!("CARGO_PKG_VERSION").to_owned(),
             name: self.name.clone(),
             owner: copy.owner(),
             began: now,
             hides_values: self.redactor.hides_values(),
-            continues,
+            continues: start == FileStart::Continuation,
         };
-        self.tape = Some(Recorder::begin(head, copy, self.redactor.clone()));
+        self.recorder = Some(Recorder::begin(head, copy, self.redactor.clone()));
         self.written = 0;
         self.flush(now);
     }
 
-    /// Passes on what was written down.
+    /// Hands the buffered events to the writer thread.
     fn flush(&mut self, now: Now) {
-        let (Some(tape), Some(files)) = (&mut self.tape, &self.files) else { return };
+        let (Some(recorder), Some(files)) = (&mut self.recorder, &self.files) else { return };
         self.last_flush = now.mono;
-        self.written += tape.waiting() as u64;
-        if !files.write(tape.take()) {
+        self.written += recorder.waiting() as u64;
+        if !files.write(recorder.take()) {
             warn!("the recording has a gap, because its disk is too slow");
-            self.tape = None;
+            self.recorder = None;
         }
     }
 }
 
-/// The size of the checkpoint, if the output is about one that this member fetches.
+/// Whether a file follows the previous one without a gap.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum FileStart {
+    Fresh,
+    Continuation,
+}
+
+/// Returns the size of the checkpoint, if the output reports that this member is fetching one.
 const fn incoming_bytes(output: &Output) -> Option<u64> {
     match output {
         Output::Note(Note::CheckpointTransfer {
@@ -252,21 +259,21 @@ impl StateMachine for RecordedNode {
     fn handle(&mut self, now: Now, input: Input, out: &mut Vec<Output>) {
         let is_wake = matches!(input, Input::Wake);
         let before = out.len();
-        if let Some(tape) = &mut self.tape {
-            tape.input(now, &input);
+        if let Some(recorder) = &mut self.recorder {
+            recorder.input(now, &input);
         }
         self.node.handle(now, input, out);
-        if let Some(tape) = &mut self.tape {
-            tape.outputs(&out[before..]);
+        if let Some(recorder) = &mut self.recorder {
+            recorder.outputs(&out[before..]);
             // The recording would get a copy of the state that the member is about to fetch.
             if let Some(bytes) = out[before..].iter().find_map(incoming_bytes) {
                 self.check_size(bytes);
             }
-        } else if self.switch.is_on()
+        } else if self.toggle.is_on()
             && out[before..].iter().any(|output| matches!(output, Output::Route(_)))
         {
             warn!("a proxy cannot be recorded");
-            self.switch.set(false);
+            self.toggle.set(false);
         }
         if is_wake {
             self.end_turn(now);
@@ -279,10 +286,10 @@ impl StateMachine for RecordedNode {
 }
 
 impl Drop for RecordedNode {
-    /// Writes the rest, also if the member has panicked: its last input may show why.
+    /// Flushes the remaining events, even after a panic: the last input may show the cause.
     fn drop(&mut self) {
-        if let (Some(mut tape), Some(files)) = (self.tape.take(), &self.files) {
-            files.write(tape.take());
+        if let (Some(mut recorder), Some(files)) = (self.recorder.take(), &self.files) {
+            files.write(recorder.take());
         }
     }
 }

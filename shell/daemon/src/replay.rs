@@ -1,4 +1,4 @@
-//! `quorate replay`: runs recorded members again, and shows what they did.
+//! `quorate replay`: re-executes recorded members and prints their log.
 
 mod timeline;
 
@@ -12,18 +12,17 @@ use quorate_core::base::time::rfc3339::{self, Rfc3339};
 use quorate_core::interface::Output;
 use quorate_core::node::Inspection;
 use quorate_core::tools::recording::{
-    Divergence, RecordedEvent, Recording, RecordingError, RecordingHeader,
+    Divergence, RecordedEvent, Recording, RecordingError, RecordingHeader, Replayer,
 };
 use quorate_shell::log::OutputLogger;
 use tracing::level_filters::LevelFilter;
 
-use crate::exit::refuse;
-use crate::flags::ReplayOptions;
+use crate::flags::CommandLine;
 use crate::logging::CapturedLog;
 use crate::{EXIT_FAULT, console, logging, recording};
 use timeline::TimelineBuilder;
 
-/// Where a replay stops.
+/// The value of `-until`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum StopCondition {
     /// Before the input with this number, counted from 1.
@@ -43,37 +42,43 @@ impl StopCondition {
     }
 }
 
-/// Why a replay has ended early.
+/// Why a replay stopped early.
 enum ReplayStop {
-    /// It has come to where it was to stop.
+    /// The stop condition was met.
     Reached,
-    /// It cannot be read.
+    /// The recording cannot be read.
     Refused(Refusal),
-    /// It did something else than the member.
+    /// The replay's outputs differ from the recorded ones.
     Diverged(Divergence),
 }
 
-pub(crate) fn main(options: &ReplayOptions) -> ExitCode {
-    let log = logging::capture_from(LevelFilter::DEBUG);
-    let until = options.until.as_deref().map(StopCondition::parse);
-    let mut timeline = options.timeline.is_some().then(TimelineBuilder::default);
+/// Replays the recordings in `dirs`, one after the other.
+pub(crate) fn run(parsed: &CommandLine, dirs: &[String]) -> Result<ExitCode, Refusal> {
+    let log = logging::capture(LevelFilter::DEBUG);
+    let until = parsed.local("until").map(StopCondition::parse);
+    let mut timeline = parsed.local("timeline").map(|_| TimelineBuilder::default());
     let mut status = ExitCode::SUCCESS;
-    for dir in &options.dirs {
+    for dir in dirs {
         let mut player = Player { log: &log, until: until.as_ref(), session: None };
         let stopped = files(Path::new(dir))
             .map_err(ReplayStop::Refused)
             .and_then(|files| files.iter().try_for_each(|file| player.play(file, &mut timeline)));
-        player.finish(options.state);
+        if let Some(replay) = player.finish()
+            && parsed.is_local_set("state")
+            && replay.node().inspect().is_some()
+        {
+            console::line(format_args!("{:#?}", replay.node()));
+        }
         match stopped {
             Err(ReplayStop::Reached) => {}
             Ok(()) => {
-                if let Some(until) = &options.until {
+                if let Some(until) = parsed.local("until") {
                     console::error(format_args!(
                         "quorate: {dir} ends before it comes to {until:?}"
                     ));
                 }
             }
-            Err(ReplayStop::Refused(refusal)) => return refuse(&refusal),
+            Err(ReplayStop::Refused(refusal)) => return Err(refusal),
             Err(ReplayStop::Diverged(difference)) => {
                 console::error(format_args!(
                     "quorate: the replay differs from the recording: {difference}"
@@ -85,15 +90,15 @@ pub(crate) fn main(options: &ReplayOptions) -> ExitCode {
             }
         }
     }
-    if let (Some(timeline), Some(path)) = (timeline, &options.timeline)
+    if let (Some(timeline), Some(path)) = (timeline, parsed.local("timeline"))
         && let Err(cause) = fs::write(path, timeline.html())
     {
-        return refuse(&Refusal::new(format!("cannot write the timeline to {path}: {cause}")));
+        return Err(Refusal::new(format!("cannot write the timeline to {path}: {cause}")));
     }
-    status
+    Ok(status)
 }
 
-/// The files of a recording, which may also be named one by one.
+/// Lists the files of a recording. `path` is its directory, or a single file.
 fn files(path: &Path) -> Result<Vec<PathBuf>, Refusal> {
     if path.is_file() {
         return Ok(vec![path.into()]);
@@ -120,9 +125,9 @@ struct Player<'a> {
 
 /// A member that is being replayed.
 struct ReplaySession {
-    replay: quorate_core::tools::recording::Replayer,
+    replay: Replayer,
     head: RecordingHeader,
-    narrator: OutputLogger,
+    logger: OutputLogger,
 }
 
 impl Player<'_> {
@@ -136,7 +141,7 @@ impl Player<'_> {
         };
         let file = fs::read(path).map_err(|cause| refused(&cause))?;
         let recording = match Recording::read(file.into(), env!("CARGO_PKG_VERSION")) {
-            // The process has ended, or the disk was full, just when the file began.
+            // The process exited, or the disk filled up, just as the file was started.
             Err(error @ RecordingError::Short) => {
                 console::line(format_args!("{}: {error}", path.display()));
                 self.session = None;
@@ -149,7 +154,7 @@ impl Player<'_> {
                 session.replay.resume(&recording).map_err(ReplayStop::Diverged)?;
             }
             _ => {
-                self.finish(false);
+                self.finish();
                 let session = ReplaySession::begin(&recording).map_err(|error| refused(&error))?;
                 if let Some(timeline) = timeline {
                     timeline.begin(&session.head, session.replay.node());
@@ -168,32 +173,29 @@ impl Player<'_> {
         Ok(())
     }
 
-    /// Says how the replay has ended.
-    fn finish(&mut self, state: bool) {
-        let Some(ReplaySession { replay, .. }) = self.session.take() else { return };
-        console::line(format_args!(
-            "replayed {} inputs in {} turns",
-            replay.inputs(),
-            replay.turns()
-        ));
-        let Some(Inspection { raft, cluster, ready, .. }) = replay.node().inspect() else { return };
-        let leader = raft.leader().map_or_else(|| "none".to_owned(), |id| cluster.display_name(id));
-        console::line(format_args!(
-            "term {}, leader {leader}, committed {}, applied {}, {}",
-            raft.term(),
-            raft.commit(),
-            raft.applied_index(),
-            if ready { "ready" } else { "not ready" }
-        ));
-        if state {
-            console::line(format_args!("{:#?}", replay.node()));
+    /// Ends the current session, if any: prints a summary and returns the replayed member.
+    fn finish(&mut self) -> Option<Replayer> {
+        let replay = self.session.take()?.replay;
+        let turns = replay.turns();
+        console::line(format_args!("replayed {} inputs in {turns} turns", replay.inputs()));
+        if let Some(Inspection { raft, cluster, ready, .. }) = replay.node().inspect() {
+            let leader =
+                raft.leader().map_or_else(|| "none".to_owned(), |id| cluster.display_name(id));
+            console::line(format_args!(
+                "term {}, leader {leader}, committed {}, applied {}, {}",
+                raft.term(),
+                raft.commit(),
+                raft.applied_index(),
+                if ready { "ready" } else { "not ready" }
+            ));
         }
+        Some(replay)
     }
 }
 
 impl ReplaySession {
     fn begin(recording: &Recording) -> Result<Self, RecordingError> {
-        let replay = quorate_core::tools::recording::Replayer::begin(recording)?;
+        let replay = Replayer::begin(recording)?;
         let head = recording.head.clone();
         let values = if head.hides_values { ", without values" } else { "" };
         console::line(format_args!(
@@ -202,7 +204,7 @@ impl ReplaySession {
             display_name(&head.name, head.owner.member),
             head.owner.cluster
         ));
-        Ok(Self { replay, narrator: OutputLogger::new(head.name.clone()), head })
+        Ok(Self { replay, logger: OutputLogger::new(head.name.clone()), head })
     }
 
     fn play(
@@ -230,14 +232,16 @@ impl ReplaySession {
         let mut has_note = false;
         for output in self.replay.outputs() {
             has_note |= matches!(output, Output::Note(_));
-            self.narrator.log(output);
+            self.logger.log(output);
             if let Some(timeline) = timeline {
                 timeline.output(self.head.owner.member, self.replay.now(), output);
             }
         }
         let lines = if has_note { log.take() } else { Vec::new() };
         let time = Rfc3339(self.replay.now().wall.unix_nanos());
-        lines.iter().for_each(|line| console::line(format_args!("{time} #{next} {line}")));
+        for line in &lines {
+            console::line(format_args!("{time} #{next} {line}"));
+        }
         result.map_err(ReplayStop::Diverged)?;
         match until {
             Some(StopCondition::Text(text)) if lines.iter().any(|line| line.contains(text)) => {

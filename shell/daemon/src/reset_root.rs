@@ -2,27 +2,21 @@
 //!
 //! This opens no security hole: a user who can write there controls the member's data anyway.
 
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, OpenOptions};
 use std::io::{self, Write as _};
 use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, fchown};
 use std::path::Path;
-use std::process::ExitCode;
 
 use quorate_core::Config;
 use quorate_core::base::error::Refusal;
 use quorate_core::state::v2::auth::new_root;
 use quorate_core::storage::disk_state::IDENTITY;
 
-use crate::exit::run_command;
 use crate::flags::CommandLine;
-use crate::new_dir::parent;
-use crate::platform::TokioPlatform;
+use crate::platform::{TokioPlatform, parent_dir, sync_dir};
 
-pub(crate) fn main(parsed: &CommandLine) -> ExitCode {
-    run_command(parsed, reset_root)
-}
-
-fn reset_root(parsed: &CommandLine) -> Result<Vec<String>, Refusal> {
+/// Generates the password and writes its hash. Returns the lines to print.
+pub(crate) fn run(parsed: &CommandLine) -> Result<Vec<String>, Refusal> {
     let config = Config::validate(parsed.settings.clone(), TokioPlatform::random())?;
     let dir = &config.data_dir;
     let Ok(identity) = fs::metadata(Path::new(dir).join(IDENTITY)) else {
@@ -31,8 +25,8 @@ fn reset_root(parsed: &CommandLine) -> Result<Vec<String>, Refusal> {
             .hint("if the directory exists but cannot be read, run this as its owner or as root"));
     };
     // 128 random bits cannot be guessed, but can still be typed.
-    let (password, salt) = (to_u128(TokioPlatform::random()), to_u128(TokioPlatform::random()));
-    let file = new_root::file(&format!("{password:032x}"), salt.to_be_bytes());
+    let password = random_u128();
+    let file = new_root::file(&format!("{password:032x}"), random_u128().to_be_bytes());
     write_atomically(&Path::new(dir).join(new_root::PATH), &file, &identity).map_err(|error| {
         Refusal::new(format!("cannot write to the data directory {dir}: {error}"))
             .hint("root's password was not changed")
@@ -47,24 +41,24 @@ fn reset_root(parsed: &CommandLine) -> Result<Vec<String>, Refusal> {
     ])
 }
 
-fn to_u128(random: [u8; 32]) -> u128 {
+fn random_u128() -> u128 {
+    let random = TokioPlatform::random();
     let (half, _) = random.split_first_chunk().expect("32 bytes are more than 16");
     u128::from_be_bytes(*half)
 }
 
-/// Writes a file atomically. The owner of the data directory gets it, because another user may run
-/// this program.
+/// Writes a file atomically, owned by `owner`'s user, because another user may run this command.
 fn write_atomically(path: &Path, content: &[u8], owner: &fs::Metadata) -> io::Result<()> {
     let temp = path.with_extension("part");
     match fs::remove_file(&temp) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
         _ => {}
     }
-    // The file is always new, so it is no link to another place.
+    // `create_new` ensures that no existing symbolic link is followed.
     let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&temp)?;
     fchown(&file, Some(owner.uid()), Some(owner.gid()))?;
     file.write_all(content)?;
     file.sync_all()?;
     fs::rename(&temp, path)?;
-    File::open(parent(path))?.sync_all()
+    sync_dir(parent_dir(path))
 }

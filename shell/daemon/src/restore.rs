@@ -1,21 +1,20 @@
 //! `quorate restore`: creates a member's data directory from a backup, for a new cluster.
 //!
-//! `quorate_core::tools::backup` decides what the directory holds. This module reads and writes the files.
+//! `quorate_core::tools::backup` decides the directory's contents. This module does the I/O.
 
 use std::fs::File;
 use std::io::{self, Read as _, Write as _};
 use std::path::{Path, PathBuf};
-use std::process::ExitCode;
 
 use quorate_core::Config;
 use quorate_core::base::error::Refusal;
 use quorate_core::proto::bbolt::read::Database;
 use quorate_core::storage::dump::StateSnapshot;
+use quorate_core::storage::provenance::Provenance;
 use quorate_core::tools::backup::{
     self, BackupError, BackupHeader, BackupReader, RestoredMember, RevisionBump,
 };
 
-use crate::exit::run_command;
 use crate::flags::CommandLine;
 use crate::mmap::map;
 use crate::new_dir::{DataDirBuilder, progress_bar};
@@ -27,14 +26,11 @@ const CHUNK_BYTES: usize = 1 << 20;
 /// Backups up to this size stay in memory, and need no temporary file.
 const MAX_IN_MEMORY_BYTES: usize = if cfg!(test) { CHUNK_BYTES } else { 8 << 20 };
 
-/// Where `-check` puts its temporary file unless `DEFAULT_TMPDIR` is set. `/tmp` is often in memory.
+/// Where `-check` puts its temporary file unless `TMPDIR` is set. `/tmp` is often in memory.
 const DEFAULT_TMPDIR: &str = "/var/tmp";
 
-pub(crate) fn main(parsed: &CommandLine) -> ExitCode {
-    run_command(parsed, restore)
-}
-
-fn restore(parsed: &CommandLine) -> Result<Vec<String>, Refusal> {
+/// Restores the backup, or with `-check` verifies it. Returns the lines to print.
+pub(crate) fn run(parsed: &CommandLine) -> Result<Vec<String>, Refusal> {
     let from = parsed.local("from").filter(|from| !from.is_empty());
     let from = from.ok_or_else(|| {
         backup::missing_flag("restore", "from", "a file written by 'quorate backup'")
@@ -55,8 +51,10 @@ fn restore(parsed: &CommandLine) -> Result<Vec<String>, Refusal> {
     let bump = bump.unwrap_or_else(|| RevisionBump::default_for(&head));
     let (restored, state) = backup::restore_bumped(&head, state, &config, bump)?;
     let RestoredMember { content, store_index } = restored;
-    let (owner, revision) = (content.owner, bump.describe(&state));
-    dir.with_etcd3_origin(is_etcd_snapshot(from)).create(content, Some(state))?;
+    let owner = content.owner;
+    let revision = bump.describe(&state);
+    let provenance = if is_etcd_snapshot(from) { Provenance::Etcd3 } else { Provenance::Current };
+    dir.create(content, Some(state), provenance)?;
     let dir = &config.data_dir;
     let mut lines = vec![
         format!("{from} is {head}"),
@@ -71,12 +69,13 @@ fn restore(parsed: &CommandLine) -> Result<Vec<String>, Refusal> {
     Ok(lines)
 }
 
-/// Reads a backup, or a snapshot of etcd. The long values of a large one stay in a mapped file.
+/// Reads a backup or an etcd snapshot. If it is large, its long values stay in a mapped file.
 fn read(path: &str, mut spool: SpoolFile<'_>) -> Result<(BackupHeader, StateSnapshot), Refusal> {
     let unreadable = |error: io::Error| backup::unreadable(path, &error.to_string());
     let mut file = File::open(path).map_err(unreadable)?;
     let bar = progress_bar("reading", file.metadata().map_err(unreadable)?.len());
-    let (mut reader, mut chunk) = (BackupReader::keeping(), vec![0; CHUNK_BYTES]);
+    let mut reader = BackupReader::keeping();
+    let mut chunk = vec![0; CHUNK_BYTES];
     let mut total = 0;
     loop {
         let len = file.read(&mut chunk).map_err(unreadable)?;
@@ -103,8 +102,8 @@ fn read(path: &str, mut spool: SpoolFile<'_>) -> Result<(BackupHeader, StateSnap
     Ok((head, backup::decode(&head, &dump)?))
 }
 
-/// A temporary file for the dump. The backup itself cannot be mapped for it, because checksums
-/// interrupt its values. The file has no name, so it is gone however the process ends.
+/// A temporary file for the state snapshot. The backup itself cannot be mapped, because checksums
+/// interrupt its values. The file is unlinked, so it disappears however the process exits.
 struct SpoolFile<'a> {
     dir: &'a Path,
     /// The flag or variable that chooses the directory.
@@ -125,20 +124,20 @@ impl<'a> SpoolFile<'a> {
     }
 
     fn error(&self, error: &io::Error) -> Refusal {
-        let (dir, setting) = (self.dir.display(), self.setting);
+        let dir = self.dir.display();
         Refusal::new(format!("cannot keep a temporary copy of the backup in {dir}: {error}"))
             .hint("-check needs free space for one copy of the backup, and a restore for two")
-            .hint(format!("nothing was changed; free space, or use another {setting}"))
+            .hint(format!("nothing was changed; free space, or use another {}", self.setting))
     }
 }
 
-/// Whether a file that was read before is a snapshot of etcd. Those are never read from a pipe.
+/// Whether the file that `read` accepted is an etcd snapshot. Those are never read from a pipe.
 fn is_etcd_snapshot(path: &str) -> bool {
     let mapped = || File::open(path).and_then(|file| map(&file));
     Path::new(path).is_file() && mapped().is_ok_and(|file| has_bbolt_header(&file))
 }
 
-/// Whether a file begins like a snapshot of etcd.
+/// Whether a file starts like an etcd snapshot.
 fn has_bbolt_header(start: &[u8]) -> bool {
     Database::open(start).is_ok()
 }
@@ -150,7 +149,7 @@ mod tests {
 
     use super::*;
 
-    /// Writes a backup with a value of `len` bytes. Returns its path and its dump.
+    /// Writes a backup with a value of `len` bytes. Returns its path and its state snapshot.
     fn write_backup(dir: &Path, len: usize) -> (String, Vec<u8>) {
         let mut store = Store::new();
         store.set("/1/a", Some(&vec![b'x'; len]), Ttl::default()).unwrap();

@@ -1,4 +1,4 @@
-//! Runs members.
+//! Runs a member: combines the node, the driver and the platform, and starts the runtime.
 
 use std::panic::resume_unwind;
 use std::path::Path;
@@ -21,8 +21,8 @@ use rustix::fs::statvfs;
 use tokio::runtime::{Builder, Runtime};
 use tracing::{Instrument as _, Span, info};
 
-use crate::exit::{print_exit, refuse};
-use crate::flags::{self, Command, CommandLine};
+use crate::exit::print_exit;
+use crate::flags::{self, Command, CommandLine, ConfigFormat};
 use crate::jwt_keys::JwtKeys;
 use crate::new_dir::nearest_dir;
 use crate::notify::ServiceManager;
@@ -37,38 +37,24 @@ pub(crate) struct MemberRunner {
     span: Option<Span>,
 }
 
-/// `quorate` without a subcommand, or `quorate join`: one member.
-pub(crate) fn main(mut parsed: CommandLine) -> ExitCode {
-    let runtime = match runtime() {
-        Ok(runtime) => runtime,
-        Err(refusal) => return refuse(&refusal),
-    };
+/// Runs one member, for `quorate` without a subcommand and for `quorate join`.
+pub(crate) fn run(mut parsed: CommandLine) -> Result<ExitCode, Refusal> {
+    let runtime = runtime()?;
     probe_host(&mut parsed.settings);
-    let mut config = match config(&parsed) {
-        Ok(config) => config,
-        Err(refusal) => return refuse(&refusal),
-    };
-    if let Err(refusal) = start_log(&parsed) {
-        return refuse(&refusal);
-    }
+    let mut config = config(&parsed)?;
+    start_log(&parsed)?;
     fd_limit::distribute([&mut config]);
     info!("quorate {} with data directory {}", env!("CARGO_PKG_VERSION"), config.data_dir);
     let command_line = flags::command_line(&parsed.settings);
     let recording = parsed.settings.recording();
-    let mut member = match MemberRunner::new(&runtime, &config, command_line, &recording, None) {
-        Ok(member) => member,
-        Err(refusal) => return refuse(&refusal),
-    };
+    let mut member = MemberRunner::new(&runtime, &config, command_line, &recording, None)?;
     let manager = member.notify_manager();
     let recorders = vec![member.recording_toggle()];
-    let stoppers = vec![member.stopper()];
-    if let Err(error) = signals::install(runtime.handle(), stoppers, recorders, manager) {
-        return refuse(&Refusal::new(format!("cannot handle signals: {error}")));
-    }
-    print_exit(&member.run(&runtime))
+    signals::install(runtime.handle(), vec![member.stopper()], recorders, manager)?;
+    Ok(print_exit(&member.run(&runtime)))
 }
 
-/// The settings of a member.
+/// Validates the settings of a member.
 ///
 /// # Errors
 /// A setting is malformed, or contradicts another.
@@ -85,7 +71,7 @@ pub(crate) fn config(parsed: &CommandLine) -> Result<Config, Refusal> {
     }
 }
 
-/// The variables that tell programs written in Go which HTTP proxy to use.
+/// Reads the HTTP proxy variables as Go does.
 fn environment_proxy() -> EnvironmentProxy {
     let value = |name: &str| {
         let given = [name.to_owned(), name.to_lowercase()].map(|name| std::env::var(name).ok());
@@ -95,20 +81,19 @@ fn environment_proxy() -> EnvironmentProxy {
     EnvironmentProxy { http, https, except }
 }
 
-/// `quorate -print-config`: prints the effective settings, and the error that a start would report.
-pub(crate) fn print_config(parsed: &CommandLine, json: bool) -> ExitCode {
-    let printed = console::text(&flags::print_config(&parsed.settings, json));
-    let add_hint = |refusal: Refusal| refusal.hint("a member that has data ignores this");
-    let checked = Config::validate(parsed.settings.clone(), [0; 32])
-        .and_then(|config| config.bootstrap().map_err(add_hint));
-    match checked {
-        Ok(_) => printed,
-        Err(refusal) => refuse(&refusal),
-    }
+/// `quorate -print-config`: prints the effective settings, then any error that startup would hit.
+pub(crate) fn print_config(
+    parsed: &CommandLine,
+    format: ConfigFormat,
+) -> Result<ExitCode, Refusal> {
+    let status = console::text(&flags::print_config(&parsed.settings, format));
+    let config = Config::validate(parsed.settings.clone(), [0; 32])?;
+    config.bootstrap().map_err(|refusal| refusal.hint("a member that has data ignores this"))?;
+    Ok(status)
 }
 
-/// Notes the size of the memory and the disk, and directories that the user may have meant: etcd's
-/// data where this member would start without any, or a name that contains copied characters.
+/// Adds facts about the host to the settings: the memory and disk size, and directories that the
+/// user may have meant, such as etcd's data directory or a name with copy-and-paste artifacts.
 pub(crate) fn probe_host(settings: &mut Settings) {
     if let Some(bytes) = memory::limit() {
         settings.memory_found(bytes);
@@ -127,7 +112,7 @@ pub(crate) fn probe_host(settings: &mut Settings) {
     }
 }
 
-/// Notes what created the data directory. The start itself reports one that cannot be read.
+/// Records what created the data directory. Read errors are left for the startup to report.
 pub(crate) fn probe_provenance(settings: &mut Settings) {
     if let Ok(entries) = DataDir::new(settings.data_dir().into()).list(ROOT) {
         settings.provenance_found(Provenance::of(&entries));
@@ -135,8 +120,8 @@ pub(crate) fn probe_provenance(settings: &mut Settings) {
 }
 
 impl MemberRunner {
-    /// Creates a member without starting it. `span` marks its log lines. `command_line` is the form
-    /// of its command line that it may show.
+    /// Creates a member without starting it. `span` marks its log lines. `command_line` is its
+    /// redacted command line, which clients may see.
     pub(crate) fn new(
         runtime: &Runtime,
         config: &Config,
@@ -149,10 +134,15 @@ impl MemberRunner {
         Ok(Self::build(config, platform, options, recording, span))
     }
 
-    /// A public discovery service with these rules and its own store.
-    pub(crate) fn for_discovery(runtime: &Runtime, config: &Config, rules: ServiceConfig) -> Self {
+    /// Creates the embedded member of a public discovery service.
+    pub(crate) fn for_discovery(
+        runtime: &Runtime,
+        config: &Config,
+        service: ServiceConfig,
+    ) -> Self {
         let platform = TokioPlatform::new(runtime.handle().clone(), config, None);
-        let options = DriverOptions { tokens: Some(Arc::new(rules)), ..DriverOptions::of(config) };
+        let options =
+            DriverOptions { tokens: Some(Arc::new(service)), ..DriverOptions::of(config) };
         Self::build(config, platform, options, &RecordingConfig::default(), None)
     }
 
@@ -165,19 +155,20 @@ impl MemberRunner {
     ) -> Self {
         let node = Node::new(config.clone(), platform.entropy(), platform.now());
         let recorded = RecordedNode::new(node, config, recording);
-        let recording = recorded.switch();
+        let recording = recorded.toggle();
         let driver = Driver::new(platform, recorded, options).exposing(config.exposure());
         let driver = driver.with_resources(Resources::of(config));
         Self { driver, recording, span }
     }
 
-    /// Starts or ends the recording of this member when it is called.
+    /// Returns a function that turns this member's recording on or off.
     pub(crate) fn recording_toggle(&self) -> impl Fn() + Send + 'static {
-        let (recording, pulse) = (self.recording.clone(), self.driver.pulse());
+        let recording = self.recording.clone();
+        let probe = self.driver.pulse();
         move || {
             recording.toggle();
-            // The member may have nothing else to do.
-            pulse.wake();
+            // An idle member would not notice the change.
+            probe.wake();
         }
     }
 
@@ -197,19 +188,16 @@ impl MemberRunner {
         Some(manager)
     }
 
-    /// Runs the member until it halts. Its loop runs beside its connections, so that a request wakes
-    /// no other thread.
+    /// Runs the member until it exits. The driver loop is a task on the same runtime as the
+    /// connections, so that a request wakes no other thread.
     pub(crate) fn run(self, runtime: &Runtime) -> Exit {
         let span = self.span.unwrap_or_else(Span::none);
         let task = runtime.spawn(self.driver.run().instrument(span));
-        match runtime.block_on(task) {
-            Ok(exit) => exit,
-            Err(error) => resume_unwind(error.into_panic()),
-        }
+        runtime.block_on(task).unwrap_or_else(|error| resume_unwind(error.into_panic()))
     }
 }
 
-/// The options of the driver.
+/// Returns the driver's options, with the JWT keys loaded.
 ///
 /// # Errors
 /// The keys for signed tokens cannot be used.
@@ -221,25 +209,24 @@ pub(crate) fn options(config: &Config) -> Result<DriverOptions, Refusal> {
     }
 }
 
-/// Runs several members until all have ended. The first that ends stops the others. Returns the exits in the order of the members.
+/// Runs several members, and returns their exits in order. The first to exit stops the rest.
 pub(crate) fn run_all(runtime: &Arc<Runtime>, members: Vec<MemberRunner>) -> Vec<Exit> {
     let stoppers: Vec<Stopper> = members.iter().map(MemberRunner::stopper).collect();
-    let threads: Vec<_> = members
-        .into_iter()
-        .map(|member| {
-            let (runtime, stoppers) = (Arc::clone(runtime), stoppers.clone());
-            thread::spawn(move || {
-                let exit = member.run(&runtime);
-                stoppers.iter().for_each(Stopper::stop);
-                exit
-            })
-        })
-        .collect();
+    let mut threads = Vec::new();
+    for member in members {
+        let runtime = Arc::clone(runtime);
+        let stoppers = stoppers.clone();
+        threads.push(thread::spawn(move || {
+            let exit = member.run(&runtime);
+            stoppers.iter().for_each(Stopper::stop);
+            exit
+        }));
+    }
     let fault = || Exit::Fault(Refusal::new("a member ended because of a bug"));
     threads.into_iter().map(|thread| thread.join().unwrap_or_else(|_| fault())).collect()
 }
 
-/// Starts the threads that serve connections.
+/// Starts the tokio runtime.
 pub(crate) fn runtime() -> Result<Runtime, Refusal> {
     Builder::new_multi_thread()
         .enable_all()

@@ -1,9 +1,9 @@
-//! Handles signals. The first asks for a graceful stop, the second ends the process. The service
-//! manager is informed. SIGUSR1 starts and ends recordings.
+//! Signal handling. The first SIGINT or SIGTERM starts a graceful shutdown and notifies the service
+//! manager; the second exits at once. SIGUSR1 toggles recording.
 
-use std::io;
 use std::process::exit;
 
+use quorate_core::base::error::Refusal;
 use quorate_shell::Stopper;
 use tokio::runtime::Handle;
 use tokio::signal::unix::{Signal, SignalKind, signal};
@@ -11,28 +11,28 @@ use tracing::info;
 
 use crate::notify::ServiceManager;
 
-/// SIGXFSZ: a file would grow beyond what `ulimit -f` allows.
-const SIGXFSZ: i32 = 25;
-
-/// 128 plus the number of SIGINT, as shells report a process that a signal has ended.
+/// 128 plus the number of SIGINT, as shells report a process that the signal killed.
 const EXIT_INTERRUPTED: i32 = 130;
 
-/// Makes SIGINT and SIGTERM stop the nodes from now on, and SIGUSR1 call the `recorders`.
+/// Installs the handlers: SIGINT and SIGTERM stop the `nodes`, and SIGUSR1 calls the `recorders`.
 pub(crate) fn install(
     runtime: &Handle,
     nodes: Vec<Stopper>,
     recorders: Vec<impl Fn() + Send + 'static>,
     manager: Option<ServiceManager>,
-) -> io::Result<()> {
+) -> Result<(), Refusal> {
     let _guard = runtime.enter();
+    let listen = |kind| {
+        signal(kind).map_err(|error| Refusal::new(format!("cannot handle signals: {error}")))
+    };
     if let Some(manager) = manager.clone() {
-        runtime.spawn(notify_reloads(signal(SignalKind::hangup())?, manager));
+        runtime.spawn(notify_reloads(listen(SignalKind::hangup())?, manager));
     }
-    runtime.spawn(toggle_recordings(signal(SignalKind::user_defined1())?, recorders));
-    let mut interrupt = signal(SignalKind::interrupt())?;
-    let mut terminate = signal(SignalKind::terminate())?;
-    // This signal would end the process. Once it is handled, the write fails and reports why.
-    drop(signal(SignalKind::from_raw(SIGXFSZ))?);
+    runtime.spawn(toggle_recordings(listen(SignalKind::user_defined1())?, recorders));
+    let mut interrupt = listen(SignalKind::interrupt())?;
+    let mut terminate = listen(SignalKind::terminate())?;
+    // A write beyond `ulimit -f` would kill the process. With a handler, the write fails instead.
+    drop(listen(SignalKind::from_raw(libc::SIGXFSZ))?);
     runtime.spawn(async move {
         tokio::select! {
             biased;
@@ -57,13 +57,14 @@ pub(crate) fn install(
 
 async fn toggle_recordings(mut sigusr1: Signal, recorders: Vec<impl Fn() + Send + 'static>) {
     while sigusr1.recv().await.is_some() {
-        recorders.iter().for_each(|toggle| toggle());
+        for toggle in &recorders {
+            toggle();
+        }
     }
 }
 
-/// `systemctl reload` sends SIGHUP and waits for a confirmation. The same signal makes TLS reload
-/// its files elsewhere. There is nothing else to reload, but without this handler the signal would
-/// end the process.
+/// Confirms each SIGHUP, because `systemctl reload` waits for that. The TLS watcher handles the
+/// same signal, and nothing else needs reloading, but without a handler SIGHUP kills the process.
 async fn notify_reloads(mut hangup: Signal, manager: ServiceManager) {
     while hangup.recv().await.is_some() {
         manager.reloaded();

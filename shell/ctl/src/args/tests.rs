@@ -1,7 +1,9 @@
+//! Tests that command lines are parsed as `etcdctl` parses them.
+
 use super::*;
 use crate::commands::{COMMANDS, GLOBAL_FLAGS, find};
 
-/// The flags and arguments of a command line.
+/// Returns the global flags of a command line, and the command's flags and arguments.
 fn parse_line(text: &str) -> Result<(ParsedArgs, ParsedArgs), String> {
     let args: Vec<String> = text.split(' ').map(str::to_owned).collect();
     let (mut global, rest) = parse_global(&GLOBAL_FLAGS, &args)?;

@@ -1,4 +1,4 @@
-//! Keys as a file: the tree that the v2 API answers, without what only that cluster knows.
+//! The JSON format of `export` and `import`: a v2 node tree without cluster-specific fields.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -20,15 +20,15 @@ pub(crate) struct ExportedNode {
     /// The value, if it is not UTF-8.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub(crate) value_base64: String,
-    #[serde(skip_serializing_if = "is_false")]
+    #[serde(skip_serializing_if = "is_default")]
     pub(crate) dir: bool,
-    #[serde(skip_serializing_if = "is_zero")]
+    #[serde(skip_serializing_if = "is_default")]
     pub(crate) ttl: i64,
     #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "or_default")]
     pub(crate) nodes: Vec<Self>,
 }
 
-/// What `curl` and `-o json` print has the tree in the field `node`.
+/// The output of `curl` and `-o json`, which wraps the tree in the field `node`.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct Envelope {
@@ -43,27 +43,21 @@ where
     Option::<T>::deserialize(deserializer).map(Option::unwrap_or_default)
 }
 
-#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes references")]
-const fn is_false(flag: &bool) -> bool {
-    !*flag
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
 }
 
-#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes references")]
-const fn is_zero(number: &i64) -> bool {
-    *number == 0
-}
-
-/// One step of an import.
+/// A key or directory to create during an import.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ImportEntry {
     pub(crate) key: String,
-    /// A directory has none.
+    /// `None` for a directory.
     pub(crate) value: Option<Vec<u8>>,
     pub(crate) ttl: u64,
 }
 
 impl ExportedNode {
-    /// The tree below a node.
+    /// Converts a node and its descendants.
     pub(crate) fn from_node(node: Node) -> Self {
         let encode = |ByteString(bytes): ByteString| match String::from_utf8(bytes) {
             Ok(text) => (text, String::new()),
@@ -76,12 +70,12 @@ impl ExportedNode {
         Self { key, key_base64, value, value_base64, dir: node.dir, ttl: node.ttl, nodes }
     }
 
-    /// Reads a file.
+    /// Parses an exported file.
     ///
     /// # Errors
-    /// The cause in words.
+    /// The text is not valid JSON, or contains no keys.
     pub(crate) fn parse(text: &[u8]) -> Result<Self, String> {
-        // Editors of Windows begin a file with a mark.
+        // Windows editors start a file with a byte order mark.
         let text = text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(text);
         let envelope: Envelope = serde_json::from_slice(text).map_err(|error| error.to_string())?;
         let tree = match envelope.node {
@@ -100,8 +94,8 @@ impl ExportedNode {
         usize::from(!self.dir) + self.nodes.iter().map(Self::count).sum::<usize>()
     }
 
-    /// The steps that create the tree, parents first. With `into`, the keys get that directory in
-    /// place of the exported one. Directories that their keys create by themselves need no step.
+    /// Returns the entries that create the tree, parents first. `into` replaces the exported root
+    /// directory. Directories that their children create implicitly are omitted.
     pub(crate) fn entries(&self, into: Option<&str>) -> Result<Vec<ImportEntry>, String> {
         let mut entries = Vec::new();
         let root = self.key.trim_end_matches('/');

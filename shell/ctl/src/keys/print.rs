@@ -1,4 +1,4 @@
-//! Prints answers exactly as `etcdctl` does.
+//! Formats key responses exactly as `etcdctl` does.
 
 use std::fmt::Write as _;
 
@@ -7,10 +7,10 @@ use quorate_core::base::json::go::write_string;
 use super::{KeysResponse, Node};
 use crate::settings::Format;
 
-/// The text for an answer about one key.
+/// Formats the response for one key.
 ///
 /// # Errors
-/// The text for the standard error: there is no such format.
+/// The format is unknown. The error is the message for standard error.
 pub(crate) fn format_response(response: &KeysResponse, format: &Format) -> Result<Vec<u8>, String> {
     let KeysResponse { action, node, prev_node, index } = response;
     let deleted = action == "delete";
@@ -43,11 +43,11 @@ pub(crate) fn format_response(response: &KeysResponse, format: &Format) -> Resul
 }
 
 fn push_line(text: &mut Vec<u8>, parts: &[&[u8]]) {
-    parts.iter().for_each(|part| text.extend_from_slice(part));
+    text.extend(parts.concat());
     text.push(b'\n');
 }
 
-/// The names below a directory, each on its own line; or that of the key itself.
+/// Lists the keys below a directory, one per line, or the key itself if it is no directory.
 pub(crate) fn format_tree(response: &KeysResponse, slashes: bool) -> Vec<u8> {
     let mut text = Vec::new();
     if !response.node.dir {
@@ -65,7 +65,7 @@ fn push_children(text: &mut Vec<u8>, node: &Node, slashes: bool) {
     }
 }
 
-/// An answer as Go's encoder writes it.
+/// Encodes a response as Go's JSON encoder does.
 pub(super) fn json(response: &KeysResponse) -> String {
     let mut text = String::new();
     // Writing to memory does not fail.

@@ -1,3 +1,5 @@
+//! Tests of v2 requests, output formats and the export format.
+
 use quorate_core::base::http::CallResponse;
 
 use super::export::{ExportedNode, ImportEntry};

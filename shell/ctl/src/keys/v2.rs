@@ -1,4 +1,6 @@
-//! Keys over the v2 API.
+//! Builds the requests and parses the responses of the v2 keys API.
+
+use std::collections::BTreeMap;
 
 use percent_encoding::utf8_percent_encode;
 use quorate_core::api::ESCAPED;
@@ -9,110 +11,94 @@ use super::{KeyAction, KeysResponse, Precondition, WatchOptions};
 use crate::failure::RequestError;
 use crate::net::Request;
 
-/// The request for an action. Parameters are in the order in which `etcdctl --debug` prints them.
+/// Query parameters, sorted by name as `etcdctl --debug` prints them.
+type Query = BTreeMap<&'static str, String>;
+
+/// Builds the request for an action.
 pub(crate) fn request(action: &KeyAction) -> Request {
+    let mut query = Query::new();
     match action {
-        KeyAction::Get { key, sorted, quorum } => get_request(key, (*quorum, false, *sorted)),
+        KeyAction::Get { key, sorted, quorum } => {
+            query.insert("quorum", quorum.to_string());
+            query.insert("recursive", false.to_string());
+            query.insert("sorted", sorted.to_string());
+            Request::get(url(key, &query))
+        }
         KeyAction::List { directory, recursive, sorted, quorum } => {
-            get_request(directory, (*quorum, *recursive, *sorted))
+            query.insert("quorum", quorum.to_string());
+            query.insert("recursive", recursive.to_string());
+            query.insert("sorted", sorted.to_string());
+            Request::get(url(directory, &query))
         }
         KeyAction::Set { key, value, ttl, exist, previous } => {
-            let mut query = Vec::new();
-            let mut form = Vec::new();
-            let index = previous.index.to_string();
-            match value {
-                None => query.push(("dir", "true")),
-                Some(value) => form.push(("value", value.as_slice())),
+            add_precondition(&mut query, previous);
+            if value.is_none() {
+                query.insert("dir", true.to_string());
+                query.remove("prevValue");
             }
             if let Some(exist) = exist {
-                query.push(("prevExist", if *exist { "true" } else { "false" }));
+                query.insert("prevExist", exist.to_string());
             }
-            let previous = Precondition {
-                value: if value.is_some() { previous.value.clone() } else { String::new() },
-                ..*previous
-            };
-            push_precondition(&mut query, &previous, &index);
-            let mut request = with_form("PUT", url(key, &query), form, *ttl);
-            request.retryable = *exist != Some(false);
-            request
+            let request = with_form("PUT", url(key, &query), value.as_deref(), *ttl);
+            Request { retryable: *exist != Some(false), ..request }
         }
         KeyAction::CreateInOrder { directory, value, ttl } => {
-            with_form("POST", url(directory, &[]), vec![("value", value)], *ttl)
+            with_form("POST", url(directory, &query), Some(value), *ttl)
         }
         KeyAction::Delete { key, directory, recursive, previous } => {
-            let mut query = Vec::new();
-            let index = previous.index.to_string();
+            add_precondition(&mut query, previous);
             if *directory {
-                query.push(("dir", "true"));
+                query.insert("dir", true.to_string());
             }
-            push_precondition(&mut query, previous, &index);
             if *recursive {
-                query.push(("recursive", "true"));
+                query.insert("recursive", true.to_string());
             }
             Request { method: "DELETE", retryable: false, ..Request::get(url(key, &query)) }
         }
     }
 }
 
-fn get_request(key: &str, (quorum, recursive, sorted): (bool, bool, bool)) -> Request {
-    let word = |set| if set { "true" } else { "false" };
-    let query =
-        [("quorum", word(quorum)), ("recursive", word(recursive)), ("sorted", word(sorted))];
-    Request::get(url(key, &query))
-}
-
-fn push_precondition<'a>(
-    query: &mut Vec<(&'a str, &'a str)>,
-    previous: &'a Precondition,
-    index: &'a str,
-) {
+fn add_precondition(query: &mut Query, previous: &Precondition) {
     if previous.index != 0 {
-        query.push(("prevIndex", index));
+        query.insert("prevIndex", previous.index.to_string());
     }
     if !previous.value.is_empty() {
-        query.push(("prevValue", &previous.value));
+        query.insert("prevValue", previous.value.clone());
     }
 }
 
-/// The request for the next event.
+/// Builds the long-poll request for the next event.
 pub(crate) fn watch_request(options: &WatchOptions) -> Request {
-    let since = options.since.to_string();
-    let recursive = if options.recursive { "true" } else { "false" };
-    let query = [("recursive", recursive), ("wait", "true"), ("waitIndex", &since)];
+    let query = Query::from([
+        ("recursive", options.recursive.to_string()),
+        ("wait", true.to_string()),
+        ("waitIndex", options.since.to_string()),
+    ]);
     Request { long_poll: true, ..Request::get(url(&options.key, &query)) }
 }
 
-fn with_form(method: &'static str, url: String, form: Vec<(&str, &[u8])>, ttl: u64) -> Request {
-    let mut text = String::new();
-    let ttl = ttl.to_string();
-    let ttl = (ttl != "0").then_some(("ttl", ttl.as_bytes()));
-    for (name, value) in ttl.into_iter().chain(form) {
-        if !text.is_empty() {
-            text.push('&');
-        }
-        text.push_str(name);
-        text.push('=');
-        text.extend(form_urlencoded::byte_serialize(value));
-    }
+fn with_form(method: &'static str, url: String, value: Option<&[u8]>, ttl: u64) -> Request {
+    let ttl = (ttl != 0).then(|| format!("ttl={ttl}"));
+    let value = value.map(|value| encode_pair("value", value));
+    let fields: Vec<String> = ttl.into_iter().chain(value).collect();
     let content_type = Some("application/x-www-form-urlencoded");
-    Request { method, content_type, body: text.into(), ..Request::get(url) }
+    Request { method, content_type, body: fields.join("&").into(), ..Request::get(url) }
 }
 
-fn url(key: &str, query: &[(&str, &str)]) -> String {
-    let path = clean_path(key);
-    let mut url = format!("/v2/keys{}", utf8_percent_encode(&path, &ESCAPED));
-    let mut query = query.to_vec();
-    query.sort_unstable();
+fn url(key: &str, query: &Query) -> String {
+    let mut url = format!("/v2/keys{}", utf8_percent_encode(&clean_path(key), &ESCAPED));
     for (at, (name, value)) in query.iter().enumerate() {
         url.push(if at == 0 { '?' } else { '&' });
-        url.push_str(name);
-        url.push('=');
-        url.extend(form_urlencoded::byte_serialize(value.as_bytes()));
+        url.push_str(&encode_pair(name, value.as_bytes()));
     }
     url
 }
 
-/// The key with a slash before it, and without empty parts, `.` and `..`. A slash at the end stays.
+fn encode_pair(name: &str, value: &[u8]) -> String {
+    format!("{name}={}", String::from_iter(form_urlencoded::byte_serialize(value)))
+}
+
+/// Makes a key absolute, and resolves empty components, `.` and `..`. A trailing slash is kept.
 pub(crate) fn clean_path(key: &str) -> String {
     let mut parts: Vec<&str> = Vec::new();
     for part in key.split('/') {
@@ -126,7 +112,7 @@ pub(crate) fn clean_path(key: &str) -> String {
     format!("/{}{end}", parts.join("/"))
 }
 
-/// An error in an answer.
+/// The body of a v2 error response.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 struct ErrorBody {
@@ -136,10 +122,10 @@ struct ErrorBody {
     index: u64,
 }
 
-/// Reads the answer to any request for keys. A watch that has ended without an event gives `None`.
+/// Parses a response of the keys API. Returns `None` for a watch that ended without an event.
 ///
 /// # Errors
-/// The server has refused the request, or is no member.
+/// The server refused the request, or the response is not etcd's JSON.
 pub(crate) fn parse_response(http: &CallResponse) -> Result<Option<KeysResponse>, RequestError> {
     let invalid_json = || {
         RequestError::new(

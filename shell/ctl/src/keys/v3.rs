@@ -1,13 +1,15 @@
-//! Keys over the v3 API, through its JSON gateway, with the answers that the v2 API would give.
+//! Key operations over the JSON gateway of the v3 API, with responses in the form of the v2 API.
 //!
-//! These keys have no directories. If a key begins with a slash, what is below it counts as its
-//! directory. Otherwise all keys with that beginning do.
+//! The v3 API has no directories. A name that starts with a slash stands for that path and
+//! everything below it. Any other name stands for all keys with that prefix.
 
 mod events;
 mod messages;
 mod range;
 
 pub(crate) use events::parse_events;
+
+use std::collections::btree_map::{BTreeMap, Entry};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -17,13 +19,13 @@ use serde_json::{Value, json};
 
 use super::{ByteString, KeyAction, KeysResponse, Node, Precondition, WatchOptions};
 use crate::failure::RequestError;
-use crate::net::{ClusterClient, PendingResponse, Request};
+use crate::net::{ClusterClient, Request, decode};
 use messages::{GatewayResponse, JsonInt, KeyValue, ResponseOp};
 use range::KeyRange;
 
-/// The keys of the v3 API, and the token of a user.
+/// A client of the v3 API, with the user's auth token.
 pub(crate) struct V3Client<'a, P> {
-    cluster: &'a ClusterClient<P>,
+    pub(crate) cluster: &'a ClusterClient<P>,
     token: Option<String>,
 }
 
@@ -56,7 +58,7 @@ impl<'a, P: Platform> V3Client<'a, P> {
         parse_response(&self.cluster.send(&request).await?)
     }
 
-    /// Carries out an action.
+    /// Executes an action.
     pub(crate) async fn execute(&self, action: &KeyAction) -> Result<KeysResponse, RequestError> {
         match action {
             KeyAction::Get { key, .. } => {
@@ -81,7 +83,7 @@ impl<'a, P: Platform> V3Client<'a, P> {
         }
     }
 
-    /// The seconds that are left to a lease.
+    /// Returns the remaining TTL of a lease in seconds.
     async fn ttl(&self, lease: JsonInt) -> Result<i64, RequestError> {
         if lease == JsonInt(0) {
             return Ok(0);
@@ -93,17 +95,17 @@ impl<'a, P: Platform> V3Client<'a, P> {
     async fn list(&self, directory: &str) -> Result<KeysResponse, RequestError> {
         let range = KeyRange::directory(directory);
         let response = self.call("kv/range", &range.json()).await?;
-        let mut leases = std::collections::BTreeMap::new();
+        let mut ttls = BTreeMap::new();
         let mut nodes = Vec::new();
         for kv in &response.kvs {
             let mut node = kv.to_node();
             if !range.contains(&node.key.0) {
                 continue;
             }
-            if let std::collections::btree_map::Entry::Vacant(entry) = leases.entry(kv.lease.0) {
-                entry.insert(self.ttl(kv.lease).await?);
-            }
-            node.ttl = leases.get(&kv.lease.0).copied().unwrap_or_default();
+            node.ttl = match ttls.entry(kv.lease.0) {
+                Entry::Occupied(entry) => *entry.get(),
+                Entry::Vacant(entry) => *entry.insert(self.ttl(kv.lease).await?),
+            };
             nodes.push(node);
         }
         let node = Node { key: directory.into(), dir: true, nodes: Some(nodes), ..Node::default() };
@@ -139,8 +141,8 @@ impl<'a, P: Platform> V3Client<'a, P> {
             (response.prev_kv, response.header.revision)
         } else {
             let operation = json!({ "request_put": put });
-            let op = self.change_if(key, previous, &conditions, operation).await?;
-            (op.0.response_put.unwrap_or_default().prev_kv, op.1)
+            let (op, revision) = self.change_if(key, previous, &conditions, operation).await?;
+            (op.response_put.unwrap_or_default().prev_kv, revision)
         };
         let revision = revision.0.cast_unsigned();
         let prev_node = prev_kv.map(|kv| kv.to_node());
@@ -161,19 +163,13 @@ impl<'a, P: Platform> V3Client<'a, P> {
         recursive: bool,
         previous: &Precondition,
     ) -> Result<KeysResponse, RequestError> {
-        let mut operations = vec![KeyRange::single(key).json()];
-        if recursive {
+        let range = if recursive { KeyRange::directory(key) } else { KeyRange::single(key) };
+        let mut operations = if range.directory.is_some() {
             let trimmed = key.trim_end_matches('/');
-            operations = match KeyRange::directory(key) {
-                KeyRange { directory: Some(_), .. } => {
-                    vec![
-                        KeyRange::single(trimmed).json(),
-                        KeyRange::prefix(&format!("{trimmed}/")).json(),
-                    ]
-                }
-                range => vec![range.json()],
-            };
-        }
+            vec![KeyRange::single(trimmed).json(), KeyRange::prefix(&format!("{trimmed}/")).json()]
+        } else {
+            vec![range.json()]
+        };
         for operation in &mut operations {
             operation["prev_kv"] = true.into();
         }
@@ -186,8 +182,8 @@ impl<'a, P: Platform> V3Client<'a, P> {
             (ops.flat_map(|op| op.prev_kvs).collect::<Vec<_>>(), response.header.revision)
         } else {
             let operation = json!({ "request_delete_range": operations[0] });
-            let op = self.change_if(key, previous, &conditions, operation).await?;
-            (op.0.response_delete_range.unwrap_or_default().prev_kvs, op.1)
+            let (op, revision) = self.change_if(key, previous, &conditions, operation).await?;
+            (op.response_delete_range.unwrap_or_default().prev_kvs, revision)
         };
         let revision = revision.0.cast_unsigned();
         let Some(kv) = deleted.first() else {
@@ -237,15 +233,7 @@ impl<'a, P: Platform> V3Client<'a, P> {
         })
     }
 
-    /// Begins a watch.
-    pub(crate) async fn open_stream(
-        &self,
-        request: &Request,
-    ) -> Result<PendingResponse, RequestError> {
-        self.cluster.open_stream(request).await
-    }
-
-    /// The request for all events from an index on.
+    /// Builds the request that streams all events from `options.since` on.
     pub(crate) fn watch_request(&self, options: &WatchOptions) -> (Request, KeyRange) {
         let range = if options.recursive {
             KeyRange::directory(&options.key)
@@ -280,21 +268,21 @@ fn conditions(key: &str, previous: &Precondition) -> Vec<Value> {
     conditions
 }
 
-/// What differs from the conditions, in the words of the v2 API.
+/// Describes the failed conditions as the v2 API does.
 fn compare_failure(node: &Node, previous: &Precondition) -> Option<String> {
     let value = String::from_utf8_lossy(&node.value.0);
-    let (expected, index) = (&previous.value, previous.index);
+    let Precondition { value: expected, index } = previous;
     let values =
         (!expected.is_empty() && *expected != value).then(|| format!("[{expected} != {value}]"));
     let modified = node.modified_index;
-    let indexes = (index != 0 && index != modified).then(|| format!("[{index} != {modified}]"));
+    let indexes = (*index != 0 && *index != modified).then(|| format!("[{index} != {modified}]"));
     let both: Vec<String> = values.into_iter().chain(indexes).collect();
     (!both.is_empty()).then(|| both.join(" "))
 }
 
 fn parse_response(response: &CallResponse) -> Result<GatewayResponse, RequestError> {
     if response.status == 200 {
-        return crate::members::decode(&response.body);
+        return decode(&response.body);
     }
     let body: Value = serde_json::from_slice(&response.body).unwrap_or_default();
     let message = ["message", "error"].iter().find_map(|name| body[*name].as_str());

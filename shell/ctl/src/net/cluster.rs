@@ -1,20 +1,45 @@
-//! A cluster, as a client uses it: any member will do, and the next one is asked if one fails.
+//! Sends requests to a cluster, and fails over to the next member when one fails.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use bytes::Bytes;
 use quorate_core::base::http::CallResponse;
-use quorate_core::tools::client::{EndpointError as Lost, Endpoints};
+use quorate_core::tools::client::{EndpointError, Endpoints};
 use quorate_shell::Platform;
+use serde::Deserialize;
 
 use super::connection::{ConnectionPool, PendingResponse, TransportError, with_timeout};
-use super::{Request, discovery};
+use super::{Request, decode, discovery};
 use crate::console::Console;
-use crate::failure::{BAD_CONNECTION, CliError, RequestError, SERVER_ERROR};
-use crate::members;
+use crate::failure::{BAD_CONNECTION, CliError, RequestError};
 use crate::settings::Settings;
 
-/// A cluster.
+/// A member, as `/v2/members` lists it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub(crate) struct Member {
+    pub(crate) id: String,
+    pub(crate) name: String,
+    #[serde(rename = "peerURLs")]
+    pub(crate) peer_urls: Vec<String>,
+    #[serde(rename = "clientURLs")]
+    pub(crate) client_urls: Vec<String>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct MemberList {
+    members: Vec<Member>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct ErrorBody {
+    message: String,
+}
+
+/// An HTTP client for all endpoints of a cluster.
 pub(crate) struct ClusterClient<P> {
     connections: ConnectionPool<P>,
     endpoints: Mutex<Endpoints>,
@@ -26,7 +51,7 @@ pub(crate) struct ClusterClient<P> {
 }
 
 impl<P: Platform> ClusterClient<P> {
-    /// Finds the endpoints, and connects to none.
+    /// Determines the endpoints, from DNS if configured, without connecting to them.
     pub(crate) async fn new(
         platform: P,
         settings: &Settings,
@@ -35,12 +60,12 @@ impl<P: Platform> ClusterClient<P> {
     ) -> Result<Self, CliError> {
         let mut urls = Vec::new();
         if let Some(domain) = &settings.domain {
-            urls = discovery::endpoints(&platform, console, (domain, settings)).await?;
+            urls = discovery::endpoints(&platform, console, domain, settings).await?;
         }
         if urls.is_empty() {
             urls.clone_from(&settings.endpoints);
         }
-        // The certificates of a cluster that is found by its domain are for that domain.
+        // With SRV discovery, certificates are verified against the domain and not the host.
         let name = settings.domain.clone().filter(|_| !settings.insecure_discovery);
         let nonzero = |time: Duration| (time > Duration::ZERO).then_some(time);
         Ok(Self {
@@ -58,7 +83,7 @@ impl<P: Platform> ClusterClient<P> {
         self.endpoints.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The URLs that are asked.
+    /// Returns the current endpoints.
     pub(crate) fn urls(&self) -> Vec<String> {
         self.endpoints().urls().to_vec()
     }
@@ -67,11 +92,35 @@ impl<P: Platform> ClusterClient<P> {
         self.connections.platform()
     }
 
-    /// Asks the members where they are, as `etcdctl` does before each command.
+    /// Lists the members of the cluster.
+    pub(crate) async fn members(&self) -> Result<Vec<Member>, RequestError> {
+        let body = self.expect_status(&Request::get("/v2/members"), &[200]).await?;
+        decode::<MemberList>(&body).map(|list| list.members)
+    }
+
+    /// Sends a request and returns the response body. Any status but the `expected` ones is an
+    /// error, with the member's message if it sent one.
+    pub(crate) async fn expect_status(
+        &self,
+        request: &Request,
+        expected: &[u16],
+    ) -> Result<Bytes, RequestError> {
+        let response = self.send(request).await?;
+        if expected.contains(&response.status) {
+            return Ok(response.body);
+        }
+        let ErrorBody { message } = serde_json::from_slice(&response.body).unwrap_or_default();
+        if message.is_empty() {
+            return Err(RequestError::new(format!("unexpected status code {}", response.status)));
+        }
+        Err(RequestError::new(message))
+    }
+
+    /// Replaces the endpoints with the members' client URLs, as `etcdctl` does before each command.
     pub(crate) async fn sync(&self) -> Result<(), CliError> {
         let joined = || self.urls().join(",");
         self.debug_print(|| format!("start to sync cluster using endpoints({})\n", joined()));
-        match members::list(self).await {
+        match self.members().await {
             Ok(members) => {
                 let urls = members.into_iter().flat_map(|member| member.client_urls).collect();
                 if !self.endpoints().replace(urls) {
@@ -80,19 +129,19 @@ impl<P: Platform> ClusterClient<P> {
                          want to access non-published client endpoints({}).\n",
                         joined()
                     ));
-                    return Err(RequestError::new("client: no endpoints available")
-                        .with_status(SERVER_ERROR));
+                    let error = RequestError::new("client: no endpoints available");
+                    return Err(error.into_server_error());
                 }
             }
             Err(error) if error.unreachable => return Err(error.with_status(BAD_CONNECTION)),
-            // The command itself will meet the same trouble, or none.
+            // If the error persists, the command itself will report it.
             Err(_) => {}
         }
         self.debug_print(|| format!("got endpoints({}) after sync\n", joined()));
         Ok(())
     }
 
-    /// Says which endpoints are used, if that was asked for.
+    /// Prints the endpoints, if `--debug` is set.
     pub(crate) fn debug_endpoints(&self) {
         self.debug_print(|| format!("Cluster-Endpoints: {}\n", self.urls().join(", ")));
     }
@@ -103,15 +152,15 @@ impl<P: Platform> ClusterClient<P> {
         }
     }
 
-    /// Sends a request to one member after the other until one has answered.
+    /// Sends a request to each endpoint in turn until one responds without a server error.
     ///
     /// # Errors
-    /// No member has answered in time.
+    /// All endpoints failed, or the total timeout expired.
     pub(crate) async fn send(&self, request: &Request) -> Result<CallResponse, RequestError> {
         self.send_with_progress(request, |_| {}).await
     }
 
-    /// The same. `on_chunk` is told of the length of each part of the answer, as it comes.
+    /// Like [`Self::send`], and calls `on_chunk` with the length of each received body chunk.
     pub(crate) async fn send_with_progress(
         &self,
         request: &Request,
@@ -135,14 +184,14 @@ impl<P: Platform> ClusterClient<P> {
                     }
                     Ok(response) => {
                         unreachable = false;
-                        Lost::Status(response.status)
+                        EndpointError::Status(response.status)
                     }
                     Err(error) => {
                         unreachable &= error.unreachable;
                         if error.unsent {
-                            Lost::Unsent(error.cause)
+                            EndpointError::Unsent(error.cause)
                         } else {
-                            Lost::Unanswered(error.cause)
+                            EndpointError::Unanswered(error.cause)
                         }
                     }
                 };
@@ -159,7 +208,7 @@ impl<P: Platform> ClusterClient<P> {
         })
     }
 
-    /// Begins a request that one member answers for as long as the client listens.
+    /// Starts a request with a streaming response, and returns once its headers have arrived.
     pub(crate) async fn open_stream(
         &self,
         request: &Request,
@@ -174,15 +223,15 @@ impl<P: Platform> ClusterClient<P> {
                     self.endpoints().answered(&attempt);
                     return Ok(incoming);
                 }
-                Ok(incoming) => Lost::Status(incoming.head().status),
-                Err(error) => Lost::Unanswered(error.cause),
+                Ok(incoming) => EndpointError::Status(incoming.head().status),
+                Err(error) => EndpointError::Unanswered(error.cause),
             };
             let endpoints = self.endpoints().clone();
             attempt.failed(&endpoints, &failure);
         }
     }
 
-    /// Sends a request to this URL alone.
+    /// Sends a request to one URL, without failover.
     pub(crate) async fn send_to(
         &self,
         url: &str,
@@ -210,7 +259,7 @@ impl<P: Platform> ClusterClient<P> {
     }
 }
 
-/// A request that must not be repeated fails with the cause at the last member alone.
+/// Builds the error after the last attempt. A non-retryable request reports only the last cause.
 fn all_failed(causes: &[String], retryable: bool, unreachable: bool) -> RequestError {
     match causes {
         [] => RequestError::new("client: no endpoints available"),
@@ -219,7 +268,7 @@ fn all_failed(causes: &[String], retryable: bool, unreachable: bool) -> RequestE
     }
 }
 
-/// The same request for curl, without the credentials.
+/// Formats a request as a curl command, without the credentials.
 fn curl_command(url: &str, request: &Request) -> String {
     let mut line = format!("cURL Command: curl -X {} {url}{}", request.method, request.path);
     if !request.body.is_empty() {

@@ -1,4 +1,4 @@
-//! One request to one server.
+//! A pool of HTTP/1 connections, which sends one request to one server.
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
@@ -19,14 +19,13 @@ use tokio::time::timeout;
 
 use super::Request;
 
-/// The longest time for a connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Why there is no answer.
+/// Why a request got no response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct TransportError {
     pub(super) cause: String,
-    /// Whether the server has seen nothing of the request.
+    /// Whether the request is known not to have reached the server.
     pub(super) unsent: bool,
     /// Whether the server cannot be reached, or the connection broke.
     pub(super) unreachable: bool,
@@ -34,7 +33,7 @@ pub(super) struct TransportError {
 
 type Connection = SendRequest<Full<Bytes>>;
 
-/// An answer whose head has arrived.
+/// A response whose headers have arrived, and whose body is still to be read.
 pub(crate) struct PendingResponse {
     head: CallResponse,
     body: hyper::body::Incoming,
@@ -43,7 +42,7 @@ pub(crate) struct PendingResponse {
     idle: IdlePool,
 }
 
-/// Connections without a request, by URL.
+/// Idle connections, by URL.
 #[derive(Clone, Default)]
 struct IdlePool(Arc<Mutex<BTreeMap<String, Vec<Connection>>>>);
 
@@ -53,10 +52,10 @@ impl IdlePool {
     }
 }
 
-/// Connections to servers. They are kept for further requests.
+/// Opens connections and reuses them for later requests.
 pub(super) struct ConnectionPool<P> {
     platform: P,
-    /// The name in the certificates, if it is not that of the host.
+    /// The name to verify in certificates, if it differs from the host.
     server_name: Option<String>,
     idle: IdlePool,
 }
@@ -70,7 +69,7 @@ impl<P: Platform> ConnectionPool<P> {
         &self.platform
     }
 
-    /// Sends a request, and waits for the head of the answer.
+    /// Sends a request, and waits for the response headers.
     pub(super) async fn send(
         &self,
         url: &str,
@@ -88,7 +87,7 @@ impl<P: Platform> ConnectionPool<P> {
             let sent = idle.try_send_request(message.clone()).await;
             match sent {
                 Ok(response) => return Ok(self.incoming(url, idle, response)),
-                // The server has closed it meanwhile.
+                // The server closed the idle connection before the request was sent.
                 Err(error) if error.message().is_some() => {}
                 Err(error) => return Err(transport_error(&error.into_error())),
             }
@@ -141,21 +140,17 @@ impl<P: Platform> ConnectionPool<P> {
         let stream = match server_name {
             None => self.platform.connect(&endpoint(*scheme, host), CONNECT_TIMEOUT).await,
             Some(name) => {
-                match self.platform.connect(&endpoint(Scheme::Http, host), CONNECT_TIMEOUT).await {
-                    Ok(stream) => {
-                        self.platform
-                            .secure(stream, &endpoint(Scheme::Https, name), CONNECT_TIMEOUT)
-                            .await
-                    }
-                    refused => refused,
-                }
+                let plain =
+                    self.platform.connect(&endpoint(Scheme::Http, host), CONNECT_TIMEOUT).await;
+                let plain = plain.map_err(failed)?;
+                self.platform.secure(plain, &endpoint(Scheme::Https, name), CONNECT_TIMEOUT).await
             }
         };
         let stream = stream.map_err(failed)?;
         let (sender, connection) =
             handshake(Io::new(stream)).await.map_err(|error| transport_error(&error))?;
         self.platform.spawn(async move {
-            // The request that was under way reports the failure.
+            // The request in flight reports any error.
             let _ = connection.await;
         });
         Ok(sender)
@@ -192,7 +187,7 @@ fn transport_error(error: &hyper::Error) -> TransportError {
     let source = std::error::Error::source(error);
     let cause = match source {
         Some(source) => format!("{error}: {source}"),
-        // What Go says if the other end has just closed the connection.
+        // Go's message when the server closes the connection.
         None if error.is_incomplete_message() => "EOF".to_owned(),
         None => error.to_string(),
     };
@@ -200,26 +195,24 @@ fn transport_error(error: &hyper::Error) -> TransportError {
 }
 
 impl PendingResponse {
-    /// The status and the headers.
+    /// Returns the status and the headers.
     pub(crate) const fn head(&self) -> &CallResponse {
         &self.head
     }
 
-    /// The next part of the body; `None` at its end.
+    /// Returns the next chunk of the body, or `None` at its end.
     pub(crate) async fn next_chunk(&mut self) -> Option<Result<Bytes, String>> {
         loop {
-            match self.body.frame().await? {
-                Ok(frame) => match frame.into_data() {
-                    Ok(data) => return Some(Ok(data)),
-                    // Nothing here needs trailers.
-                    Err(_) => continue,
-                },
+            match self.body.frame().await?.map(hyper::body::Frame::into_data) {
+                Ok(Ok(data)) => return Some(Ok(data)),
+                // Trailers are ignored.
+                Ok(Err(_)) => {}
                 Err(error) => return Some(Err(error.to_string())),
             }
         }
     }
 
-    /// The whole answer. `on_chunk` is told of the length of each part.
+    /// Reads the whole body, calling `on_chunk` with each chunk's length, and pools the connection.
     pub(super) async fn collect(
         mut self,
         mut on_chunk: impl FnMut(usize),
@@ -239,7 +232,7 @@ impl PendingResponse {
     }
 }
 
-/// Limits how long something may take.
+/// Awaits `future`. Returns `None` if `limit` is set and expires first.
 pub(super) async fn with_timeout<T>(
     limit: Option<Duration>,
     future: impl Future<Output = T>,

@@ -1,4 +1,4 @@
-//! Endpoints from DNS.
+//! `--discovery-srv`: finds the cluster's endpoints in DNS SRV records.
 
 use quorate_core::base::dns::{DnsQuery, DnsRecords};
 use quorate_core::base::url::Scheme;
@@ -9,13 +9,15 @@ use crate::console::Console;
 use crate::failure::CliError;
 use crate::settings::Settings;
 
-/// The URLs in the SRV records of the domain; none if all of them lack TLS, and that is not allowed.
+/// Returns the URLs in the domain's SRV records. Those without TLS need `--insecure-discovery`.
 pub(super) async fn endpoints<P: Platform>(
     platform: &P,
     console: Console,
-    (domain, settings): (&str, &Settings),
+    domain: &str,
+    settings: &Settings,
 ) -> Result<Vec<String>, CliError> {
-    let (mut found, mut causes) = (Vec::new(), Vec::new());
+    let mut found = Vec::new();
+    let mut causes = Vec::new();
     for (scheme, name) in srv::names(domain, &settings.service) {
         let services = match platform.resolve(DnsQuery::Services(name.as_str().into())).await {
             Ok(DnsRecords::Services(services)) => services,

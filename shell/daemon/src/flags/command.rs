@@ -1,4 +1,4 @@
-//! The flags as clap arguments, for parsing, the help, the completions and the manual page.
+//! Defines the subcommands and their flags, for parsing, help, completions and the manual page.
 
 use clap::builder::EnumValueParser;
 use clap::{Arg, ArgAction, Command};
@@ -7,16 +7,14 @@ use quorate_core::config::flags::{self, FLAGS};
 use quorate_core::config::grammar::Grammar;
 use quorate_core::config::{Flag, Scope};
 
-/// The flags of a member that `quorate dev` takes too.
-pub(super) const DEV_MEMBER_FLAGS: [&str; 7] =
+/// The member flags that `quorate dev` accepts.
+const DEV_MEMBER_FLAGS: [&str; 7] =
     ["log-level", "debug", "log-outputs", "log-output", "log-format", "logger", "help"];
 
-/// The flag that only `quorate dev` has.
-const DIR_FLAG: Flag =
-    Flag::new("dir", "DIR", Grammar::Text, "quorate-dev", "Directory for the members' data.");
+static DEV_FLAGS: [Flag; 1] =
+    [Flag::new("dir", "DIR", Grammar::Text, "quorate-dev", "Directory for the members' data.")];
 
-/// The flags of `quorate import`.
-pub(super) const IMPORT_FLAGS: [Flag; 5] = [
+static IMPORT_FLAGS: [Flag; 5] = [
     Flag::new(
         "from",
         "DIR",
@@ -54,11 +52,9 @@ pub(super) const IMPORT_FLAGS: [Flag; 5] = [
     ),
 ];
 
-/// The flags of a member that `quorate backup` takes too.
-pub(super) const BACKUP_MEMBER_FLAGS: [&str; 4] =
-    ["cert-file", "key-file", "trusted-ca-file", "help"];
+/// The member flags that `quorate backup` accepts.
+const BACKUP_MEMBER_FLAGS: [&str; 4] = ["cert-file", "key-file", "trusted-ca-file", "help"];
 
-/// The flags that only `quorate backup` has.
 static BACKUP_FLAGS: [Flag; 3] = [
     Flag::new(
         "endpoints",
@@ -85,8 +81,8 @@ static BACKUP_FLAGS: [Flag; 3] = [
     ),
 ];
 
-/// The flags of a member that `quorate restore` takes too.
-pub(super) const RESTORE_MEMBER_FLAGS: [&str; 7] = [
+/// The member flags that `quorate restore` accepts.
+const RESTORE_MEMBER_FLAGS: [&str; 7] = [
     "name",
     "data-dir",
     "wal-dir",
@@ -96,7 +92,6 @@ pub(super) const RESTORE_MEMBER_FLAGS: [&str; 7] = [
     "help",
 ];
 
-/// The flags that only `quorate restore` has.
 static RESTORE_FLAGS: [Flag; 4] = [
     Flag::new("from", "FILE", Grammar::Text, "", "Backup file, written by 'quorate backup'."),
     Flag::new(
@@ -123,11 +118,8 @@ static RESTORE_FLAGS: [Flag; 4] = [
     ),
 ];
 
-/// The flags of a member that `quorate reset-root` takes too.
-pub(super) const RESET_ROOT_FLAGS: [&str; 3] = ["name", "data-dir", "help"];
-
-/// The flags of a member that `quorate discovery` takes too.
-pub(super) const DISCOVERY_MEMBER_FLAGS: [&str; 21] = [
+/// The member flags that `quorate discovery` accepts.
+const DISCOVERY_MEMBER_FLAGS: [&str; 21] = [
     "data-dir",
     "cert-file",
     "key-file",
@@ -151,7 +143,6 @@ pub(super) const DISCOVERY_MEMBER_FLAGS: [&str; 21] = [
     "help",
 ];
 
-/// The flags that only `quorate discovery` has.
 static DISCOVERY_FLAGS: [Flag; 5] = [
     Flag::new(
         "listen",
@@ -193,9 +184,9 @@ static DISCOVERY_FLAGS: [Flag; 5] = [
     ),
 ];
 
-/// The flags of a member that `quorate join` does not take, mostly because it finds out by itself
-/// how to enter the cluster.
-pub(super) const JOIN_EXCLUDED_FLAGS: [&str; 15] = [
+/// The member flags that `quorate join` rejects, mostly because it learns the bootstrap settings
+/// from the cluster.
+const JOIN_EXCLUDED_FLAGS: [&str; 15] = [
     "initial-cluster",
     "initial-cluster-state",
     "initial-cluster-token",
@@ -213,7 +204,6 @@ pub(super) const JOIN_EXCLUDED_FLAGS: [&str; 15] = [
     "print-config",
 ];
 
-/// The flags that only `quorate join` has.
 static JOIN_FLAGS: [Flag; 2] = [
     Flag::new(
         "endpoints",
@@ -233,14 +223,10 @@ static JOIN_FLAGS: [Flag; 2] = [
     ),
 ];
 
-/// The flags of a member that `quorate explain` does not take: they start nothing.
-const EXPLAIN_EXCLUDED_FLAGS: [&str; 2] = ["print-config", "version"];
+static EXPLAIN_FLAGS: [Flag; 1] =
+    [Flag::new("json", "", Grammar::Bool, "false", "Print one JSON object.")];
 
-/// The flag that only `quorate explain` has.
-const JSON_FLAG: Flag = Flag::new("json", "", Grammar::Bool, "false", "Print one JSON object.");
-
-/// The flags of `quorate replay`.
-pub(super) static REPLAY_FLAGS: [Flag; 3] = [
+static REPLAY_FLAGS: [Flag; 3] = [
     Flag::new(
         "until",
         "WHERE",
@@ -259,7 +245,7 @@ pub(super) static REPLAY_FLAGS: [Flag; 3] = [
     Flag::new("state", "", Grammar::Bool, "false", "Print all that the member knows at the end."),
 ];
 
-/// The shells with completions.
+/// The shells that `quorate completions` supports.
 pub(super) const SHELLS: [Shell; 5] =
     [Shell::Bash, Shell::Elvish, Shell::Fish, Shell::PowerShell, Shell::Zsh];
 
@@ -268,54 +254,115 @@ const HELP_FOOTER: &str = "Without a command, quorate runs a member. Flags take 
                       -initial-cluster. A flag overrides its variable. If a flag is repeated, the \
                       last one wins.";
 
-/// The flags of `quorate dev`.
-pub(super) fn dev_flags() -> impl Iterator<Item = &'static Flag> {
-    [&DIR_FLAG].into_iter().chain(flags::all().filter(|flag| DEV_MEMBER_FLAGS.contains(&flag.name)))
+/// A subcommand that takes flags.
+pub(super) struct Subcommand {
+    name: &'static str,
+    about: &'static str,
+    /// The flags that only this subcommand has.
+    pub(super) local_flags: &'static [Flag],
+    /// Whether it also accepts the member flag with this name.
+    pub(super) accepts: fn(&str) -> bool,
 }
 
-/// The flags of `quorate backup`.
-pub(super) fn backup_flags() -> impl Iterator<Item = &'static Flag> {
-    BACKUP_FLAGS.iter().chain(flags::all().filter(|flag| BACKUP_MEMBER_FLAGS.contains(&flag.name)))
+impl Subcommand {
+    /// Returns the local flags, followed by the accepted member flags.
+    pub(super) fn flags(&self) -> impl Iterator<Item = &'static Flag> {
+        self.local_flags.iter().chain(flags::all().filter(|flag| (self.accepts)(flag.name)))
+    }
+
+    /// Builds the clap command, with the flags that `includes` selects.
+    pub(super) fn to_clap(&self, includes: impl Fn(&Flag) -> bool) -> Command {
+        let command = base(self.name).about(self.about);
+        let command = command.args(self.flags().filter(|flag| includes(flag)).map(arg));
+        if self.name == REPLAY.name {
+            return command.override_usage("quorate replay DIR... [OPTIONS]");
+        }
+        command
+    }
 }
 
-/// The flags of `quorate restore`.
-pub(super) fn restore_flags() -> impl Iterator<Item = &'static Flag> {
-    RESTORE_FLAGS
-        .iter()
-        .chain(flags::all().filter(|flag| RESTORE_MEMBER_FLAGS.contains(&flag.name)))
-}
+pub(super) static DEV: Subcommand = Subcommand {
+    name: "dev",
+    about: "Run a cluster of three members on this machine, to try Quorate.",
+    local_flags: &DEV_FLAGS,
+    accepts: |name| DEV_MEMBER_FLAGS.contains(&name),
+};
 
-/// The flags of `quorate reset-root`.
-pub(super) fn reset_root_flags() -> impl Iterator<Item = &'static Flag> {
-    flags::all().filter(|flag| RESET_ROOT_FLAGS.contains(&flag.name))
-}
+pub(super) static IMPORT: Subcommand = Subcommand {
+    name: "import",
+    about: "Create a data directory from that of an etcd member, with the same IDs and indexes.",
+    local_flags: &IMPORT_FLAGS,
+    accepts: |_| false,
+};
 
-/// The flags of `quorate discovery`.
-pub(super) fn discovery_flags() -> impl Iterator<Item = &'static Flag> {
-    DISCOVERY_FLAGS
-        .iter()
-        .chain(flags::all().filter(|flag| DISCOVERY_MEMBER_FLAGS.contains(&flag.name)))
-}
+pub(super) static BACKUP: Subcommand = Subcommand {
+    name: "backup",
+    about: "Save a backup of a running cluster to a file.",
+    local_flags: &BACKUP_FLAGS,
+    accepts: |name| BACKUP_MEMBER_FLAGS.contains(&name),
+};
 
-/// The flags of `quorate join`.
-pub(super) fn join_flags() -> impl Iterator<Item = &'static Flag> {
-    let shared = flags::all().filter(|flag| !JOIN_EXCLUDED_FLAGS.contains(&flag.name));
-    JOIN_FLAGS.iter().chain(shared)
-}
+pub(super) static RESTORE: Subcommand = Subcommand {
+    name: "restore",
+    about: "Create a member's data directory from a backup, for a new cluster. Restore each of \
+            its members from the same file.",
+    local_flags: &RESTORE_FLAGS,
+    accepts: |name| RESTORE_MEMBER_FLAGS.contains(&name),
+};
 
-/// The flags of `quorate explain`.
-pub(super) fn explain_flags() -> impl Iterator<Item = &'static Flag> {
-    let shared = flags::all().filter(|flag| !EXPLAIN_EXCLUDED_FLAGS.contains(&flag.name));
-    [&JSON_FLAG].into_iter().chain(shared)
-}
+pub(super) static RESET_ROOT: Subcommand = Subcommand {
+    name: "reset-root",
+    about: "Replace a lost root password, in the data directory of a member. The new one takes \
+            effect in the whole cluster once that member is restarted.",
+    local_flags: &[],
+    accepts: |name| matches!(name, "name" | "data-dir" | "help"),
+};
 
-/// The whole program: the flags of a member, and the subcommands.
+pub(super) static DISCOVERY: Subcommand = Subcommand {
+    name: "discovery",
+    about: "Run a public discovery service, which creates tokens for new clusters.",
+    local_flags: &DISCOVERY_FLAGS,
+    accepts: |name| DISCOVERY_MEMBER_FLAGS.contains(&name),
+};
+
+pub(super) static EXPLAIN: Subcommand = Subcommand {
+    name: "explain",
+    about: "Say what a member with these flags would do if it was started now, and why. Takes the \
+            flags and variables of a member. Opens no port, writes no file, and registers nothing. \
+            The exit status is 0 if the member would start, and 1 if it would refuse.",
+    local_flags: &EXPLAIN_FLAGS,
+    // These two flags start no member.
+    accepts: |name| !matches!(name, "print-config" | "version"),
+};
+
+pub(super) static REPLAY: Subcommand = Subcommand {
+    name: "replay",
+    about: "Run a recorded member again, and print what it did and decided. Name the directory of \
+            its recording first. Several directories are replayed one after the other, and share a \
+            timeline. The exit status is 0 if the replay did the same as the member.",
+    local_flags: &REPLAY_FLAGS,
+    accepts: |_| false,
+};
+
+pub(super) static JOIN: Subcommand = Subcommand {
+    name: "join",
+    about: "Add this member to a running cluster, and start it. If it already has data, only \
+            start it.",
+    local_flags: &JOIN_FLAGS,
+    accepts: |name| !JOIN_EXCLUDED_FLAGS.contains(&name),
+};
+
+/// All subcommands with flags, in the order of the help.
+static SUBCOMMANDS: [&Subcommand; 9] =
+    [&DEV, &IMPORT, &BACKUP, &RESTORE, &RESET_ROOT, &DISCOVERY, &EXPLAIN, &REPLAY, &JOIN];
+
+/// Builds the top-level command: the member flags and all subcommands.
 pub(super) fn serve() -> Command {
     root_command(|_| true)
 }
 
-/// The whole program, with these flags of a member, and of the commands that take all of them.
-fn root_command(accepts: impl Fn(&Flag) -> bool) -> Command {
+/// Builds the top-level command with only the flags that `includes` selects.
+fn root_command(includes: impl Fn(&Flag) -> bool) -> Command {
     let mut command = base("quorate")
         .about(
             "A clustered key-value store that serves etcd's v2 API, and bootstraps as etcd's \
@@ -324,22 +371,14 @@ fn root_command(accepts: impl Fn(&Flag) -> bool) -> Command {
         .after_help(HELP_FOOTER);
     for (group, flags) in FLAGS {
         let heading = group.heading();
-        let flags = flags.iter().filter(|flag| accepts(flag));
+        let flags = flags.iter().filter(|flag| includes(flag));
         command = command.args(flags.map(|flag| arg(flag).help_heading(heading)));
     }
     let shells = EnumValueParser::<Shell>::new();
     let shell = Arg::new("shell").value_name("SHELL").required(true).value_parser(shells);
     command
         .subcommand(quorate_ctl::command())
-        .subcommand(dev())
-        .subcommand(import())
-        .subcommand(backup())
-        .subcommand(restore())
-        .subcommand(reset_root())
-        .subcommand(discovery())
-        .subcommand(explain_with(&accepts))
-        .subcommand(replay())
-        .subcommand(join_with(&accepts))
+        .subcommands(SUBCOMMANDS.map(|subcommand| subcommand.to_clap(&includes)))
         .subcommand(base("completions").about("Print the completions for a shell.").arg(shell))
         .subcommand(base("man").about("Print the manual page."))
         .subcommand(base("version").about("Print the version, like -version, or -v alone."))
@@ -347,137 +386,29 @@ fn root_command(accepts: impl Fn(&Flag) -> bool) -> Command {
         .subcommand_negates_reqs(true)
 }
 
-/// The names of the subcommands.
+/// Returns the names of all subcommands.
 pub(super) fn names() -> impl Iterator<Item = &'static str> {
-    const NAMES: [&str; 14] = [
-        "ctl",
-        "dev",
-        "import",
-        "backup",
-        "restore",
-        "reset-root",
-        "discovery",
-        "explain",
-        "replay",
-        "join",
-        "completions",
-        "man",
-        "version",
-        "help",
-    ];
-    NAMES.into_iter()
+    let with_flags = SUBCOMMANDS.map(|subcommand| subcommand.name);
+    ["ctl"].into_iter().chain(with_flags).chain(["completions", "man", "version", "help"])
 }
 
-/// The help of a subcommand, if there is one of this name.
+/// Renders the help of a subcommand, or returns `None` if the name is unknown.
 pub(super) fn help(name: &str) -> Option<String> {
     let mut serve = serve();
     let command = serve.find_subcommand_mut(name)?;
     Some(command.render_long_help().to_string())
 }
 
-/// `quorate dev`
-pub(super) fn dev() -> Command {
-    base("dev")
-        .about("Run a cluster of three members on this machine, to try Quorate.")
-        .args(dev_flags().map(arg))
-}
-
-/// `quorate import`
-pub(super) fn import() -> Command {
-    base("import")
-        .about(
-            "Create a data directory from that of an etcd member, with the same IDs and indexes.",
-        )
-        .args(IMPORT_FLAGS.iter().map(arg))
-}
-
-/// `quorate backup`
-pub(super) fn backup() -> Command {
-    base("backup")
-        .about("Save a backup of a running cluster to a file.")
-        .args(backup_flags().map(arg))
-}
-
-/// `quorate restore`
-pub(super) fn restore() -> Command {
-    base("restore")
-        .about(
-            "Create a member's data directory from a backup, for a new cluster. Restore each of \
-             its members from the same file.",
-        )
-        .args(restore_flags().map(arg))
-}
-
-/// `quorate reset-root`
-pub(super) fn reset_root() -> Command {
-    base("reset-root")
-        .about(
-            "Replace a lost root password, in the data directory of a member. The new one takes \
-             effect in the whole cluster once that member is restarted.",
-        )
-        .args(reset_root_flags().map(arg))
-}
-
-/// `quorate discovery`
-pub(super) fn discovery() -> Command {
-    base("discovery")
-        .about("Run a public discovery service, which creates tokens for new clusters.")
-        .args(discovery_flags().map(arg))
-}
-
-/// `quorate explain`
-pub(super) fn explain() -> Command {
-    explain_with(|_| true)
-}
-
-/// `quorate explain`, with these of its flags.
-fn explain_with(accepts: impl Fn(&Flag) -> bool) -> Command {
-    base("explain")
-        .about(
-            "Say what a member with these flags would do if it was started now, and why. Takes the \
-             flags and variables of a member. Opens no port, writes no file, and registers nothing. \
-             The exit status is 0 if the member would start, and 1 if it would refuse.",
-        )
-        .args(explain_flags().filter(|flag| accepts(flag)).map(arg))
-}
-
-/// `quorate replay`
-pub(super) fn replay() -> Command {
-    base("replay")
-        .about(
-            "Run a recorded member again, and print what it did and decided. Name the directory of its \
-             recording first. Several directories are replayed one after the other, and share a \
-             timeline. The exit status is 0 if the replay did the same as the member.",
-        )
-        .override_usage("quorate replay DIR... [OPTIONS]")
-        .args(REPLAY_FLAGS.iter().map(arg))
-}
-
-/// `quorate join`
-pub(super) fn join() -> Command {
-    join_with(|_| true)
-}
-
-/// `quorate join`, with these of its flags.
-fn join_with(accepts: impl Fn(&Flag) -> bool) -> Command {
-    base("join")
-        .about(
-            "Add this member to a running cluster, and start it. If it already has data, only \
-             start it.",
-        )
-        .args(join_flags().filter(|flag| accepts(flag)).map(arg))
-}
-
-/// The completion script for a shell.
+/// Renders the completion script for a shell.
 pub(super) fn completions(shell: Shell) -> String {
     let mut text = Vec::new();
-    // fish accepts no flag with a dot, and would then complete nothing.
+    // fish rejects flag names with a dot, and would then complete nothing.
     let mut root = root_command(|flag| shell != Shell::Fish || !flag.name.contains('.'));
     clap_complete::generate(shell, &mut root, "quorate", &mut text);
     String::from_utf8_lossy(&text).into_owned() + quorate_ctl::script(&shell.to_string())
 }
 
-/// The manual page in roff.
+/// Renders the manual page in roff.
 pub(super) fn man() -> String {
     let mut text = Vec::new();
     // Writing to memory does not fail.
@@ -485,7 +416,7 @@ pub(super) fn man() -> String {
     String::from_utf8_lossy(&text).into_owned()
 }
 
-/// A command without clap's own flags and help: the core defines those too.
+/// Creates a command without clap's built-in help and version flags, which the core defines itself.
 fn base(name: &'static str) -> Command {
     Command::new(name)
         .version(env!("CARGO_PKG_VERSION"))

@@ -5,7 +5,7 @@ use quorate_core::config::closest;
 
 use super::command;
 
-/// Commands of etcd that this program does not have.
+/// Subcommands of etcd that `quorate` lacks.
 const ETCD_COMMANDS: [&str; 2] = ["gateway", "grpc-proxy"];
 
 /// Commands of `quorate ctl`, most of which are those of `etcdctl`.
@@ -34,11 +34,10 @@ const CTL_COMMANDS: [&str; 22] = [
     "put",
 ];
 
-/// The flags of `etcdctl backup`, which copies the files of a member of etcd.
+/// The flags of `etcdctl backup`, which copies an etcd member's files.
 const ETCDCTL_BACKUP_FLAGS: [&str; 5] =
     ["data-dir", "backup-dir", "wal-dir", "backup-wal-dir", "keep-cluster-id"];
 
-/// How to make a backup here.
 const BACKUP_HINT: &str = "backups are taken from running members, not from their files: quorate backup \
                       -endpoints http://127.0.0.1:2379 -to FILE";
 
@@ -53,7 +52,7 @@ pub(super) fn is_help_flag(arg: &str) -> bool {
     ["-h", "--h", "-help", "--help", "help"].contains(&arg)
 }
 
-/// If the first word is neither a flag nor a command, adds a hint on what it may have meant.
+/// Adds a hint about the intended command, if the first word is neither a flag nor a command.
 pub(super) fn add_command_hint(mut refusal: Refusal, args: &[String]) -> Refusal {
     let Some(word) = args.first().filter(|word| !word.starts_with('-')) else { return refusal };
     let hint = if ETCD_COMMANDS.contains(&word.as_str()) {
@@ -71,7 +70,7 @@ pub(super) fn add_command_hint(mut refusal: Refusal, args: &[String]) -> Refusal
     refusal
 }
 
-/// If the arguments were written for `etcdctl backup`, adds how to make a backup here.
+/// Adds a hint about `quorate backup`, if the arguments were written for `etcdctl backup`.
 pub(super) fn add_backup_hint(mut refusal: Refusal, args: &[String]) -> Refusal {
     let name = |arg: &String| {
         let flag = arg.trim_start_matches('-');

@@ -7,13 +7,23 @@ use quorate_core::config::flags::{FLAGS, find};
 use quorate_core::config::{Flag, FlagGroup, Origin, Settings, ValueSource, variable_name};
 use serde_json::{Map, Value, json};
 
-/// Returns each effective value with its origin, as text or as a JSON object. Passwords in URLs are
-/// hidden. So are discovery tokens, because anyone who has a token can register with it.
-pub(crate) fn print_config(settings: &Settings, json: bool) -> String {
-    if json { as_json(settings) } else { as_text(settings) }
+/// The value of `-print-config`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ConfigFormat {
+    Text,
+    Json,
 }
 
-/// The flags that were given on the command line, without secrets.
+/// Returns each effective value with its origin. Passwords in URLs are redacted. So are discovery
+/// tokens, because anyone who has a token can register with it.
+pub(crate) fn print_config(settings: &Settings, format: ConfigFormat) -> String {
+    match format {
+        ConfigFormat::Text => as_text(settings),
+        ConfigFormat::Json => as_json(settings),
+    }
+}
+
+/// Returns the flags that were given on the command line, with secrets redacted.
 pub(crate) fn command_line(settings: &Settings) -> Vec<String> {
     let flags = settings.iter().filter(|(_, given)| given.source == ValueSource::Flag);
     let args = flags.filter_map(|(name, _)| {
@@ -64,7 +74,7 @@ fn as_json(settings: &Settings) -> String {
     format!("{:#}\n", Value::Object(object))
 }
 
-/// Leaves out flags of etcd 0.4 unless they were given, so that nobody starts to use them.
+/// Omits the flags of etcd 0.4 unless they were given, so as not to advertise them.
 fn visible_flags(
     settings: &Settings,
     group: FlagGroup,
@@ -85,7 +95,7 @@ fn effective(settings: &Settings, flag: &Flag) -> (String, Origin) {
     }
 }
 
-/// Hides all but the beginning of the token, which is enough to tell two tokens apart.
+/// Redacts all but the start of the token, which is enough to tell two tokens apart.
 fn redact_token(url: &str) -> String {
     let Some((scheme, rest)) = url.split_once("://") else { return url.to_owned() };
     let Some((before, token)) = rest.trim_end_matches('/').rsplit_once('/') else {

@@ -1,3 +1,5 @@
+//! Tests of command-line parsing, help and `-print-config`.
+
 use clap_complete::Shell;
 use quorate_core::config::{Flag, Scope};
 
@@ -33,8 +35,8 @@ fn dash_and_equals_forms_are_equivalent() {
         &["-name=infra0", "--"],
     ] {
         let parsed = parse_args(args).unwrap();
-        assert_eq!(parsed.text("name"), Some("infra0"), "{args:?}");
-        assert_eq!(parsed.text("data-dir"), None);
+        assert_eq!(parsed.settings.text("name"), Some("infra0"), "{args:?}");
+        assert_eq!(parsed.settings.text("data-dir"), None);
         assert_eq!(parsed.command, Command::Serve);
     }
 }
@@ -43,11 +45,18 @@ fn dash_and_equals_forms_are_equivalent() {
 fn argument_after_flag_is_always_its_value() {
     let list = "infra0=http://10.0.1.10:2380,infra1=http://10.0.1.11:2380";
     let parsed = parse_args(&["-initial-cluster", list, "-name", "-data-dir"]).unwrap();
-    assert_eq!(parsed.text("initial-cluster"), Some(list));
-    assert_eq!(parsed.text("name"), Some("-data-dir"));
-    assert_eq!(parse_args(&["-initial-cluster=a=b"]).unwrap().text("initial-cluster"), Some("a=b"));
-    assert_eq!(parse_args(&["-data-dir="]).unwrap().text("data-dir"), None, "it says nothing");
-    assert_eq!(parse_args(&["-name", "--"]).unwrap().text("name"), Some("--"));
+    assert_eq!(parsed.settings.text("initial-cluster"), Some(list));
+    assert_eq!(parsed.settings.text("name"), Some("-data-dir"));
+    assert_eq!(
+        parse_args(&["-initial-cluster=a=b"]).unwrap().settings.text("initial-cluster"),
+        Some("a=b")
+    );
+    assert_eq!(
+        parse_args(&["-data-dir="]).unwrap().settings.text("data-dir"),
+        None,
+        "empty means unset"
+    );
+    assert_eq!(parse_args(&["-name", "--"]).unwrap().settings.text("name"), Some("--"));
 }
 
 #[test]
@@ -58,11 +67,11 @@ fn boolean_flag_takes_value_only_after_equals_sign() {
         (&["-debug=1", "-debug=maybe"], "maybe"),
         (&["-debug=false", "-debug"], "true"),
     ] {
-        assert_eq!(parse_args(args).unwrap().text("debug"), Some(value), "{args:?}");
+        assert_eq!(parse_args(args).unwrap().settings.text("debug"), Some(value), "{args:?}");
     }
     // All flags of etcd 0.4 are read in this way.
     let parsed = parse_args(&["-snapshot", "-v", "-cluster-active-size=3", "-name", "a"]).unwrap();
-    assert_eq!(parsed.text("name"), Some("a"));
+    assert_eq!(parsed.settings.text("name"), Some("a"));
     assert_eq!(parsed.notices.len(), 3);
     assert_eq!(parsed.notices[1], "flag \"-snapshot\" is no longer supported - ignoring.");
     let refusal = parse_args(&["-debug", "false"]).unwrap_err();
@@ -117,7 +126,7 @@ fn flag_without_effect_adds_a_notice() {
 #[test]
 fn flag_overrides_its_variable_with_a_notice() {
     let parsed = parse_with(&["-name", "flag"], &[("ETCD_NAME", "variable")]).unwrap();
-    assert_eq!(parsed.text("name"), Some("flag"));
+    assert_eq!(parsed.settings.text("name"), Some("flag"));
     assert_eq!(parsed.notices, ["ETCD_NAME is ignored: the flag -name is given"]);
 }
 
@@ -133,7 +142,7 @@ fn unknown_variables_are_listed_in_one_notice() {
     let parsed = parse_with(&[], &environment).unwrap();
     let expected = "unknown variables in the environment: ETCD_AA, ETCD_VERSION, ETCD_ZZ";
     assert_eq!(parsed.notices, [expected]);
-    assert_eq!(parsed.text("name"), None, "an empty variable says nothing");
+    assert_eq!(parsed.settings.text("name"), None, "an empty variable counts as unset");
 }
 
 #[test]
@@ -143,7 +152,7 @@ fn version_lists_quorate_before_etcd_api() {
         assert_eq!(lines, [concat!("quorate ", env!("CARGO_PKG_VERSION")), "etcd API 3.4.45"]);
     }
     assert_eq!(parse_args(&["-version=false"]).unwrap().command, Command::Serve);
-    assert!(parse_args(&["-version", "-foo"]).is_err(), "the rest is read all the same");
+    assert!(parse_args(&["-version", "-foo"]).is_err(), "later flags are still checked");
 }
 
 #[test]
@@ -166,7 +175,7 @@ fn help_lists_every_flag_under_its_heading() {
 fn help_marks_flags_ignored_after_first_start() {
     let text = printed(&["--help"]);
     let help = |flag: &str| {
-        let (_, rest) = text.split_once(&format!("--{flag} <")).expect("it is there");
+        let (_, rest) = text.split_once(&format!("--{flag} <")).expect("the help lists the flag");
         rest.split_once("\n      --").map_or(rest, |(help, _)| help)
     };
     assert!(help("initial-cluster").contains("Ignored"));
@@ -197,27 +206,27 @@ fn dev_accepts_only_its_own_flags() {
     let parsed = parse_with(&["dev", "-dir", "x", "-debug"], &environment).unwrap();
     assert_eq!(parsed.command, Command::Dev);
     assert_eq!(parsed.local("dir"), Some("x"));
-    assert!(parsed.is_set("debug"));
-    assert_eq!(parsed.text("log-format"), Some("json"));
-    assert_eq!(parsed.text("name"), None);
-    assert!(parsed.notices.is_empty(), "what members read is known here");
+    assert!(parsed.settings.text("debug").is_some_and(is_true));
+    assert_eq!(parsed.settings.text("log-format"), Some("json"));
+    assert_eq!(parsed.settings.text("name"), None);
+    assert!(parsed.notices.is_empty(), "member variables are not reported as unknown");
 }
 
 #[test]
 fn print_config_supports_text_and_json() {
-    for (args, json) in [
-        (&["-print-config"][..], false),
-        (&["--print-config=text"], false),
-        (&["-print-config=json"], true),
+    for (args, format) in [
+        (&["-print-config"][..], ConfigFormat::Text),
+        (&["--print-config=text"], ConfigFormat::Text),
+        (&["-print-config=json"], ConfigFormat::Json),
     ] {
-        assert_eq!(parse_args(args).unwrap().command, Command::PrintConfig { json }, "{args:?}");
+        assert_eq!(parse_args(args).unwrap().command, Command::PrintConfig(format), "{args:?}");
     }
     let parsed = parse_with(
         &["-name", "a", "-peer-addr", "10.0.1.10:7001", "-discovery", "https://u:p@d.io/3e86b599"],
         &[("ETCD_INITIAL_CLUSTER_TOKEN", "t")],
     )
     .unwrap();
-    let text = print_config(&parsed.settings, false);
+    let text = print_config(&parsed.settings, ConfigFormat::Text);
     for line in [
         "Member flags:",
         "  name = \"a\" (flag)",
@@ -231,7 +240,7 @@ fn print_config_supports_text_and_json() {
     }
     assert!(!text.contains("u:p") && !text.contains("bind-addr") && !text.contains("peers-file"));
     let json: serde_json::Value =
-        serde_json::from_str(&print_config(&parsed.settings, true)).unwrap();
+        serde_json::from_str(&print_config(&parsed.settings, ConfigFormat::Json)).unwrap();
     assert_eq!(json["name"]["origin"], "flag");
     assert_eq!(json["data-dir"]["from"], "name");
     assert_eq!(json["initial-cluster-token"]["variable"], "ETCD_INITIAL_CLUSTER_TOKEN");
@@ -264,7 +273,7 @@ fn help_and_version_accept_all_common_spellings() {
     }
     let refusal = parse_args(&["help", "jion"]).unwrap_err();
     assert_eq!(refusal.hints[0], "did you mean 'quorate join'?");
-    // Together with other flags, -v is the one of etcd 0.4.
+    // Together with other flags, -v is etcd 0.4's flag.
     assert_eq!(parse_args(&["-v", "-name", "a"]).unwrap().command, Command::Serve);
 }
 
@@ -275,7 +284,7 @@ fn fish_completions_omit_flags_with_dots() {
     assert!(script.ends_with("2>/dev/null)'\n"), "the client completes its own words");
 }
 
-/// A command that is missing here is not suggested for a typing error.
+/// A command that is missing from `names` would not be suggested for a typo.
 #[test]
 fn command_names_match_defined_subcommands() {
     let root = serve();
@@ -314,7 +323,7 @@ fn flags_tolerate_typographic_dashes_quotes_and_crlf() {
         &["-force\u{2011}new\u{2011}cluster\r", "-name", "infra0"],
         &["-name", "\u{201c}infra0\u{201d}"],
     ] {
-        assert_eq!(parse_args(args).unwrap().text("name"), Some("infra0"), "{args:?}");
+        assert_eq!(parse_args(args).unwrap().settings.text("name"), Some("infra0"), "{args:?}");
     }
     let refusal = parse_args(&["\u{2013}foo"]).unwrap_err();
     assert_eq!(refusal.message, "error verifying flags, '\u{2013}foo' is not a valid flag");
@@ -325,7 +334,10 @@ fn reset_root_strips_typographic_quotes_and_crlf() {
     let args = ["reset-root", "-data-dir", "\u{201c}/srv/a\u{201d}\r"];
     let parsed = parse_with(&args, &[("ETCD_NAME", "infra0\r")]).unwrap();
     assert_eq!(parsed.command, Command::ResetRoot);
-    assert_eq!((parsed.text("data-dir"), parsed.text("name")), (Some("/srv/a"), Some("infra0")));
+    assert_eq!(
+        (parsed.settings.text("data-dir"), parsed.settings.text("name")),
+        (Some("/srv/a"), Some("infra0"))
+    );
 }
 
 #[test]
@@ -337,7 +349,7 @@ fn variables_tolerate_export_bom_quotes_and_spaces() {
         ("ETCD_NAME ", " infra0"),
     ] {
         let parsed = parse_with(&[], &[(name, value), ("ETCD_UNSUPPORTED_ARCH", "arm64")]).unwrap();
-        assert_eq!(parsed.text("name"), Some("infra0"), "{name:?}");
+        assert_eq!(parsed.settings.text("name"), Some("infra0"), "{name:?}");
     }
 }
 
@@ -351,14 +363,20 @@ fn config_file_overrides_flags_and_variables() {
         parse_with(&["-config-file", &path, "-data-dir=x"], &[]).unwrap(),
         parse_with(&[], &environment).unwrap(),
     ] {
-        assert_eq!((parsed.text("name"), parsed.text("data-dir")), (Some("of-file"), None));
+        assert_eq!(
+            (parsed.settings.text("name"), parsed.settings.text("data-dir")),
+            (Some("of-file"), None)
+        );
         assert_eq!(parsed.notices.len(), 1, "{:?}", parsed.notices);
-        let output = print_config(&parsed.settings, false);
+        let output = print_config(&parsed.settings, ConfigFormat::Text);
         let line = "  name = \"of-file\" (line 1 of the configuration file)";
         assert!(output.lines().any(|other| other == line), "{output}");
     }
     let join = parse_with(&["join", "-endpoints=http://h:1"], &environment).unwrap();
-    assert_eq!((join.text("name"), join.text("initial-cluster-state")), (Some("of-file"), None));
+    assert_eq!(
+        (join.settings.text("name"), join.settings.text("initial-cluster-state")),
+        (Some("of-file"), None)
+    );
     let refusal = parse_args(&["-config-file", "/no/such/file"]).unwrap_err();
     assert!(refusal.message.starts_with("cannot read the configuration file /no/such/file: "));
 }

@@ -1,4 +1,4 @@
-//! The data directory of etcd. Nothing writes to it.
+//! Reads an etcd data directory without modifying it.
 
 use std::fs::File;
 use std::path::{Path, PathBuf};
@@ -15,17 +15,17 @@ use crate::mmap::map;
 use crate::new_dir::progress_bar;
 use crate::platform::DataDir;
 
-/// The data directory of a member of etcd, and its log.
+/// The data directory of an etcd member.
 pub(super) struct EtcdDir {
     dir: String,
-    /// The segments of the log.
+    /// The directory of the WAL segments.
     wal: PathBuf,
-    /// The snapshots.
+    /// The directory of the snapshots.
     snap: PathBuf,
 }
 
 impl EtcdDir {
-    /// `wal_dir` is the directory of the log, if that is separate.
+    /// Detects the directory's layout. `wal_dir` is the member's `-wal-dir`, if it has one.
     ///
     /// # Errors
     /// The directory does not exist, or etcd still runs on it.
@@ -48,7 +48,7 @@ impl EtcdDir {
         Ok(etcd)
     }
 
-    /// The member, and its state if it has v3 data. The files are mapped, so they may be of any size.
+    /// Reads the member, and its state if it has v3 data. Files are mapped, so size is no limit.
     pub(super) fn read(&self) -> Result<(ImportedMember, Option<StateSnapshot>), Refusal> {
         let mut source = EtcdDirReader::new(&list(&self.wal)?, &list(&self.snap)?)?;
         let bar = progress_bar("reading", source.len());
@@ -73,8 +73,8 @@ impl EtcdDir {
         self.snap.join("db").exists()
     }
 
-    /// etcd locks each segment that it may write to: with `flock` in 2.x, with an open file
-    /// description lock since 3.0.
+    /// Fails if etcd holds a lock on a WAL segment. etcd 2.x locks writable segments with `flock`,
+    /// later versions with an open file description lock.
     fn ensure_stopped(&self) -> Result<(), Refusal> {
         for entry in list(&self.wal)? {
             let path = self.wal.join(&entry.name);

@@ -13,7 +13,7 @@ use quorate_shell::FileOps as _;
 use crate::new_dir::progress_bar;
 use crate::platform::DataDir;
 
-/// What the log and the snapshots of a directory hold.
+/// The log and the snapshots of a data directory.
 pub(super) struct DirContents {
     pub(super) recovered: RecoveredWal,
     pub(super) snapshots: Vec<(LogOwner, Snapshot)>,

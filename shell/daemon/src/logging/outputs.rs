@@ -1,7 +1,7 @@
-//! The outputs of the log.
+//! The destinations of `-log-outputs`: standard streams, files and systemd's journal.
 //!
-//! A line that cannot be written is lost, and the member goes on: a full disk or a closed terminal
-//! is no reason to stop serving.
+//! A line that cannot be written is dropped, and the member continues: a full disk or a closed
+//! terminal is no reason to stop serving.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, IsTerminal as _, Write, stderr, stdout};
@@ -15,7 +15,7 @@ use tracing_subscriber::fmt::MakeWriter;
 
 /// The socket of systemd's journal.
 const JOURNAL_SOCKET: &str = "/run/systemd/journal/socket";
-/// The longest line in bytes, because the size of a datagram is limited. Longer lines are cut.
+/// Longer lines are truncated, because the size of a datagram is limited.
 const MAX_JOURNAL_BYTES: usize = 64 << 10;
 const FILE_MODE: u32 = 0o640;
 
@@ -30,7 +30,7 @@ enum LogSink {
 }
 
 impl LogSinks {
-    /// Opens all outputs. Without a journal, its lines go to standard error.
+    /// Opens all outputs. If the journal is unavailable, standard error replaces it.
     ///
     /// # Errors
     /// A file cannot be written.
@@ -88,7 +88,8 @@ fn connect_journal() -> Option<UnixDatagram> {
     Some(socket)
 }
 
-/// An entry in the journal's own format. Text that may contain line breaks follows its length.
+/// Encodes a line in the journal's native protocol. The message is length-prefixed, because it may
+/// contain line breaks.
 fn journal_entry(line: &str, level: Level) -> Vec<u8> {
     let priority = match level {
         Level::ERROR => 3,
@@ -125,7 +126,7 @@ impl<'a> MakeWriter<'a> for LogSinks {
 }
 
 impl Write for LogLineWriter<'_> {
-    /// Each call brings a whole line.
+    /// `bytes` is always one whole line.
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let line = String::from_utf8_lossy(bytes);
         for output in &self.outputs.0 {

@@ -1,4 +1,4 @@
-//! The disk thread.
+//! The thread that executes a member's disk operations.
 
 use std::process::exit;
 use std::sync::mpsc;
@@ -12,7 +12,7 @@ use tracing::Span;
 use super::files::DataDir;
 use crate::EXIT_FAULT;
 
-/// Carries out disk operations on its own thread, so that no other task waits for the disk.
+/// A handle to the thread. Blocking I/O runs there, so that no task waits for the disk.
 #[derive(Debug)]
 pub(crate) struct DiskThread {
     batches: mpsc::Sender<Vec<Op>>,
@@ -20,7 +20,7 @@ pub(crate) struct DiskThread {
 }
 
 impl DiskThread {
-    /// Starts the thread. It touches nothing before the first operation.
+    /// Starts the thread. It does not touch the disk before the first operation.
     pub(super) fn start(data_dir: DataDir, reports: DiskReporter, span: Option<Span>) -> Self {
         let (batches, queue) = mpsc::channel();
         let (exit_sender, exited) = oneshot::channel();
@@ -37,7 +37,7 @@ impl DiskThread {
 
 impl Disk for DiskThread {
     fn submit(&mut self, ops: Vec<Op>) {
-        // The thread ends only when this sender is dropped.
+        // The thread exits only when this sender is dropped.
         let _ = self.batches.send(ops);
     }
 
@@ -47,7 +47,7 @@ impl Disk for DiskThread {
     }
 }
 
-/// Runs all waiting batches together, so that their syncs can become one.
+/// Executes all queued batches together, so that their syncs can be coalesced.
 fn run(data_dir: DataDir, queue: &mpsc::Receiver<Vec<Op>>, reports: &DiskReporter) {
     let mut executor = DiskExecutor::new(data_dir);
     while let Ok(first) = queue.recv() {
@@ -56,7 +56,7 @@ fn run(data_dir: DataDir, queue: &mpsc::Receiver<Vec<Op>>, reports: &DiskReporte
     }
 }
 
-/// Ends the process if the thread panics. Otherwise the node would wait forever for the disk.
+/// Exits the process if the thread panics. Otherwise the node would wait forever for the disk.
 struct ExitOnPanic;
 
 impl Drop for ExitOnPanic {

@@ -1,29 +1,31 @@
-//! The data directory on the real file system.
+//! Implements [`FileOps`] for a data directory on the real file system.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::fs::{self, DirBuilder, File, OpenOptions, TryLockError};
 use std::io::{self, ErrorKind};
-use std::os::unix::fs::{DirBuilderExt as _, FileExt as _, OpenOptionsExt as _};
+use std::os::unix::fs::{DirBuilderExt as _, FileExt as _, MetadataExt as _, OpenOptionsExt as _};
 use std::path::{self, Path, PathBuf};
 
 use bytes::Bytes;
+use procfs::{Current as _, LockType, Locks};
 use quorate_core::Config;
 use quorate_core::base::disk::{DirEntry, DiskError, DiskErrorKind};
 use quorate_core::storage::disk_state::{LOCK, LOG_LOCK};
 use quorate_core::storage::{checkpoint, wal};
 use quorate_shell::FileOps;
-use rustix::fs::{FallocateFlags, IFlags, fallocate, ioctl_getflags, ioctl_setflags};
+use rustix::fs::{
+    Access, FallocateFlags, IFlags, access, fallocate, ioctl_getflags, ioctl_setflags,
+};
 use rustix::io::Errno;
 
-use super::probe;
 use crate::mmap;
 
 const DIR_MODE: u32 = 0o700;
 const FILE_MODE: u32 = 0o600;
 
-/// Space is reserved in pieces of this many bytes. If a signal interrupts a call, it has reserved
-/// nothing. A short call is more likely to finish before the next signal.
+/// Space is preallocated in chunks of this many bytes. An interrupted `fallocate` reserves nothing,
+/// and a short call is more likely to finish before the next signal.
 const PREALLOCATE_CHUNK: u64 = 4 << 20;
 
 /// A data directory, and the directory of its log if that is separate. Dropping it releases the
@@ -33,10 +35,10 @@ pub(crate) struct DataDir {
     root: PathBuf,
     wal_dir: Option<PathBuf>,
     locks: Vec<File>,
-    /// Whether locks are only looked at.
+    /// Whether locks are only probed, not taken.
     is_dry_run: bool,
-    /// Directories that were synced once. They stay open, so that a later sync cannot fail for lack
-    /// of a file descriptor: what was written in them already counts by then.
+    /// Directories that were synced before. They stay open, so that a later sync cannot fail for
+    /// lack of a file descriptor: by then the member already relies on their contents.
     dirs: BTreeMap<PathBuf, File>,
 }
 
@@ -51,7 +53,7 @@ impl DataDir {
         self
     }
 
-    /// Only finds out whether the locks could be taken.
+    /// Makes `lock` only check whether the locks could be taken, if `is_dry_run` is set.
     pub(crate) const fn dry_run(mut self, is_dry_run: bool) -> Self {
         self.is_dry_run = is_dry_run;
         self
@@ -72,8 +74,8 @@ impl FileOps for DataDir {
 
     fn lock(&mut self) -> Result<(), DiskError> {
         if self.is_dry_run {
-            probe::check_lock(&self.root, LOCK)?;
-            return self.wal_dir.iter().try_for_each(|log| probe::check_lock(log, LOG_LOCK));
+            check_lock(&self.root, LOCK)?;
+            return self.wal_dir.iter().try_for_each(|log| check_lock(log, LOG_LOCK));
         }
         let mut locks = vec![lock(&self.root, LOCK)?];
         if let Some(log) = &self.wal_dir {
@@ -115,9 +117,10 @@ impl FileOps for DataDir {
     }
 
     fn read(&mut self, path: &str) -> Result<Bytes, DiskError> {
-        let read = if checkpoint::is_immutable(path) { read_mapped } else { read_to_heap };
+        let is_immutable = checkpoint::is_immutable(path);
         let path = self.path(path);
-        read(&path).map_err(|error| disk_error("read", &path, &error))
+        let read = if is_immutable { read_mapped(&path) } else { fs::read(&path).map(Bytes::from) };
+        read.map_err(|error| disk_error("read", &path, &error))
     }
 
     fn create(&mut self, path: &str) -> Result<File, DiskError> {
@@ -143,7 +146,7 @@ impl FileOps for DataDir {
             match fallocate(&*file, FallocateFlags::empty(), at, PREALLOCATE_CHUNK.min(len - at)) {
                 Ok(()) => at += PREALLOCATE_CHUNK,
                 Err(Errno::INTR) => {}
-                // ext3 and NFS cannot reserve space. There, writing zeros allocates it for good.
+                // ext3 and NFS lack `fallocate`. Writing zeros allocates the space there.
                 Err(Errno::OPNOTSUPP | Errno::NOSYS) => {
                     let filled = fill_zeros(file, current_len, len);
                     return filled.map_err(|error| file_error("fill with zeros", &error));
@@ -167,19 +170,22 @@ impl FileOps for DataDir {
     }
 
     fn rename(&mut self, from: &str, to: &str) -> Result<(), DiskError> {
-        let (from, to) = (self.path(from), self.path(to));
+        let from = self.path(from);
+        let to = self.path(to);
         fs::rename(&from, &to).map_err(|error| disk_error("rename", &from, &error))
     }
 
     fn remove(&mut self, path: &str) -> Result<(), DiskError> {
-        // A compaction can free hundreds of segments at once. While a file is open, its removal is
-        // quick, so the log does not wait for them.
+        // A compaction can free hundreds of segments at once. Unlinking an open file is fast, so
+        // the blocks are freed in the background, and log writes do not wait for that.
         let is_segment =
             path.starts_with(checkpoint::SEGMENT_DIR) && checkpoint::is_immutable(path);
         let path = self.path(path);
         let open = is_segment.then(|| File::open(&path));
         let removed = fs::remove_file(&path);
-        open.into_iter().for_each(mmap::drop_in_background);
+        if let Some(file) = open {
+            mmap::drop_in_background(file);
+        }
         match removed {
             Err(error) if error.kind() != ErrorKind::NotFound => {
                 Err(disk_error("remove", &path, &error))
@@ -199,14 +205,12 @@ impl FileOps for DataDir {
     }
 }
 
-fn read_to_heap(path: &Path) -> io::Result<Bytes> {
-    fs::read(path).map(Bytes::from)
-}
-
 fn read_mapped(path: &Path) -> io::Result<Bytes> {
     match mmap::map(&File::open(path)?) {
         // A few file systems cannot map files. Their values stay on the heap.
-        Err(error) if Errno::from_io_error(&error) == Some(Errno::NODEV) => read_to_heap(path),
+        Err(error) if Errno::from_io_error(&error) == Some(Errno::NODEV) => {
+            fs::read(path).map(Bytes::from)
+        }
         mapped => mapped,
     }
 }
@@ -216,12 +220,13 @@ pub(crate) fn resolve_wal_dir(config: &mut Config) {
     config.storage.wal_dir = separate_wal_dir(&config.data_dir, config.storage.wal_dir.as_deref());
 }
 
-/// The absolute path of a separate log directory, or `None` if the log is in its usual place inside
-/// the data directory.
+/// Returns the absolute path of a separate log directory, or `None` if the log is in its default
+/// location inside the data directory.
 pub(crate) fn separate_wal_dir(data_dir: &str, wal_dir: Option<&str>) -> Option<String> {
     let wal_dir = path::absolute(wal_dir?).ok()?;
-    let (real, inside) = (wal_dir.canonicalize(), Path::new(data_dir).join(wal::DIR));
-    let same = matches!((real, inside.canonicalize()), (Ok(real), Ok(inside)) if real == inside);
+    let default = Path::new(data_dir).join(wal::DIR).canonicalize();
+    let same =
+        matches!((wal_dir.canonicalize(), default), (Ok(real), Ok(default)) if real == default);
     (!same).then(|| wal_dir.to_string_lossy().into_owned())
 }
 
@@ -232,30 +237,55 @@ fn lock(dir: &Path, name: &str) -> Result<File, DiskError> {
     let mut options = OpenOptions::new();
     options.write(true).create(true).truncate(false).mode(FILE_MODE);
     let file = options.open(&path).map_err(|error| disk_error("open", &path, &error))?;
-    let locked = loop {
+    loop {
         match file.try_lock() {
+            Ok(()) => return Ok(file),
+            Err(TryLockError::WouldBlock) => return Err(locked_error(&path)),
             Err(TryLockError::Error(error)) if error.kind() == ErrorKind::Interrupted => {}
-            other => break other,
+            Err(TryLockError::Error(error)) => return Err(disk_error("lock", &path, &error)),
         }
-    };
-    match locked {
-        Ok(()) => Ok(file),
-        Err(TryLockError::WouldBlock) => Err(DiskError {
-            kind: DiskErrorKind::Locked,
-            message: format!("lock {}: held by another process", path.display()),
-        }),
-        Err(TryLockError::Error(error)) => Err(disk_error("lock", &path, &error)),
     }
 }
 
-/// Turns off copy-on-write for a file (btrfs). Otherwise each write takes new space, even where
-/// space is reserved, and fails on a full disk. Other file systems do not know the flag, and write
-/// in place anyway.
+/// Returns the error that [`lock`] would return, without creating or locking anything.
+///
+/// `quorate explain` must not disturb a member that starts at the same moment, so this reads the
+/// kernel's lock table instead.
+fn check_lock(dir: &Path, name: &str) -> Result<(), DiskError> {
+    if !dir.is_dir() {
+        return check_create(dir);
+    }
+    let path = dir.join(name);
+    let Ok(file) = fs::metadata(&path) else { return check_writable(dir, "open", &path) };
+    check_writable(&path, "open", &path)?;
+    let locks = Locks::current().map(|locks| locks.0).unwrap_or_default();
+    let held = |lock: &procfs::Lock| lock.lock_type == LockType::FLock && lock.inode == file.ino();
+    if locks.iter().any(held) { Err(locked_error(&path)) } else { Ok(()) }
+}
+
+/// Checks that `dir` could be created: its nearest existing ancestor must be writable.
+fn check_create(dir: &Path) -> Result<(), DiskError> {
+    let parent = parent_dir(dir);
+    if parent.is_dir() { check_writable(parent, "mkdir", dir) } else { check_create(parent) }
+}
+
+/// Checks that `target` is writable. The error is that of `operation` on `path`.
+fn check_writable(target: &Path, operation: &str, path: &Path) -> Result<(), DiskError> {
+    access(target, Access::WRITE_OK).map_err(|error| disk_error(operation, path, &error.into()))
+}
+
+fn locked_error(path: &Path) -> DiskError {
+    let message = format!("lock {}: held by another process", path.display());
+    DiskError { kind: DiskErrorKind::Locked, message }
+}
+
+/// Disables copy-on-write for a file (btrfs). Otherwise each write allocates new space, even in a
+/// preallocated range, and fails on a full disk. Other file systems reject the flag, and write in
+/// place anyway.
 fn disable_cow(file: &File) {
     let _ = ioctl_getflags(file).and_then(|flags| ioctl_setflags(file, flags | IFlags::NOCOW));
 }
 
-/// Writes zeros from one offset to another.
 fn fill_zeros(file: &File, from: u64, to: u64) -> io::Result<()> {
     let zeros = vec![0; PREALLOCATE_CHUNK as usize];
     let mut at = from;
@@ -272,10 +302,7 @@ fn make_dir(path: &Path) -> Result<(), DiskError> {
     if path.is_dir() {
         return Ok(());
     }
-    let parent = match path.parent() {
-        Some(parent) if !parent.as_os_str().is_empty() => parent,
-        _ => Path::new("."),
-    };
+    let parent = parent_dir(path);
     make_dir(parent)?;
     match DirBuilder::new().mode(DIR_MODE).create(path) {
         Err(error) if error.kind() != ErrorKind::AlreadyExists => {
@@ -283,15 +310,20 @@ fn make_dir(path: &Path) -> Result<(), DiskError> {
         }
         _ => {}
     }
-    sync_dir(parent)
+    sync_dir(parent).map_err(|error| disk_error("fsync", parent, &error))
 }
 
-fn sync_dir(path: &Path) -> Result<(), DiskError> {
-    let synced = File::open(path).and_then(|dir| dir.sync_all());
-    synced.map_err(|error| disk_error("fsync", path, &error))
+/// Returns the directory that contains `path`, which is `.` for a bare name.
+pub(crate) fn parent_dir(path: &Path) -> &Path {
+    path.parent().filter(|path| !path.as_os_str().is_empty()).unwrap_or_else(|| Path::new("."))
 }
 
-pub(super) fn disk_error(operation: &str, path: &Path, error: &io::Error) -> DiskError {
+/// Makes the entries of a directory durable.
+pub(crate) fn sync_dir(dir: &Path) -> io::Result<()> {
+    File::open(dir)?.sync_all()
+}
+
+fn disk_error(operation: &str, path: &Path, error: &io::Error) -> DiskError {
     let message = format!("{operation} {}: {error}", path.display());
     DiskError { kind: error_kind(error), message }
 }
@@ -313,5 +345,23 @@ fn error_kind(error: &io::Error) -> DiskErrorKind {
         ErrorKind::NotFound => DiskErrorKind::NotFound,
         ErrorKind::PermissionDenied | ErrorKind::ReadOnlyFilesystem => DiskErrorKind::Permission,
         _ => DiskErrorKind::Other,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn lock_probe_detects_holder_without_locking() {
+        let dir = tempfile::tempdir().unwrap();
+        let lock = |path: &Path| check_lock(path, "lock");
+        assert_eq!(lock(&dir.path().join("a/b")), Ok(()));
+        assert_eq!(lock(dir.path()), Ok(()));
+        assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 0, "the probe must create nothing");
+        let file = File::create(dir.path().join("lock")).unwrap();
+        assert_eq!(lock(dir.path()), Ok(()));
+        file.try_lock().expect("the probe must not hold the lock");
+        assert_eq!(lock(dir.path()).unwrap_err().kind, DiskErrorKind::Locked);
     }
 }

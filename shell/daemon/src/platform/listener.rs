@@ -1,8 +1,8 @@
-//! Listens on every local address of a host.
+//! TCP listeners for the client and peer URLs, one for each local address of a URL's host.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
 
 use quorate_core::base::listen::{Availability, ListenAddr};
@@ -17,7 +17,7 @@ use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use super::probe;
 use super::tls::{IncomingConnection, TlsManager};
 
-/// A bound address.
+/// A listening socket.
 #[derive(Debug)]
 pub(crate) struct BoundListener {
     listener: TcpListener,
@@ -36,12 +36,11 @@ impl BoundListener {
     }
 }
 
-/// Idle time before the system probes whether the other end is still there, and between probes.
+/// The TCP keepalive idle time, and the interval between probes.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(30);
 
-/// Connections that may wait to be accepted: as many as the system allows (`net.core.somaxconn`),
-/// as in Go. With a shorter queue, most of a thousand clients that connect at once wait for
-/// seconds.
+/// The accept backlog: the system maximum (`net.core.somaxconn`), as in Go. With a shorter queue,
+/// most of a thousand clients that connect at once wait for seconds.
 const BACKLOG: u32 = i32::MAX as u32;
 
 impl Listener for BoundListener {
@@ -57,43 +56,42 @@ impl Listener for BoundListener {
                 Err(error) if is_connection_error(&error) => continue,
                 accepted => accepted?,
             };
-            // It fails only if the other end is gone.
+            // Setting options fails only if the client has already disconnected.
             if let Ok(stream) = configure(stream) {
-                return Ok(IncomingConnection::new(
-                    stream,
-                    canonical(from).to_string(),
-                    self.tls.clone(),
-                ));
+                let origin = canonical(from).to_string();
+                return Ok(IncomingConnection { stream, origin, tls: self.tls.clone() });
             }
         }
     }
 }
 
-/// The addresses on which one member listens now.
+/// The addresses on which one member currently listens.
 #[derive(Clone, Debug, Default)]
 pub(super) struct ListenerSet {
     claims: Arc<Mutex<Vec<Weak<ListenAddr>>>>,
-    /// Those that were only looked at, if nothing is to be bound.
+    /// In a dry run, keeps the claims alive, since there are no listeners to own them.
     probed: Option<Arc<Mutex<Vec<Arc<ListenAddr>>>>>,
 }
 
 impl ListenerSet {
-    /// Binds nothing, and only finds out whether that would work.
+    /// Creates a set that only checks whether it could bind.
     pub(super) fn dry_run() -> Self {
         Self { probed: Some(Arc::default()), ..Self::default() }
     }
 
-    /// Binds each of `addresses`, the addresses of `url`, that belongs to this machine and is not
-    /// bound yet. Fails if none belongs to this machine.
+    /// Binds each of the resolved `addresses` of `url` that is local and not bound yet. Fails if
+    /// none is local.
     pub(super) fn bind(
         &self,
-        (url, role): (&Url, TlsRole),
+        url: &Url,
+        role: TlsRole,
         addresses: &[SocketAddr],
         tls: &Arc<TlsManager>,
     ) -> Result<Vec<BoundListener>, ListenError> {
         let tls = (url.scheme() == Scheme::Https).then(|| (Arc::clone(tls), role));
-        let (mut bound, mut is_local) = (Vec::new(), false);
-        let mut claims = self.lock_claims();
+        let mut bound = Vec::new();
+        let mut is_local = false;
+        let mut claims = self.claims.lock().unwrap_or_else(PoisonError::into_inner);
         for at in addresses {
             let claim = ListenAddr { url: url.clone(), role, at: *at };
             let existing: Vec<Arc<ListenAddr>> = claims.iter().filter_map(Weak::upgrade).collect();
@@ -135,14 +133,15 @@ impl ListenerSet {
             ips.join(", ")
         )))
     }
-
-    fn lock_claims(&self) -> MutexGuard<'_, Vec<Weak<ListenAddr>>> {
-        self.claims.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 fn bind_error(at: SocketAddr, error: &io::Error) -> ListenError {
-    ListenError::Address(format!("listen tcp {at}: bind: {}", describe_error(error)))
+    let cause = match error.kind() {
+        io::ErrorKind::AddrInUse => "address already in use".to_owned(),
+        io::ErrorKind::PermissionDenied => "permission denied".to_owned(),
+        _ => error.to_string(),
+    };
+    ListenError::Address(format!("listen tcp {at}: bind: {cause}"))
 }
 
 /// The wildcard address for `url`, in the family that it names.
@@ -150,8 +149,8 @@ pub(super) fn wildcard_address(url: &Url) -> SocketAddr {
     SocketAddr::new(url.ip().unwrap_or_else(|| Ipv4Addr::UNSPECIFIED.into()), url.port())
 }
 
-/// Listens on `at`. If that is a wildcard address, it means IPv4 and IPv6, as in Go, whichever is
-/// written and whatever `net.ipv6.bindv6only` says.
+/// Listens on `at`. As in Go, either wildcard address means both IPv4 and IPv6, regardless of
+/// `net.ipv6.bindv6only`.
 fn open(at: SocketAddr) -> io::Result<TcpListener> {
     if !at.ip().to_canonical().is_unspecified() {
         return listen(at);
@@ -173,7 +172,7 @@ fn listen(at: SocketAddr) -> io::Result<TcpListener> {
     socket.listen(BACKLOG)
 }
 
-/// Makes small messages leave at once, and turns on keepalive to notice a peer that lost its power.
+/// Disables Nagle's algorithm, and enables keepalive to detect a peer that lost power.
 pub(super) fn configure(stream: TcpStream) -> io::Result<TcpStream> {
     stream.set_nodelay(true)?;
     sockopt::set_socket_keepalive(&stream, true)?;
@@ -195,8 +194,8 @@ fn is_unavailable(error: &io::Error) -> bool {
     matches!(Errno::from_io_error(error), Some(Errno::ADDRNOTAVAIL | Errno::AFNOSUPPORT))
 }
 
-/// Whether the error belongs to the pending connection and not to the listener. Then others may
-/// wait behind it (accept(2), "Error handling").
+/// Whether the error concerns one pending connection and not the listener, so that `accept` should
+/// be retried at once (accept(2), "Error handling").
 fn is_connection_error(error: &io::Error) -> bool {
     matches!(
         Errno::from_io_error(error),
@@ -212,12 +211,4 @@ fn is_connection_error(error: &io::Error) -> bool {
                 | Errno::NETUNREACH
         )
     )
-}
-
-fn describe_error(error: &io::Error) -> String {
-    match error.kind() {
-        io::ErrorKind::AddrInUse => "address already in use".to_owned(),
-        io::ErrorKind::PermissionDenied => "permission denied".to_owned(),
-        _ => error.to_string(),
-    }
 }

@@ -1,8 +1,8 @@
-//! Looks up names.
+//! DNS resolution of host names and SRV records.
 //!
-//! Addresses come from the system's resolver, which knows the hosts file and all other sources. It
-//! cannot look up SRV records, so those queries go directly to the system's name servers. If a flag
-//! names a resolver, it gets all queries. Nothing is cached: that is the resolver's job.
+//! Addresses come from the system resolver, which knows the hosts file and all other sources. It
+//! cannot look up SRV records, so those queries go directly to the system's name servers. If
+//! `-discovery-srv-resolver` is set, that server gets all queries. Nothing is cached here.
 
 mod servers;
 mod system;
@@ -10,19 +10,17 @@ mod zoned;
 
 use std::net::SocketAddr;
 
-use hickory_resolver::Resolver;
 use hickory_resolver::net::{NetError, NoRecords};
 use hickory_resolver::proto::op::ResponseCode;
 use hickory_resolver::proto::rr::{Name, RData, Record};
 use quorate_core::base::dns::{DnsError, DnsQuery, DnsRecords, DnsResult, SrvRecord};
 
 use system::SystemResolver;
-use zoned::ZoneAwareProvider;
 
 /// The resolver of a member.
 #[derive(Clone, Debug)]
 pub(super) struct DnsResolver {
-    /// The resolver that a flag names.
+    /// The value of `-discovery-srv-resolver`.
     configured: Option<SocketAddr>,
     system: SystemResolver,
 }
@@ -42,8 +40,8 @@ impl DnsResolver {
         }
     }
 
-    /// The addresses of a host with a port, in order of preference and without duplicates. `host`
-    /// may be an address itself, and an IPv6 address may have a zone.
+    /// Returns the socket addresses of a host, in order of preference and without duplicates.
+    /// `host` may be an IP literal, and an IPv6 literal may have a zone.
     pub(super) async fn lookup_host(
         &self,
         host: &str,
@@ -54,7 +52,7 @@ impl DnsResolver {
         }
         let host = to_punycode(host);
         let found = match self.configured {
-            // Only the system knows the zones.
+            // Only the system resolver understands IPv6 zones.
             Some(server) if !host.contains('%') => {
                 let found = servers::for_server(server)?.lookup_ip(host).await;
                 let found = found.map_err(|error| failure(&error))?;
@@ -72,9 +70,9 @@ impl DnsResolver {
         if addresses.is_empty() { Err(DnsError::Absent) } else { Ok(addresses) }
     }
 
-    /// The SRV records of the first candidate name that has any. If a server refused or failed to
-    /// answer for one of the names, missing records for the others prove nothing, and that failure
-    /// is returned.
+    /// Returns the SRV records of the first name in the search list that has any. If a query
+    /// failed, the absence of records for the other names proves nothing, so the failure is
+    /// returned.
     async fn lookup_srv(&self, name: &str) -> Result<Vec<SrvRecord>, DnsError> {
         let (resolver, names) = match self.configured {
             Some(server) => (servers::for_server(server)?, vec![to_fqdn(name)]),
@@ -82,42 +80,22 @@ impl DnsResolver {
         };
         let mut outcome = DnsError::Absent;
         for name in names {
-            match srv_records(&resolver, name).await {
-                Ok(services) => return Ok(services),
-                Err((DnsError::Absent, _)) => {}
-                Err((failure, Reachability::Responded)) => outcome = failure,
-                Err((failure, Reachability::NoResponse)) => return Err(failure),
+            match resolver.srv_lookup(name).await {
+                Ok(found) => {
+                    let records: Vec<_> = found.answers().iter().filter_map(srv_record).collect();
+                    if !records.is_empty() {
+                        return Ok(records);
+                    }
+                }
+                Err(error) => match failure(&error) {
+                    DnsError::Absent => {}
+                    // The server responded with an error, so the next name may still work.
+                    failure if matches!(error, NetError::Dns(_)) => outcome = failure,
+                    failure => return Err(failure),
+                },
             }
         }
         Err(outcome)
-    }
-}
-
-/// Whether a name server has answered at all.
-#[derive(Clone, Copy, Debug)]
-enum Reachability {
-    Responded,
-    NoResponse,
-}
-
-/// The SRV records of a fully qualified name.
-async fn srv_records(
-    resolver: &Resolver<ZoneAwareProvider>,
-    name: String,
-) -> Result<Vec<SrvRecord>, (DnsError, Reachability)> {
-    let found = resolver.srv_lookup(name).await.map_err(|error| {
-        let reach = if matches!(error, NetError::Dns(_)) {
-            Reachability::Responded
-        } else {
-            Reachability::NoResponse
-        };
-        (failure(&error), reach)
-    })?;
-    let services: Vec<SrvRecord> = found.answers().iter().filter_map(service).collect();
-    if services.is_empty() {
-        Err((DnsError::Absent, Reachability::Responded))
-    } else {
-        Ok(services)
     }
 }
 
@@ -125,22 +103,21 @@ fn to_fqdn(name: &str) -> String {
     if name.ends_with('.') { name.to_owned() } else { format!("{name}.") }
 }
 
-/// Encodes a name that is not ASCII for DNS (RFC 5891). Others stay as they are.
+/// Encodes a non-ASCII name for DNS (RFC 5891). ASCII names are returned unchanged.
 fn to_punycode(host: &str) -> String {
     let encoded = (!host.is_ascii()).then(|| Name::from_utf8(host).ok()).flatten();
     encoded.map_or_else(|| host.to_owned(), |name| name.to_ascii())
 }
 
-fn service(record: &Record) -> Option<SrvRecord> {
+fn srv_record(record: &Record) -> Option<SrvRecord> {
     let RData::SRV(srv) = &record.data else { return None };
     // Keep the spelling of the record, punycode included, because IDs are hashes of this text.
     let target = srv.target.to_ascii();
     let target = target.strip_suffix('.').unwrap_or(&target).to_owned();
-    let (port, priority, weight) = (srv.port, srv.priority, srv.weight);
-    Some(SrvRecord { target, port, priority, weight })
+    Some(SrvRecord { target, port: srv.port, priority: srv.priority, weight: srv.weight })
 }
 
-/// Only an answer proves that there are no records. A server that refuses or fails proves nothing.
+/// Classifies an error. Only NXDOMAIN or an empty response proves that there are no records.
 fn failure(error: &NetError) -> DnsError {
     let NetError::Dns(hickory_resolver::net::DnsError::NoRecordsFound(NoRecords {
         response_code,

@@ -1,4 +1,4 @@
-//! The disk thread on a real directory.
+//! Tests of disk operations on a real directory.
 
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;

@@ -1,9 +1,8 @@
-//! TLS on the real machine, with rustls.
+//! TLS for client, peer and outbound connections, with rustls.
 //!
-//! The flags say which certificate each role presents and which authorities it trusts. The files
-//! are read before the first port is bound or the first connection is made, and again whenever they
-//! change. New connections use the new files; existing ones are only checked for revoked
-//! certificates.
+//! Flags set each role's certificate and trusted CAs. The files are read before the first port is
+//! bound or the first connection is made, and again whenever they change. New connections use the
+//! new files; existing connections are only checked for revoked certificates.
 
 mod accept;
 mod certificate;
@@ -50,33 +49,33 @@ use context::{SharedTlsConfig, TlsContext};
 use revalidate::RevocationCheck;
 use trust_store::TrustStore;
 
-/// TLS of one member in all roles.
+/// The TLS state of one member, for all roles.
 #[derive(Debug)]
 pub(crate) struct TlsManager {
     security: Security,
     exposure: Exposure,
     shared: Arc<SharedTlsConfig>,
     loaded: ArcSwapOption<RoleContexts>,
-    /// How often the files were read.
+    /// The number of times that the files have been loaded.
     generation: AtomicU64,
     /// Held while the files are read for the first time, so that this happens once.
     init_lock: Mutex<()>,
     public: TlsContext,
 }
 
-/// What the files held when they were last read.
+/// The contexts built from the most recently loaded files.
 #[derive(Debug)]
 struct RoleContexts {
     peer: TlsContext,
     client: TlsContext,
 }
 
-/// The authorities of the system, read on first use.
+/// The system's CAs, read on first use.
 #[derive(Debug, Default)]
 struct SystemRoots(OnceLock<Result<Arc<TrustStore>, String>>);
 
 impl TlsManager {
-    /// Takes the settings from the flags. Reads no file yet.
+    /// Creates the manager without reading any file.
     pub(crate) fn new(config: &Config) -> Self {
         let security = config.security.clone();
         let system = Arc::<SystemRoots>::default();
@@ -92,7 +91,7 @@ impl TlsManager {
         }
     }
 
-    /// Reads the files on the first call, and from then on whenever they change.
+    /// Loads the files on the first call, and starts a task that reloads them when they change.
     ///
     /// # Errors
     /// The first file that cannot be used, and why.
@@ -117,11 +116,11 @@ impl TlsManager {
         Ok(())
     }
 
-    /// The certificates that this member shows to others, without those of the authorities.
+    /// Summarizes the leaf certificates that this member presents.
     pub(super) fn certificates(&self) -> Vec<CertificateSummary> {
         let flags = [(TlsRole::Client, "cert-file"), (TlsRole::Peer, "peer-cert-file")];
         let certificates = flags.into_iter().filter_map(|(role, flag)| {
-            // A member makes a new one at each start if none is in a file.
+            // Self-signed certificates are regenerated at each start, so they are not reported.
             matches!(self.security.of(role).own, CertSource::Files { .. }).then_some(())?;
             let info: CertInfo = self.with_context(role, TlsContext::local_cert_info)??;
             let ends = info.expiry();
@@ -140,10 +139,9 @@ impl TlsManager {
         }
     }
 
-    /// Does the TLS handshake on a connection to `host`.
+    /// Performs the client handshake on a connection to `host`.
     ///
-    /// A joining member and a backup connect before any port is bound. Then the files are read
-    /// here.
+    /// Loads the files if necessary: `join` and `backup` connect before any port is bound.
     pub(super) async fn connect(
         self: &Arc<Self>,
         role: TlsRole,

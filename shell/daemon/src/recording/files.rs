@@ -13,13 +13,13 @@ use std::thread::{self, JoinHandle};
 use quorate_core::tools::recording::{RecordingChunk, Redactor};
 use tracing::warn;
 
-/// What the names of all files of recordings end with. Before it comes their number.
+/// The suffix of a recording file's name, after its sequence number.
 pub(crate) const SUFFIX: &str = ".recording";
 
 /// The most bytes that may wait to be written.
 const MAX_PENDING_BYTES: usize = 64 << 20;
 
-/// Writes the files on a thread of its own, which ends with this.
+/// Writes the files on a dedicated thread, which is joined on drop.
 #[derive(Debug)]
 pub(super) struct RecordingWriter {
     sender: Option<Sender<Vec<RecordingChunk>>>,
@@ -29,9 +29,8 @@ pub(super) struct RecordingWriter {
 
 #[derive(Debug, Default)]
 struct WriterState {
-    /// How many bytes wait.
     pending_bytes: AtomicUsize,
-    /// How many times pieces were sent and not written yet.
+    /// Batches that were sent to the thread and are not written yet.
     pending_batches: AtomicUsize,
     failed: AtomicBool,
 }
@@ -52,7 +51,7 @@ impl RecordingWriter {
         Ok(Self { sender: Some(sender), state, thread: Some(thread) })
     }
 
-    /// Passes on pieces. Returns false if too much waits already: they are dropped then.
+    /// Queues chunks for writing. Drops them and returns false if the queue is full.
     pub(super) fn write(&self, chunks: Vec<RecordingChunk>) -> bool {
         let Some(sender) = &self.sender else { return false };
         let len = chunks.iter().map(RecordingChunk::len).sum();
@@ -61,7 +60,7 @@ impl RecordingWriter {
         }
         self.state.pending_bytes.fetch_add(len, Ordering::Relaxed);
         self.state.pending_batches.fetch_add(1, Ordering::Relaxed);
-        // It fails only if the thread has failed, which is noticed elsewhere.
+        // Sending fails only if the thread has failed, which `has_failed` reports.
         let _ = sender.send(chunks);
         true
     }
@@ -71,7 +70,7 @@ impl RecordingWriter {
         self.state.pending_batches.load(Ordering::Relaxed) == 0
     }
 
-    /// Whether the thread has ended because of an error, which it has logged.
+    /// Whether the thread has exited with an error, which it has logged.
     pub(super) fn has_failed(&self) -> bool {
         self.state.failed.load(Ordering::Relaxed)
     }
@@ -95,14 +94,15 @@ fn write_all(
     let mut content = Vec::new();
     for chunks in receiver {
         for chunk in chunks {
-            let (len, is_start) = (chunk.len(), matches!(chunk, RecordingChunk::Start(_)));
+            let len = chunk.len();
+            let is_start = matches!(chunk, RecordingChunk::Start(_));
             content.clear();
             chunk.write(redactor, &mut content);
             if is_start {
                 ring.next_file(content.len() as u64)?;
             }
             ring.write(&content)?;
-            // The state of a member can be large, and the next one comes late.
+            // The initial state can be large, and the next one is far off, so release the buffer.
             content.shrink_to(1 << 20);
             state.pending_bytes.fetch_sub(len, Ordering::Relaxed);
         }
@@ -111,7 +111,7 @@ fn write_all(
     Ok(())
 }
 
-/// The recordings in a directory, with their numbers and sizes, in their order.
+/// Lists the number, path and size of each recording file in a directory, oldest first.
 pub(crate) fn list(dir: &Path) -> io::Result<Vec<(u64, PathBuf, u64)>> {
     let mut files = Vec::new();
     for entry in fs::read_dir(dir)? {
@@ -126,7 +126,7 @@ pub(crate) fn list(dir: &Path) -> io::Result<Vec<(u64, PathBuf, u64)>> {
     Ok(files)
 }
 
-/// Files that together never take more than a limit. The oldest are deleted first.
+/// Files whose total size never exceeds a limit. The oldest are deleted first.
 #[derive(Debug)]
 struct FileRing {
     dir: PathBuf,
@@ -147,7 +147,7 @@ impl FileRing {
         Ok(Self { dir: dir.into(), limit, old, next, current: None })
     }
 
-    /// Begins a file, for at least `len` bytes.
+    /// Starts a file, with room for at least `len` bytes.
     fn next_file(&mut self, len: u64) -> io::Result<()> {
         self.old.extend(self.current.take().map(|(path, _, len)| (path, len)));
         self.evict(len)?;
@@ -167,7 +167,7 @@ impl FileRing {
         Ok(())
     }
 
-    /// Deletes old files until there is room.
+    /// Deletes old files until `len` more bytes fit.
     fn evict(&mut self, len: u64) -> io::Result<()> {
         let current = self.current.as_ref().map_or(0, |(_, _, len)| *len);
         let mut total = current + len + self.old.iter().map(|(_, len)| len).sum::<u64>();
@@ -202,7 +202,7 @@ mod tests {
             }
         }
         assert!(total() > 700, "{}", total());
-        // Another start goes on with the numbers.
+        // After a restart, the numbering continues.
         let last = list(dir.path()).unwrap().last().unwrap().0;
         let mut ring = FileRing::open(dir.path(), 1000).unwrap();
         ring.next_file(999).unwrap();

@@ -1,6 +1,6 @@
-//! Draws recordings as the timeline that the simulator has for its runs.
+//! `quorate replay -timeline`: draws recordings on the same HTML page that the simulator uses.
 //!
-//! The recordings of several members share it. They are aligned by the wall clocks of the members.
+//! The recordings of several members share one page, aligned by their wall clocks.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -13,27 +13,27 @@ use quorate_core::raft::Message;
 use quorate_core::tools::recording::RecordingHeader;
 use quorate_core::tools::timeline::{self, Chart, ChartBuilder, describe_message};
 
-/// The most messages that are drawn. A browser becomes slow with more.
+/// More messages would make a browser slow.
 const MAX_MESSAGES: usize = 100_000;
 
-/// A message that took longer than this, in microseconds, is drawn as if it had taken no time: it is
-/// rather an equal one.
+/// A send and a receipt further apart than this probably belong to two identical messages, and are
+/// not paired. An unpaired receipt is drawn with zero latency.
 const MAX_LATENCY_MICROS: u64 = 5_000_000;
 
-/// A timeline that is being drawn. All times are in microseconds since 1970 until it is finished.
+/// Builds the timeline. All times are Unix microseconds until it is finished.
 #[derive(Default)]
 pub(super) struct TimelineBuilder {
     lanes: Option<ChartBuilder>,
     members: BTreeMap<MemberId, usize>,
     /// When the recording of each member began, by both clocks.
     began: BTreeMap<MemberId, Now>,
-    /// When members have sent messages: sender, receiver, words.
+    /// The send times of messages, by sender lane, receiver lane and label.
     sent: BTreeMap<(usize, usize, usize), VecDeque<u64>>,
     last: u64,
 }
 
 impl TimelineBuilder {
-    /// Begins to draw a member, with lanes for all that it knows.
+    /// Starts drawing a member, with a lane for every member that it knows.
     pub(super) fn begin(&mut self, head: &RecordingHeader, node: &Node) {
         let member_id = head.owner.member;
         let names = node.inspect().into_iter().flat_map(|inspection| inspection.cluster.iter());
@@ -68,19 +68,19 @@ impl TimelineBuilder {
         at
     }
 
-    /// Draws an input.
+    /// Draws a received message. Other inputs are ignored.
     pub(super) fn input(&mut self, member_id: MemberId, now: Now, input: &Input) {
         let Input::Peer { message, .. } = input else { return };
         let at = self.time(member_id, now);
         let from = self.lane(message.from, &message.from.to_string());
         let to = self.lane(member_id, &member_id.to_string());
         if self.lanes().chart.messages.len() < MAX_MESSAGES {
-            // The time of sending is found at the end.
+            // `html` fills in the send time.
             self.lanes().message(message, (from, to), (at, at), false);
         }
     }
 
-    /// Draws an output.
+    /// Draws a log event, or records the send time of a message.
     pub(super) fn output(&mut self, member_id: MemberId, now: Now, output: &Output) {
         let at = self.time(member_id, now);
         match output {
@@ -94,8 +94,8 @@ impl TimelineBuilder {
     }
 
     fn record_sent(&mut self, member_id: MemberId, at: u64, message: &Message) {
-        let (from, to) =
-            (self.members.get(&member_id).copied(), self.members.get(&message.to).copied());
+        let from = self.members.get(&member_id).copied();
+        let to = self.members.get(&message.to).copied();
         if let (Some(from), Some(to)) = (from, to)
             && self.lanes().chart.messages.len() < MAX_MESSAGES
         {
@@ -104,7 +104,7 @@ impl TimelineBuilder {
         }
     }
 
-    /// The page.
+    /// Pairs each received message with its send time, and renders the page.
     pub(super) fn html(mut self) -> String {
         let last = self.last;
         let members: Vec<String> = self.members.keys().map(ToString::to_string).collect();
@@ -141,8 +141,8 @@ impl TimelineBuilder {
     }
 }
 
-/// The time in microseconds since 1970. The wall clock may be set meanwhile, so only its time at the
-/// beginning counts.
+/// Converts `now` to Unix microseconds. The wall clock may be adjusted during a recording, so only
+/// its value at `began` is used.
 fn unix_micros(began: Now, now: Now) -> u64 {
     let wall = u64::try_from(began.wall.unix_nanos()).unwrap_or(0) / 1000;
     let since = u64::try_from(now.mono.since(began.mono).as_micros()).unwrap_or(u64::MAX);

@@ -1,4 +1,4 @@
-//! The events of a watch over the v3 API.
+//! Converts the events of a v3 watch stream into v2 responses.
 
 use serde::Deserialize;
 use serde_json::Value;
@@ -7,8 +7,9 @@ use super::messages::{JsonInt, KeyValue, ResponseHeader};
 use super::range::KeyRange;
 use crate::failure::RequestError;
 use crate::keys::{KeysResponse, Node};
+use crate::net::decode;
 
-/// One line of a watch.
+/// One line of a watch stream.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 struct WatchLine {
@@ -34,12 +35,12 @@ struct Event {
     prev_kv: Option<KeyValue>,
 }
 
-/// The events in a line of a watch.
+/// Parses one line of a watch stream, and returns its events within `range`.
 pub(crate) fn parse_events(
     line: &[u8],
     range: &KeyRange,
 ) -> Result<Vec<KeysResponse>, RequestError> {
-    let WatchLine { result, error } = crate::members::decode(line)?;
+    let WatchLine { result, error } = decode(line)?;
     if let Some(message) = error["message"].as_str() {
         return Err(RequestError::new(message));
     }
@@ -53,7 +54,8 @@ pub(crate) fn parse_events(
     }
     let index = result.header.revision.0.cast_unsigned();
     let convert = |event: &Event| {
-        let (node, prev_node) = (event.kv.to_node(), event.prev_kv.as_ref().map(KeyValue::to_node));
+        let node = event.kv.to_node();
+        let prev_node = event.prev_kv.as_ref().map(KeyValue::to_node);
         let action = match event.r#type.as_str() {
             "DELETE" => "delete",
             _ if node.created_index == node.modified_index => "create",

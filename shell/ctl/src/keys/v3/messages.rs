@@ -1,4 +1,4 @@
-//! What the JSON gateway of the v3 API answers.
+//! The response messages of the v3 API's JSON gateway.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use crate::keys::{ByteString, Node};
 
-/// A key in an answer. The gateway writes 64-bit numbers as text, and leaves out zeros.
+/// A key in a response. The gateway encodes bytes in base64, and omits zero values.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub(super) struct KeyValue {
@@ -18,6 +18,7 @@ pub(super) struct KeyValue {
     pub(super) lease: JsonInt,
 }
 
+/// A 64-bit integer, which the gateway writes as a string.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct JsonInt(pub(super) i64);
 
@@ -29,7 +30,7 @@ impl<'de> Deserialize<'de> for JsonInt {
     }
 }
 
-/// Everything that one of the calls may answer.
+/// The union of the response fields of all calls that this client makes.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub(super) struct GatewayResponse {
@@ -52,7 +53,7 @@ pub(super) struct ResponseHeader {
     pub(super) revision: JsonInt,
 }
 
-/// The answer to one operation of a transaction.
+/// The response to one operation of a transaction.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub(super) struct ResponseOp {
@@ -62,7 +63,7 @@ pub(super) struct ResponseOp {
 }
 
 impl KeyValue {
-    /// The key as the v2 API would show it.
+    /// Converts the key to a v2 node.
     pub(super) fn to_node(&self) -> Node {
         let bytes = |text: &str| ByteString(STANDARD.decode(text).unwrap_or_default());
         Node {

@@ -1,26 +1,26 @@
-//! Which keys of the v3 API a name stands for.
+//! Maps key and directory names to v3 key ranges.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 
-/// The keys that belong to a name.
+/// A range of v3 keys.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct KeyRange {
     start: Vec<u8>,
     end: Vec<u8>,
-    /// The name of a directory. The range has some keys that are not in it.
+    /// Set for a directory, whose range also has keys outside it: `/a-x` sorts within `/a../a0`.
     pub(super) directory: Option<Vec<u8>>,
 }
 
 impl KeyRange {
-    /// All keys in the directory `name`. Without a name, these are all keys.
+    /// Returns the keys in the directory `name`, or all keys if `name` is empty.
     pub(super) fn directory(name: &str) -> Self {
         let trimmed = name.trim_end_matches('/').as_bytes().to_vec();
         match name {
             "" => Self { start: vec![0], end: vec![0], directory: None },
             name if name.starts_with('/') && !trimmed.is_empty() => {
-                // A zero follows the slash, so the range ends behind everything below the name.
+                // '0' follows '/' in ASCII, so the range ends after every key below the name.
                 Self {
                     end: [&trimmed[..], b"0"].concat(),
                     start: trimmed.clone(),
@@ -31,11 +31,11 @@ impl KeyRange {
         }
     }
 
-    /// All keys that begin with a text.
+    /// Returns the keys that start with `text`.
     pub(super) fn prefix(text: &str) -> Self {
         let start = text.as_bytes().to_vec();
         let mut end = start.clone();
-        // UTF-8 has no 0xff, so the last byte can grow.
+        // UTF-8 never contains 0xff, so the last byte cannot overflow.
         if let Some(last) = end.last_mut() {
             *last += 1;
         }
@@ -46,6 +46,7 @@ impl KeyRange {
         Self { start: key.into(), end: Vec::new(), directory: None }
     }
 
+    /// Whether a key that the server returned for this range belongs to the directory.
     pub(super) fn contains(&self, key: &[u8]) -> bool {
         self.directory.as_ref().is_none_or(|directory| {
             let rest = key.strip_prefix(directory.as_slice());

@@ -1,4 +1,4 @@
-//! Queries name servers directly.
+//! Builds hickory resolvers that query name servers directly.
 
 use std::env;
 use std::net::{SocketAddr, ToSocketAddrs as _};
@@ -22,12 +22,12 @@ const RESOLV_CONF: &str = "/etc/resolv.conf";
 const HOSTNAME_FILE: &str = "/proc/sys/kernel/hostname";
 const DNS_PORT: u16 = 53;
 
-/// The resolver that a flag names.
+/// Returns a resolver that queries only `server`.
 pub(super) fn for_server(server: SocketAddr) -> Result<Resolver<ZoneAwareProvider>, DnsError> {
     resolver(&[server], options())
 }
 
-/// The system's name servers, and the fully qualified names that `name` may stand for.
+/// Returns a resolver for the system's name servers, and the search list for `name`.
 pub(super) fn from_resolv_conf(
     name: &str,
 ) -> Result<(Resolver<ZoneAwareProvider>, Vec<String>), DnsError> {
@@ -36,13 +36,13 @@ pub(super) fn from_resolv_conf(
     let mut options = options();
     options.timeout = conf.timeout.unwrap_or(QUERY_TIMEOUT);
     options.attempts = conf.attempts.unwrap_or(QUERY_ATTEMPTS);
-    // Ask the next server only if the one before it fails: they may know different zones.
+    // Query the next server only if the previous one fails: they may serve different zones.
     options.num_concurrent_reqs = 1;
     options.server_ordering_strategy = ServerOrderingStrategy::UserProvidedOrder;
     Ok((resolver(&servers, options)?, conf.names(name)))
 }
 
-/// The text of resolv.conf, followed by what the environment overrides. A missing file is empty.
+/// Reads resolv.conf and appends the environment's overrides. A missing file counts as empty.
 fn read_resolv_conf() -> String {
     let mut text = std::fs::read(RESOLV_CONF)
         .map(|bytes| String::from_utf8_lossy(&bytes).into_owned())

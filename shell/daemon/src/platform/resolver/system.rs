@@ -1,9 +1,9 @@
 //! Looks up addresses with the system's resolver.
 //!
-//! `getaddrinfo` blocks, with a dead name server for many seconds, and cannot be cancelled. So each
-//! look-up has its own thread, and the process can end without waiting for it. Callers that ask for
-//! the same host meanwhile share the answer. So a client that gives up before a slow resolver
-//! answers finds the answer at its next attempt.
+//! `getaddrinfo` cannot be cancelled, and blocks for many seconds if a name server is down. So each
+//! lookup has its own thread, and the process can exit without waiting for it. Concurrent lookups
+//! of one host share a result, so a caller that times out on a slow resolver still gets the result
+//! when it retries.
 
 use std::collections::BTreeMap;
 use std::net::{SocketAddr, ToSocketAddrs as _};
@@ -14,15 +14,15 @@ use tokio::sync::oneshot;
 
 type LookupResult = Result<Vec<SocketAddr>, String>;
 
-/// The callers that wait, by host.
+/// The waiting callers, by host.
 type PendingLookups = BTreeMap<String, Vec<oneshot::Sender<LookupResult>>>;
 
-/// The look-ups that are under way.
+/// The system resolver and its lookups in flight.
 #[derive(Clone, Debug, Default)]
 pub(super) struct SystemResolver(Arc<Mutex<PendingLookups>>);
 
 impl SystemResolver {
-    /// The addresses of a host, with port 0.
+    /// Returns the addresses of a host, with port 0.
     pub(super) async fn lookup(&self, host: &str) -> LookupResult {
         let (sender, receiver) = oneshot::channel();
         let is_first = {
@@ -32,14 +32,12 @@ impl SystemResolver {
             waiters.len() == 1
         };
         if is_first {
-            let (system, name) = (self.clone(), host.to_owned());
+            let system = self.clone();
+            let name = host.to_owned();
             let thread = thread::Builder::new().name("look-up".to_owned());
             let started = thread.spawn(move || {
-                let result = (name.as_str(), 0).to_socket_addrs();
-                system.complete(
-                    &name,
-                    &result.map(Iterator::collect).map_err(|error| error.to_string()),
-                );
+                let result = (name.as_str(), 0).to_socket_addrs().map(Iterator::collect);
+                system.complete(&name, &result.map_err(|error| error.to_string()));
             });
             if let Err(error) = started {
                 self.complete(host, &Err(error.to_string()));

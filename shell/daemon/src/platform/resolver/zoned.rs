@@ -1,7 +1,7 @@
-//! Name servers at link-local addresses.
+//! Support for name servers at IPv6 link-local addresses.
 //!
 //! Routers announce themselves as name servers that way, and resolv.conf then has `fe80::1%eth0`.
-//! The resolver library knows its servers by address alone, so this module adds the interface to
+//! hickory identifies servers by IP address alone, so this module adds the zone (the interface) to
 //! each outgoing query.
 
 use std::future::Future;
@@ -17,7 +17,7 @@ use hickory_resolver::net::runtime::{
 };
 use tokio::net::UdpSocket;
 
-/// Connects to these servers by their addresses with zones.
+/// A hickory runtime that connects to `servers` with their zones.
 #[derive(Clone)]
 pub(super) struct ZoneAwareProvider {
     servers: Arc<[SocketAddr]>,
@@ -60,9 +60,10 @@ impl RuntimeProvider for ZoneAwareProvider {
 
     fn bind_udp(&self, local: SocketAddr, _: SocketAddr) -> ConnectFuture<ZoneAwareSocket> {
         let servers = Arc::clone(&self.servers);
-        Box::pin(
-            async move { Ok(ZoneAwareSocket { servers, socket: UdpSocket::bind(local).await? }) },
-        )
+        Box::pin(async move {
+            let socket = UdpSocket::bind(local).await?;
+            Ok(ZoneAwareSocket { servers, socket })
+        })
     }
 }
 

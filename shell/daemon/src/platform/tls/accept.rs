@@ -1,4 +1,4 @@
-//! Incoming connections, up to the end of their handshake.
+//! Accepts incoming connections: detects TLS and performs the server handshake.
 
 use std::io;
 use std::sync::Arc;
@@ -19,29 +19,20 @@ use super::{MaybeTlsStream, TlsManager, certificate, explain, rejection};
 /// The first byte of a TLS connection: a handshake record (RFC 8446, 5.1). No HTTP method begins
 /// with it.
 const HANDSHAKE_RECORD: u8 = 22;
-/// How long a refused client may take to read the reason.
+/// How long a rejected client may take to read the reason.
 const LINGER_TIMEOUT: Duration = Duration::from_secs(1);
-/// How many bytes are still read from a refused client. If bytes were left unread, the system would
-/// reset the connection before the answer has arrived.
+/// How many bytes are still drained from a rejected client. With unread bytes, the kernel would
+/// reset the connection before the response has arrived.
 const LINGER_BYTES: u64 = 64 << 10;
 
-/// An incoming connection.
+/// An accepted connection before its handshake.
 #[derive(Debug)]
 pub(crate) struct IncomingConnection {
-    stream: TcpStream,
-    origin: String,
-    tls: Option<(Arc<TlsManager>, TlsRole)>,
-}
-
-impl IncomingConnection {
-    /// `tls` is set if the port uses TLS.
-    pub(crate) const fn new(
-        stream: TcpStream,
-        origin: String,
-        tls: Option<(Arc<TlsManager>, TlsRole)>,
-    ) -> Self {
-        Self { stream, origin, tls }
-    }
+    pub(crate) stream: TcpStream,
+    /// The remote address.
+    pub(crate) origin: String,
+    /// Set if the port uses TLS.
+    pub(crate) tls: Option<(Arc<TlsManager>, TlsRole)>,
 }
 
 impl PendingConnection for IncomingConnection {
@@ -52,7 +43,7 @@ impl PendingConnection for IncomingConnection {
     }
 
     async fn begins(&self) {
-        // `establish` will meet the same error and report it.
+        // `establish` will hit the same error and report it.
         let _ = first_byte(&self.stream).await;
     }
 
@@ -81,18 +72,16 @@ impl PendingConnection for IncomingConnection {
             }
             Some((tls, role)) => {
                 let revocation = RevocationCheck::new(&tls, role);
-                match tls.with_context(role, TlsContext::server_config).flatten() {
-                    Some(config) => {
-                        let (stream, mut caller) = handshake(stream, config, revocation).await?;
-                        if role == TlsRole::Client && !tls.exposure.certificates_name_users() {
-                            caller.certificate = None;
-                        }
-                        Ok((stream, ConnectInfo { address, ..caller }))
-                    }
-                    None => Err(HandshakeError::Other(
-                        "this port no longer has a certificate".to_owned(),
-                    )),
+                let Some(config) = tls.with_context(role, TlsContext::server_config).flatten()
+                else {
+                    let cause = "this port no longer has a certificate";
+                    return Err(HandshakeError::Other(cause.to_owned()));
+                };
+                let (stream, mut caller) = handshake(stream, config, revocation).await?;
+                if role == TlsRole::Client && !tls.exposure.certificates_name_users() {
+                    caller.certificate = None;
                 }
+                Ok((stream, ConnectInfo { address, ..caller }))
             }
         }
     }
@@ -120,18 +109,18 @@ async fn handshake(
             Ok((MaybeTlsStream::tls(stream.into(), revocation), caller))
         }
         Err((error, stream)) => {
-            // The alert tells the other end what is wrong, so it must arrive.
+            // The alert tells the client what is wrong, so it must arrive.
             linger(stream).await;
             Err(reason.map_or_else(|| explain::handshake(&error), HandshakeError::Theirs))
         }
     }
 }
 
-/// Refuses a client that mixed up HTTP and HTTPS. The reason is in plain HTTP, which clients of
-/// both kinds show.
+/// Rejects a client that mixed up HTTP and HTTPS. The reason is sent in plain HTTP, which both
+/// kinds of client display.
 async fn reject(mut stream: TcpStream, failure: HandshakeError) -> HandshakeError {
     let body = match failure {
-        // Go's words, which users search for.
+        // Go's message, which users search for.
         HandshakeError::PlainRequest => "Client sent an HTTP request to an HTTPS server.\n",
         _ => "Client sent a TLS handshake to an HTTP server.\n",
     };

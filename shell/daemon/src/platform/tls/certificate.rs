@@ -1,8 +1,7 @@
-//! Reads the contents of certificates.
+//! Extracts names, validity and key usage from X.509 certificates.
 
 use std::net::IpAddr;
 
-use quorate_core::base::time::rfc3339::Rfc3339;
 use quorate_core::base::tls::Certificate;
 use rustls::pki_types::{CertificateDer, UnixTime};
 use webpki::Error;
@@ -14,6 +13,7 @@ use x509_cert::ext::pkix::name::GeneralName;
 use x509_cert::ext::pkix::{BasicConstraints, ExtendedKeyUsage, SubjectAltName};
 use x509_cert::name::Name;
 
+use super::explain::format_unix;
 use super::key::{self, KeyDefect};
 
 /// The contents of a certificate that checks and messages need.
@@ -22,14 +22,16 @@ pub(super) struct CertInfo {
     pub(super) subject: String,
     pub(super) issuer: String,
     pub(super) names: Certificate,
-    /// The purposes that it is limited to. If empty, there is no limit.
+    /// Its extended key usage. If empty, all purposes are allowed.
     pub(super) purposes: Vec<ObjectIdentifier>,
-    /// Whether it may sign others. Version 1 cannot say, so it always may.
+    /// Whether it may sign certificates. Always true for version 1, which has no extensions.
     pub(super) is_ca: bool,
     /// Why its key cannot be used, if so.
     pub(super) key_defect: Option<KeyDefect>,
-    /// The start and the end of its validity, in seconds since 1970.
-    pub(super) validity: (u64, u64),
+    /// The start of its validity period, in Unix seconds.
+    pub(super) not_before: u64,
+    /// The end of its validity period, in Unix seconds.
+    pub(super) not_after: u64,
 }
 
 impl CertInfo {
@@ -40,8 +42,6 @@ impl CertInfo {
         let is_version_1 = body.version() == x509_cert::Version::V1;
         let constraints = body.get_extension::<BasicConstraints>().ok()?;
         let purposes = body.get_extension::<ExtendedKeyUsage>().ok()?;
-        let validity = body.validity();
-        let (from, to) = (validity.not_before, validity.not_after);
         Some(Self {
             subject: format_name(body.subject()),
             issuer: format_name(body.issuer()),
@@ -49,11 +49,12 @@ impl CertInfo {
             purposes: purposes.map(|(_, ExtendedKeyUsage(purposes))| purposes).unwrap_or_default(),
             is_ca: is_version_1 || constraints.is_some_and(|(_, basic)| basic.ca),
             key_defect: key::defect(body.subject_public_key_info()),
-            validity: (from.to_unix_duration().as_secs(), to.to_unix_duration().as_secs()),
+            not_before: body.validity().not_before.to_unix_duration().as_secs(),
+            not_after: body.validity().not_after.to_unix_duration().as_secs(),
         })
     }
 
-    /// The subject, the names and the end of the validity.
+    /// Describes the subject, the names and the expiry time.
     pub(super) fn summary(&self) -> String {
         let Certificate { dns_names, addresses, .. } = &self.names;
         let addresses = addresses.iter().map(IpAddr::to_string);
@@ -61,11 +62,9 @@ impl CertInfo {
         format!("{} for {}, valid until {}", self.subject, names.join(", "), self.expiry())
     }
 
-    /// The end of its validity in RFC 3339.
+    /// Returns the expiry time in RFC 3339.
     pub(super) fn expiry(&self) -> String {
-        let nanos =
-            i64::try_from(self.validity.1).ok().and_then(|secs| secs.checked_mul(1_000_000_000));
-        Rfc3339(nanos.unwrap_or(i64::MAX)).to_string()
+        format_unix(self.not_after)
     }
 
     /// Checks that the certificate is valid at `now`.
@@ -73,20 +72,19 @@ impl CertInfo {
     /// # Errors
     /// It has expired, or is not valid yet.
     pub(super) fn check_time(&self, now: UnixTime) -> Result<(), Error> {
-        let (from, to) = self.validity;
         let at = |seconds| UnixTime::since_unix_epoch(std::time::Duration::from_secs(seconds));
-        if now.as_secs() < from {
-            Err(Error::CertNotValidYet { time: now, not_before: at(from) })
-        } else if now.as_secs() > to {
-            Err(Error::CertExpired { time: now, not_after: at(to) })
+        if now.as_secs() < self.not_before {
+            Err(Error::CertNotValidYet { time: now, not_before: at(self.not_before) })
+        } else if now.as_secs() > self.not_after {
+            Err(Error::CertExpired { time: now, not_after: at(self.not_after) })
         } else {
             Ok(())
         }
     }
 }
 
-/// The names in a verified certificate. Names that cannot be parsed are left out, which only makes
-/// it valid for less.
+/// Returns the names in a verified certificate. Unparsable names are omitted, which is safe: it
+/// only narrows what the certificate is valid for.
 pub(super) fn names_in(der: &CertificateDer<'_>) -> Certificate {
     Parsed::from_der(der).map(|parsed| names(&parsed)).unwrap_or_default()
 }
@@ -112,8 +110,8 @@ fn names(parsed: &Parsed) -> Certificate {
     names
 }
 
-/// Formats a distinguished name for a message. The name comes from outside, so control characters
-/// are replaced and its length is limited.
+/// Formats a distinguished name for a message. The name is untrusted, so control characters are
+/// replaced and its length is limited.
 fn format_name(name: &Name) -> String {
     let text = name.to_string();
     let text = text.chars().take(200).map(|c| if c.is_control() { '\u{fffd}' } else { c });

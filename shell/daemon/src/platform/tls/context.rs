@@ -1,4 +1,4 @@
-//! Builds the TLS configurations of a role.
+//! Builds the rustls client and server configurations of one role: client, peer or public.
 
 use std::sync::{Arc, OnceLock};
 
@@ -57,7 +57,7 @@ impl SharedTlsConfig {
         })
     }
 
-    /// A copy of the algorithms, for one more configuration.
+    /// Returns a copy of the provider, for a new configuration.
     pub(super) fn crypto_provider(&self) -> Arc<CryptoProvider> {
         Arc::new(self.provider.clone())
     }
@@ -77,10 +77,10 @@ pub(super) struct TlsContext {
     client_config: OnceLock<Arc<ClientConfig>>,
 }
 
-/// Where the trusted authorities come from.
+/// Where the trusted CAs come from.
 #[derive(Debug)]
 enum TrustSource {
-    /// The system.
+    /// The system's trust store.
     System,
     /// A file that has been read.
     Loaded(Arc<TrustStore>),
@@ -89,8 +89,8 @@ enum TrustSource {
 }
 
 impl TlsContext {
-    /// For connections to servers outside the cluster. Presents no certificate. Reads a file only
-    /// when it is needed, which is only at a first start.
+    /// Creates the context for servers outside the cluster. It presents no certificate. Its CA file
+    /// is read lazily, because only a member's first start needs it.
     pub(super) fn public(tls: &TlsConfig, shared: &Arc<SharedTlsConfig>) -> Self {
         let trust = match &tls.authorities {
             Some(file) => TrustSource::Lazy(file.clone()),
@@ -148,7 +148,7 @@ impl TlsContext {
                 build_server_config(Arc::clone(identity), verifier.filter(|_| tls.demand), shared);
             let mut config = config.map_err(|error| error.to_string())?;
             if role == TlsRole::Client {
-                // Clients of gRPC insist on a choice.
+                // gRPC clients require ALPN.
                 config.alpn_protocols = [&b"h2"[..], b"http/1.1"].map(<[u8]>::to_vec).into();
             }
             context.server_config = Some(Arc::new(config));
@@ -156,23 +156,23 @@ impl TlsContext {
         Ok(context)
     }
 
-    /// The configuration for incoming connections, or `None` without a certificate.
+    /// Returns the configuration for incoming connections, or `None` without a certificate.
     pub(super) fn server_config(&self) -> Option<Arc<ServerConfig>> {
         self.server_config.clone()
     }
 
-    /// What this member's own certificate says, if it has one.
+    /// Parses this member's certificate, if it has one.
     pub(super) fn local_cert_info(&self) -> Option<CertInfo> {
         CertInfo::parse(self.identity.as_ref()?.cert.first()?)
     }
 
     /// Whether one of these certificates was revoked.
     pub(super) fn has_revoked(&self, presented: &[CertificateDer<'_>]) -> bool {
-        let certs = presented.iter().filter_map(|one| RawCertificate::parse(one));
-        certs.into_iter().any(|one| self.revoked.contains(one.issuer, one.serial))
+        let mut certs = presented.iter().filter_map(|der| RawCertificate::parse(der));
+        certs.any(|cert| self.revoked.contains(cert.issuer, cert.serial))
     }
 
-    /// The configuration for outgoing connections.
+    /// Returns the configuration for outgoing connections, building it on first use.
     pub(super) fn client_config(&self) -> Result<Arc<ClientConfig>, String> {
         let built = match self.client_config.get() {
             Some(config) => return Ok(Arc::clone(config)),
@@ -203,20 +203,18 @@ impl TlsContext {
             Some(identity) => builder
                 .with_client_cert_resolver(Arc::new(SingleCertAndKey::from(Arc::clone(identity)))),
         };
-        // A resumed session does not show the certificate again. It may have expired or been
-        // revoked since.
+        // Resumption would skip verifying a certificate that has since expired or been revoked.
         config.resumption = Resumption::disabled();
         Ok(config)
     }
 
     fn verifier(&self, roots: Arc<TrustStore>, allowed: AllowedCerts) -> ChainVerifier {
-        let (revoked, signatures) =
-            (Arc::clone(&self.revoked), SignatureVerifier::of(&self.shared.provider));
-        ChainVerifier { roots, revoked, allowed, signatures }
+        let signatures = SignatureVerifier::of(&self.shared.provider);
+        ChainVerifier { roots, revoked: Arc::clone(&self.revoked), allowed, signatures }
     }
 }
 
-/// `client_verifier` verifies the client's certificate. Without it, clients need none.
+/// Builds a server configuration, which requires client certificates if `client_verifier` is set.
 fn build_server_config(
     identity: Arc<CertifiedKey>,
     client_verifier: Option<ChainVerifier>,
@@ -232,8 +230,7 @@ fn build_server_config(
     let mut config = builder.with_cert_resolver(Arc::new(SingleCertAndKey::from(identity)));
     config.ignore_client_order = shared.prefers_own_order;
     if requires_cert {
-        // A resumed session does not show the certificate again. It may have expired or been
-        // revoked since.
+        // Resumption would skip verifying a certificate that has since expired or been revoked.
         config.session_storage = Arc::new(NoServerSessionStorage {});
         config.send_tls13_tickets = 0;
     }

@@ -1,9 +1,8 @@
-//! Lists of revoked certificates.
+//! Parses certificate revocation lists (CRLs).
 //!
-//! The administrator provides the file, as with the authorities. So, as in etcd, the signature of a
-//! list is not checked, and a list stays in use after its renewal date. Unlike in etcd, a list
-//! applies only to the authority that it names, because different authorities use the same serial
-//! numbers.
+//! The administrator provides the file, as with the CAs. So, as in etcd, a CRL's signature is not
+//! checked, and a CRL stays in use after its `nextUpdate`. Unlike in etcd, a CRL applies only to
+//! its issuer, because different CAs use the same serial numbers.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,29 +16,28 @@ use x509_cert::time::Time;
 
 use super::raw_certificate::split_signed;
 
-/// The revoked serial numbers, by the name of the authority.
+/// The revoked serial numbers, by issuer name.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct RevocationSet(BTreeMap<Vec<u8>, BTreeSet<Vec<u8>>>);
 
-/// What a list says about itself.
+/// The metadata of a CRL.
 #[derive(Debug)]
 pub(super) struct CrlInfo {
-    /// The authority.
     pub(super) issuer: String,
-    /// When the list should be replaced, in seconds since 1970.
+    /// When the CRL should be replaced, in Unix seconds.
     pub(super) next_update: Option<u64>,
 }
 
 impl RevocationSet {
-    /// Whether an authority has revoked one of its certificates.
+    /// Whether `issuer` has revoked the certificate with this serial number.
     pub(super) fn contains(&self, issuer: &[u8], serial: &[u8]) -> bool {
         self.0.get(issuer).is_some_and(|serials| serials.contains(trim_zeros(serial)))
     }
 
-    /// Adds a list.
+    /// Adds the entries of a CRL.
     ///
     /// # Errors
-    /// The reason why the list cannot be used, as the end of a sentence about it.
+    /// Why the CRL cannot be used, as a predicate that follows "the list in FILE".
     pub(super) fn add(
         &mut self,
         list: &CertificateRevocationListDer<'_>,
@@ -109,7 +107,7 @@ impl CrlInfo {
     }
 }
 
-/// A number without leading zeros, which only some encoders write.
+/// Strips leading zeros, which only some encoders write.
 fn trim_zeros(number: &[u8]) -> &[u8] {
     let zeros = number.iter().take_while(|byte| **byte == 0).count();
     &number[zeros..]
@@ -139,7 +137,7 @@ AGdvowIhANGsuoQNRoUevgHoaBV22QvINvdMZzU1yhVtqt301jdR
         assert_eq!(info.next_update, Some(1_800_209_522));
         let (issuer, serials) = revoked.0.iter().next().unwrap();
         assert_eq!(*serials, BTreeSet::from([vec![0x10, 0x00]]));
-        assert!(revoked.contains(issuer, &[0, 0x10, 0x00]), "zeros in front count for nothing");
+        assert!(revoked.contains(issuer, &[0, 0x10, 0x00]), "leading zeros must be ignored");
         assert!(!revoked.contains(issuer, &[0x10]) && !revoked.contains(b"other", &[0x10, 0x00]));
         assert!(revoked.add(&CertificateRevocationListDer::from(&list[..40])).is_err());
     }

@@ -1,4 +1,4 @@
-//! Explains why a handshake failed.
+//! Translates rustls errors into messages that an operator can act on.
 
 use std::io::{self, ErrorKind};
 
@@ -7,7 +7,7 @@ use quorate_core::base::tls::HandshakeError;
 use rustls::pki_types::UnixTime;
 use rustls::{AlertDescription, CertificateError, Error, InvalidMessage, PeerIncompatible};
 
-/// Replaces the text of a TLS error by a helpful one. Other errors stay as they are.
+/// Replaces the message of a TLS error with a helpful one. Other errors are returned unchanged.
 pub(super) fn describe(error: io::Error) -> io::Error {
     match failure(&error) {
         Some(failure) => io::Error::new(error.kind(), failure.to_string()),
@@ -15,7 +15,7 @@ pub(super) fn describe(error: io::Error) -> io::Error {
     }
 }
 
-/// The reason why a handshake failed.
+/// Returns the reason why a handshake failed.
 pub(super) fn handshake(error: &io::Error) -> HandshakeError {
     failure(error).unwrap_or_else(|| HandshakeError::Other(error.to_string()))
 }
@@ -44,8 +44,8 @@ fn from_tls_error(error: &Error) -> HandshakeError {
     }
 }
 
-/// [`super::verdict`] explains why a certificate is refused. What is left is the proof that the
-/// other end has its key.
+/// Describes the errors that [`super::rejection`] does not cover: mainly a failed proof that the
+/// remote end holds the certificate's key.
 fn describe_certificate(error: &CertificateError) -> String {
     match error {
         CertificateError::BadSignature => {

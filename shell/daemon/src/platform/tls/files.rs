@@ -1,4 +1,4 @@
-//! Reads certificates, keys, authorities and lists of revoked certificates.
+//! Loads certificates, keys, CAs and CRLs from files.
 
 use std::sync::Arc;
 
@@ -30,8 +30,11 @@ pub(super) fn load_identity(
     if let Some(info) = infos.first()
         && let Some(defect) = info.key_defect
     {
-        let (subject, reason) = (&info.subject, defect.describe());
-        return Err(format!("cannot use {certificate}: the key of {subject} is {reason}"));
+        let subject = &info.subject;
+        return Err(format!(
+            "cannot use {certificate}: the key of {subject} is {}",
+            defect.describe()
+        ));
     }
     let signing_key = provider.key_provider.load_private_key(signing_key).map_err(|_| {
         format!(
@@ -68,7 +71,7 @@ fn matches_key(
     key.is_none_or(|key| raw.is_some_and(|raw| raw.key == &**key))
 }
 
-/// Sorts a chain: first the certificate at `leaf`, then the issuer of each one before.
+/// Orders a chain: first the certificate at `leaf`, then each certificate's issuer.
 fn sort_chain(
     mut chain: Vec<CertificateDer<'static>>,
     leaf: usize,
@@ -111,7 +114,7 @@ pub(crate) fn read_private_key(path: &str) -> Result<PrivateKeyDer<'static>, Str
     }
 }
 
-/// Reads a public key with its algorithm, or that of a certificate.
+/// Reads a `SubjectPublicKeyInfo` from a public key or certificate file.
 ///
 /// # Errors
 /// The file cannot be read, or holds none.
@@ -131,7 +134,7 @@ pub(crate) fn read_public_key(path: &str) -> Result<Vec<u8>, String> {
     })
 }
 
-/// Reads the authorities in a file.
+/// Reads a CA file, and warns about CAs that are expired or have an unusable key.
 pub(super) fn load_trust_store(path: &str) -> Result<TrustStore, String> {
     let mut roots = TrustStore::default();
     for certificate in read_certificates(path, PemKind::Ca)? {
@@ -142,8 +145,8 @@ pub(super) fn load_trust_store(path: &str) -> Result<TrustStore, String> {
     let now = UnixTime::now();
     for info in roots.infos() {
         let subject = &info.subject;
-        if now.as_secs() > info.validity.1 {
-            let expiry = format_unix(info.validity.1);
+        if now.as_secs() > info.not_after {
+            let expiry = info.expiry();
             warn!(
                 "the authority {subject} in {path} expired at {expiry}: certificates that it signed \
                  are refused"
@@ -159,8 +162,7 @@ pub(super) fn load_trust_store(path: &str) -> Result<TrustStore, String> {
     Ok(roots)
 }
 
-/// Reads the certificates in a file that one or more authorities have revoked. The file is in PEM,
-/// or in DER as most authorities publish it.
+/// Reads the CRLs of one or more CAs. The file is in PEM, or in DER as most CAs publish it.
 pub(super) fn load_crls(path: &str, roots: &TrustStore) -> Result<RevocationSet, String> {
     let file = PemFile::read(path)?;
     let mut lists: Vec<CertificateRevocationListDer<'_>> = sections(&file)?;

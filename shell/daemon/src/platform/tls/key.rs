@@ -1,4 +1,4 @@
-//! Decides which keys can be used, and tells what to make instead of the others.
+//! Checks that a certificate's key is of a supported type and size, and suggests a replacement.
 
 use x509_cert::der::asn1::{AnyRef, ObjectIdentifier, UintRef};
 use x509_cert::der::{Decode as _, Encode as _};
@@ -28,7 +28,7 @@ pub(super) enum KeyDefect {
 }
 
 impl KeyDefect {
-    /// Describes the key, and gives the command that makes a better one.
+    /// Describes the defect, with the command that generates a usable key.
     pub(super) fn describe(self) -> String {
         match self {
             Self::TooShort(bits) => format!(
@@ -48,7 +48,7 @@ impl KeyDefect {
     }
 }
 
-/// Why a certificate with this key cannot be used, if so.
+/// Returns why a certificate with this key cannot be used, if so.
 pub(super) fn defect(key: &SubjectPublicKeyInfoOwned) -> Option<KeyDefect> {
     match key.algorithm.oid {
         RSA => {

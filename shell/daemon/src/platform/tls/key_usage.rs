@@ -1,11 +1,11 @@
-//! Compares how a certificate is used with the purposes that it allows.
+//! Checks a certificate's extended key usage against the side that presents it.
 
 use webpki::{Error, ExtendedKeyUsageValidator, KeyPurposeIdIter};
 use x509_cert::der::asn1::ObjectIdentifier;
 
 const SERVER_AUTH: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.3.6.1.5.5.7.3.1");
 const CLIENT_AUTH: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.3.6.1.5.5.7.3.2");
-/// Any purpose. Go accepts this one, webpki does not know it.
+/// `anyExtendedKeyUsage`, which Go accepts and webpki does not know.
 const ANY_USAGE: ObjectIdentifier = ObjectIdentifier::new_unwrap("2.5.29.37.0");
 
 /// Which side presents a certificate.
@@ -36,11 +36,11 @@ impl KeyPurpose {
         purposes.is_empty() || purposes.contains(&self.oid()) || purposes.contains(&ANY_USAGE)
     }
 
-    /// The same as [`Self::is_allowed_by`], as a result.
+    /// Like [`Self::is_allowed_by`], but returns webpki's error.
     ///
     /// # Errors
     /// The certificate does not allow this purpose.
-    #[expect(deprecated, reason = "what else it is good for is read from the certificate itself")]
+    #[expect(deprecated, reason = "messages read the allowed purposes from the certificate itself")]
     pub(super) fn check(self, purposes: &[ObjectIdentifier]) -> Result<(), Error> {
         if self.is_allowed_by(purposes) { Ok(()) } else { Err(Error::RequiredEkuNotFound) }
     }
@@ -52,7 +52,7 @@ impl ExtendedKeyUsageValidator for KeyPurpose {
         for purpose in purposes {
             let arcs = purpose?.to_decoded_oid().into_iter();
             let arcs: Option<Vec<u32>> = arcs.map(|arc| u32::try_from(arc).ok()).collect();
-            // A purpose that is too long to parse is none of those that are checked.
+            // An OID that is too long to parse cannot match, so a placeholder stands in for it.
             let id = arcs.and_then(|arcs| ObjectIdentifier::from_arcs(arcs).ok());
             oids.push(id.unwrap_or(ObjectIdentifier::new_unwrap("0.0")));
         }

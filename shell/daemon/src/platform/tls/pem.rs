@@ -1,4 +1,4 @@
-//! PEM files as other systems write them, and other formats that users mistake for PEM.
+//! Reads PEM files leniently, and recognizes other formats that users mistake for PEM.
 
 use std::fs;
 
@@ -8,12 +8,12 @@ use x509_cert::der::{Decode as _, SliceReader, Tag};
 
 use super::certificate::CertInfo;
 
-/// The contents of a file.
+/// A file that should contain PEM.
 #[derive(Debug)]
 pub(super) struct PemFile<'a> {
     pub(super) path: &'a str,
     bytes: Vec<u8>,
-    /// The contents as clean UTF-8 text.
+    /// The contents as UTF-8, with normalized line endings and whitespace.
     pub(super) text: String,
 }
 
@@ -54,7 +54,7 @@ impl<'a> PemFile<'a> {
         self.has_label("ENCRYPTED PRIVATE KEY") || self.text.lines().any(is_legacy_header)
     }
 
-    /// What the file holds instead, and how openssl converts it, as the rest of a sentence.
+    /// Describes the actual contents and how openssl converts them, as a predicate after "it".
     pub(super) fn describe_content(&self, expected: PemKind) -> String {
         let path = self.path;
         if self.bytes.iter().all(u8::is_ascii_whitespace) {
@@ -162,7 +162,7 @@ fn decode_text(bytes: &[u8]) -> String {
     }
 }
 
-/// Removes what editors, copying and `cat` leave around lines.
+/// Removes the whitespace and byte order marks that editors, copying and `cat` leave around lines.
 fn normalize(text: &str) -> String {
     let text = text.replace("----------BEGIN ", "-----\n-----BEGIN ");
     let blank = |c: char| c.is_whitespace() || c == '\u{feff}';

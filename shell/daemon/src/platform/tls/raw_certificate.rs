@@ -1,4 +1,4 @@
-//! Splits certificates of any version into parts, without decoding them.
+//! Splits a certificate of any X.509 version into its raw fields.
 //!
 //! Names and serial numbers are compared byte by byte, so they must not be decoded and encoded
 //! again.
@@ -6,10 +6,10 @@
 use x509_cert::der::asn1::{AnyRef, BitStringRef};
 use x509_cert::der::{Decode as _, Reader as _, Result, SliceReader, Tag};
 
-/// The parts of a certificate (RFC 5280, 4.1), without their DER tags and lengths unless noted.
+/// The fields of a certificate (RFC 5280, 4.1), without their DER tags and lengths unless noted.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct RawCertificate<'a> {
-    /// What the issuer signed, with tag and length.
+    /// The `tbsCertificate`, which the issuer signed, with tag and length.
     pub(super) signed: &'a [u8],
     /// The algorithm of the signature.
     pub(super) algorithm: &'a [u8],
@@ -33,7 +33,7 @@ pub(super) fn split_signed(der: &[u8]) -> Result<(&[u8], AnyRef<'_>, &[u8])> {
 }
 
 impl<'a> RawCertificate<'a> {
-    /// Reads a certificate.
+    /// Returns `None` if the certificate is malformed.
     pub(super) fn parse(der: &'a [u8]) -> Option<Self> {
         Self::read(der).ok().flatten()
     }
@@ -53,8 +53,7 @@ impl<'a> RawCertificate<'a> {
         let _validity = AnyRef::decode(&mut fields)?;
         let subject = AnyRef::decode(&mut fields)?.value();
         let key = fields.tlv_bytes()?;
-        // The algorithm is also in the signed part, so that nobody can change it. Both must be
-        // equal.
+        // The signed part repeats the algorithm to prevent tampering, so both copies must match.
         Ok((inner == algorithm).then_some(Self {
             signed,
             algorithm: algorithm.value(),

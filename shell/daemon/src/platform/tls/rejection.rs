@@ -1,14 +1,13 @@
-//! Why a certificate was refused: which one, what is wrong with it, and how to fix it with openssl.
+//! Explains a rejected certificate: which one, what is wrong, and how to fix it with openssl.
 //!
-//! An error of rustls carries only the alert for the other end. So the task that makes the
-//! handshake keeps a place for the full reason.
+//! A rustls error carries only the alert for the remote end. So the full reason is passed from the
+//! verifier to the handshake's caller in a task-local variable.
 
 use std::net::IpAddr;
 use std::sync::{Arc, OnceLock};
 
 use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::{CertificateError, Error};
-use webpki::Error as Flaw;
 
 use super::certificate::CertInfo;
 use super::explain::format_time;
@@ -17,28 +16,27 @@ use super::key_usage::KeyPurpose;
 use super::raw_certificate::RawCertificate;
 use super::trust_store::TrustStore;
 
-/// The longest reason, in characters.
 const MAX_REASON_CHARS: usize = 2000;
 
 tokio::task_local! {
     static REASON: Arc<OnceLock<String>>;
 }
 
-/// Runs a handshake. Returns its result, and the reason if the other end's certificate was refused.
+/// Runs a handshake. Returns its result, and the reason if the remote certificate was rejected.
 pub(super) async fn with_reason<T>(handshake: impl Future<Output = T>) -> (T, Option<String>) {
     let reason = Arc::<OnceLock<String>>::default();
     let result = REASON.scope(Arc::clone(&reason), handshake).await;
     (result, reason.get().cloned())
 }
 
-/// Stores the reason for [`with_reason`], and returns the error from which rustls makes the alert.
+/// Stores the reason for [`with_reason`], and returns the error that selects rustls's alert.
 pub(super) fn report(rejection: CertRejection) -> Error {
-    // Outside of a handshake there is no place for the reason.
+    // The task-local is not set outside of a handshake.
     let _ = REASON.try_with(|reason| reason.set(rejection.message));
     Error::InvalidCertificate(rejection.alert)
 }
 
-/// The certificates that one end shows: its own, and the authorities behind it.
+/// The certificates that one end presents.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct CertChain<'a> {
     pub(super) leaf: &'a CertificateDer<'a>,
@@ -48,8 +46,8 @@ pub(super) struct CertChain<'a> {
 impl CertChain<'_> {
     /// Whether the chain contains the certificate of the issuer of `leaf`.
     pub(super) fn contains_issuer(&self, leaf: &RawCertificate<'_>) -> bool {
-        let subjects = self.intermediates.iter().filter_map(|one| RawCertificate::parse(one));
-        subjects.into_iter().any(|one| one.subject == leaf.issuer)
+        let mut certs = self.intermediates.iter().filter_map(|der| RawCertificate::parse(der));
+        certs.any(|cert| cert.subject == leaf.issuer)
     }
 }
 
@@ -61,9 +59,9 @@ pub(super) struct CertRejection {
 }
 
 impl CertRejection {
-    /// The chain has failed a check.
+    /// Explains a verification error of webpki.
     pub(super) fn new(
-        error: &Flaw,
+        error: &webpki::Error,
         chain: CertChain<'_>,
         purpose: KeyPurpose,
         roots: &TrustStore,
@@ -107,7 +105,7 @@ impl CertRejection {
             }
             None => cause.to_owned(),
         };
-        // The other end has chosen its names. They must neither break the line nor fill the log.
+        // The names are untrusted. They must neither break the line nor flood the log.
         let message = message
             .chars()
             .take(MAX_REASON_CHARS)
@@ -116,7 +114,7 @@ impl CertRejection {
     }
 }
 
-/// How to put a name into a certificate.
+/// Returns the openssl command that adds a `subjectAltName`.
 pub(super) fn san_command(name: &str) -> String {
     format!(
         "openssl req -x509 -addext subjectAltName={name}, or with that line in the -extfile of \
@@ -124,27 +122,34 @@ pub(super) fn san_command(name: &str) -> String {
     )
 }
 
-/// The error from which rustls makes the alert for the other end.
-fn alert(error: &Flaw) -> CertificateError {
+/// Returns the error that selects rustls's alert for the remote end.
+fn alert(error: &webpki::Error) -> CertificateError {
     match error {
-        Flaw::CertExpired { .. } => CertificateError::Expired,
-        Flaw::CertNotValidYet { .. } => CertificateError::NotValidYet,
-        Flaw::CertRevoked => CertificateError::Revoked,
-        Flaw::UnknownIssuer | Flaw::InvalidSignatureForPublicKey => CertificateError::UnknownIssuer,
-        #[expect(deprecated, reason = "the library still gives it")]
-        Flaw::RequiredEkuNotFound | Flaw::RequiredEkuNotFoundContext(_) => {
+        webpki::Error::CertExpired { .. } => CertificateError::Expired,
+        webpki::Error::CertNotValidYet { .. } => CertificateError::NotValidYet,
+        webpki::Error::CertRevoked => CertificateError::Revoked,
+        webpki::Error::UnknownIssuer | webpki::Error::InvalidSignatureForPublicKey => {
+            CertificateError::UnknownIssuer
+        }
+        #[expect(deprecated, reason = "webpki still returns it")]
+        webpki::Error::RequiredEkuNotFound | webpki::Error::RequiredEkuNotFoundContext(_) => {
             CertificateError::InvalidPurpose
         }
         _ => CertificateError::BadEncoding,
     }
 }
 
-fn cause(error: &Flaw, chain: CertChain<'_>, purpose: KeyPurpose, roots: &TrustStore) -> String {
+fn cause(
+    error: &webpki::Error,
+    chain: CertChain<'_>,
+    purpose: KeyPurpose,
+    roots: &TrustStore,
+) -> String {
     let read = |one: &CertificateDer<'_>| CertInfo::parse(one);
     let leaf = read(chain.leaf);
     let intermediates: Vec<CertInfo> = chain.intermediates.iter().filter_map(read).collect();
     let issuer = leaf.as_ref().map_or("its issuer", |leaf| leaf.issuer.as_str());
-    // The first certificate with a flaw, as the beginning of a sentence.
+    // Names the first certificate with a defect, as the subject of a sentence.
     let which = |is_invalid: &dyn Fn(&CertInfo) -> bool| match &leaf {
         Some(leaf) if is_invalid(leaf) => "it".to_owned(),
         _ => match intermediates.iter().chain(roots.infos()).find(|info| is_invalid(info)) {
@@ -153,8 +158,8 @@ fn cause(error: &Flaw, chain: CertChain<'_>, purpose: KeyPurpose, roots: &TrustS
         },
     };
     match error {
-        Flaw::CertExpired { time, not_after } => {
-            let which = which(&|info| info.validity.1 == not_after.as_secs());
+        webpki::Error::CertExpired { time, not_after } => {
+            let which = which(&|info| info.not_after == not_after.as_secs());
             format!(
                 "{which} expired at {}, and the time here is {}: renew it with openssl x509 -req \
                  -days, or openssl req -x509 -days",
@@ -162,8 +167,8 @@ fn cause(error: &Flaw, chain: CertChain<'_>, purpose: KeyPurpose, roots: &TrustS
                 format_time(*time)
             )
         }
-        Flaw::CertNotValidYet { time, not_before } => {
-            let which = which(&|info| info.validity.0 == not_before.as_secs());
+        webpki::Error::CertNotValidYet { time, not_before } => {
+            let which = which(&|info| info.not_before == not_before.as_secs());
             format!(
                 "{which} is not valid before {}, and the time here is {}: one of the clocks may be \
                  wrong",
@@ -171,19 +176,19 @@ fn cause(error: &Flaw, chain: CertChain<'_>, purpose: KeyPurpose, roots: &TrustS
                 format_time(*time)
             )
         }
-        Flaw::CertRevoked => {
+        webpki::Error::CertRevoked => {
             "it was revoked: see -client-crl-file and -peer-crl-file; make a new one with openssl \
              x509 -req"
                 .to_owned()
         }
-        Flaw::UnknownIssuer => unknown_issuer(leaf.as_ref(), issuer, &intermediates),
-        Flaw::InvalidSignatureForPublicKey => format!(
+        webpki::Error::UnknownIssuer => unknown_issuer(leaf.as_ref(), issuer, &intermediates),
+        webpki::Error::InvalidSignatureForPublicKey => format!(
             "it is not signed by an authority that is trusted here: {issuer} is known with another \
              key, perhaps because the authority was created again. Sign the certificate again with \
              openssl x509 -req -CA"
         ),
-        #[expect(deprecated, reason = "the library still gives it")]
-        Flaw::RequiredEkuNotFound | Flaw::RequiredEkuNotFoundContext(_) => {
+        #[expect(deprecated, reason = "webpki still returns it")]
+        webpki::Error::RequiredEkuNotFound | webpki::Error::RequiredEkuNotFoundContext(_) => {
             let which = which(&|info| !purpose.is_allowed_by(&info.purposes));
             format!(
                 "{which} lacks {} in its extended key usage: create it with \
@@ -191,7 +196,7 @@ fn cause(error: &Flaw, chain: CertChain<'_>, purpose: KeyPurpose, roots: &TrustS
                 purpose.name()
             )
         }
-        Flaw::EndEntityUsedAsCa => {
+        webpki::Error::EndEntityUsedAsCa => {
             let which = which(&|info| info.subject == issuer && !info.is_ca);
             format!(
                 "{which} may not sign other certificates: create it with \
@@ -199,26 +204,28 @@ fn cause(error: &Flaw, chain: CertChain<'_>, purpose: KeyPurpose, roots: &TrustS
                  openssl req -x509"
             )
         }
-        Flaw::CaUsedAsEndEntity => "it is the certificate of an authority, and an intermediate \
+        webpki::Error::CaUsedAsEndEntity => {
+            "it is the certificate of an authority, and an intermediate \
                                     authority has signed it: create it with \
                                     basicConstraints=CA:FALSE in the -extfile of openssl x509 -req"
-            .to_owned(),
-        Flaw::UnsupportedCertVersion => {
+                .to_owned()
+        }
+        webpki::Error::UnsupportedCertVersion => {
             "it has version 1, and an intermediate authority has signed it: create it with an \
              -extfile for openssl x509 -req, in which subjectAltName=DNS:NAME is enough"
                 .to_owned()
         }
-        Flaw::PathLenConstraintViolated => {
+        webpki::Error::PathLenConstraintViolated => {
             "an authority in its chain may not sign other authorities: create that authority \
              without pathlen in its basicConstraints"
                 .to_owned()
         }
-        Flaw::NameConstraintViolation => {
+        webpki::Error::NameConstraintViolation => {
             "an authority in its chain may not sign these names: see its nameConstraints with \
              openssl x509 -text"
                 .to_owned()
         }
-        Flaw::UnsupportedCriticalExtension => {
+        webpki::Error::UnsupportedCriticalExtension => {
             "it has a critical extension that is not supported: openssl x509 -text shows which"
                 .to_owned()
         }
@@ -232,14 +239,14 @@ fn cause(error: &Flaw, chain: CertChain<'_>, purpose: KeyPurpose, roots: &TrustS
     }
 }
 
-#[expect(deprecated, reason = "the library still gives them")]
-const fn is_unsupported_signature(error: &Flaw) -> bool {
+#[expect(deprecated, reason = "webpki still returns them")]
+const fn is_unsupported_signature(error: &webpki::Error) -> bool {
     matches!(
         error,
-        Flaw::UnsupportedSignatureAlgorithm
-            | Flaw::UnsupportedSignatureAlgorithmContext(_)
-            | Flaw::UnsupportedSignatureAlgorithmForPublicKey
-            | Flaw::UnsupportedSignatureAlgorithmForPublicKeyContext(_)
+        webpki::Error::UnsupportedSignatureAlgorithm
+            | webpki::Error::UnsupportedSignatureAlgorithmContext(_)
+            | webpki::Error::UnsupportedSignatureAlgorithmForPublicKey
+            | webpki::Error::UnsupportedSignatureAlgorithmForPublicKeyContext(_)
     )
 }
 
@@ -249,7 +256,7 @@ fn unknown_issuer(leaf: Option<&CertInfo>, issuer: &str, intermediates: &[CertIn
     if leaf.is_some_and(|leaf| leaf.subject == leaf.issuer) {
         return format!("{cause}, but by itself: to trust it, add it to the file of {flags}");
     }
-    // Follow the chain to the first issuer whose certificate was not shown.
+    // Follow the chain to the first issuer whose certificate was not presented.
     let mut missing = issuer;
     for _ in intermediates {
         let next = intermediates.iter().find(|one| one.subject == missing);

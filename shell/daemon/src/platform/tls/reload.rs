@@ -1,4 +1,4 @@
-//! Reads the TLS files again when they change.
+//! Reloads the TLS files when they change, and on SIGHUP.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt as _;
@@ -6,7 +6,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use quorate_core::config::Security;
-use quorate_core::config::security::{CertSource, TlsConfig as Asked};
+use quorate_core::config::security::{CertSource, TlsConfig};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::time::sleep;
 use tracing::{error, info};
@@ -16,7 +16,7 @@ use super::TlsManager;
 /// How often the files are checked for changes.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The metadata of each file that change with its contents.
+/// The metadata that reveals a change, for each file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct FileStamps(Vec<(String, Option<FileStamp>)>);
 
@@ -24,34 +24,33 @@ pub(super) struct FileStamps(Vec<(String, Option<FileStamp>)>);
 struct FileStamp {
     inode: u64,
     len: u64,
-    seconds: i64,
-    nanos: i64,
+    /// Seconds and nanoseconds.
+    mtime: (i64, i64),
 }
 
 impl FileStamps {
-    /// The stamps of all files that the flags name.
+    /// Reads the stamps of all configured files.
     pub(super) fn of(security: &Security) -> Self {
         let files = [&security.peer, &security.client].into_iter().flat_map(files);
         Self(files.map(|file| (file.to_owned(), stamp(file))).collect())
     }
 }
 
-fn files(settings: &Asked) -> impl Iterator<Item = &str> {
-    let own = match &settings.own {
+fn files(settings: &TlsConfig) -> impl Iterator<Item = &str> {
+    let identity = match &settings.own {
         CertSource::Files { certificate, key } => vec![certificate.as_str(), key.as_str()],
         CertSource::Nothing | CertSource::SelfSigned => Vec::new(),
     };
-    own.into_iter().chain(settings.authorities.as_deref()).chain(settings.revoked.as_deref())
+    identity.into_iter().chain(settings.authorities.as_deref()).chain(settings.revoked.as_deref())
 }
 
 fn stamp(file: &str) -> Option<FileStamp> {
     let meta = fs::metadata(file).ok()?;
-    let (seconds, nanos) = (meta.mtime(), meta.mtime_nsec());
-    Some(FileStamp { inode: meta.ino(), len: meta.len(), seconds, nanos })
+    Some(FileStamp { inode: meta.ino(), len: meta.len(), mtime: (meta.mtime(), meta.mtime_nsec()) })
 }
 
-/// Reads the files again whenever they change from `stamps`, and on SIGHUP, until `tls` is dropped.
-/// Does nothing if the flags name no file.
+/// Spawns a task that reloads the files when they differ from `stamps`, and on SIGHUP, until `tls`
+/// is dropped. Does nothing if no file is configured.
 pub(super) fn spawn_watcher(tls: &Arc<TlsManager>, stamps: FileStamps) {
     if stamps.0.is_empty() {
         return;
@@ -74,8 +73,8 @@ async fn watch(tls: Weak<TlsManager>, mut loaded: FileStamps, mut hangup: Option
         if current == loaded && !is_sighup {
             continue;
         }
-        // A certificate and its key are seldom replaced at the same moment. In between they do not
-        // match and cannot be used. The second change brings the next attempt.
+        // A certificate and its key are rarely replaced at the same moment. In between they do not
+        // match, and loading fails. The second change triggers another attempt.
         match tls.load() {
             Ok(()) => info!("reloaded the TLS files: new connections use them"),
             Err(cause) => error!("cannot reload TLS files, the old ones stay in use: {cause}"),

@@ -1,7 +1,7 @@
-//! Notices certificates that are revoked while a connection is open.
+//! Detects certificates that are revoked while a connection is open.
 //!
-//! Connections between members last for months. So after the files were read again, each connection
-//! is checked once before its next use.
+//! Peer connections last for months. So after each reload, every connection is checked once before
+//! its next use.
 
 use std::io;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use rustls::pki_types::CertificateDer;
 use super::TlsManager;
 use super::context::TlsContext;
 
-/// The role of a connection, and which reading of the files it was last checked with.
+/// The role of a connection, and the generation of the files that it was last checked against.
 #[derive(Debug)]
 pub(super) struct RevocationCheck {
     tls: Arc<TlsManager>,
@@ -22,12 +22,12 @@ pub(super) struct RevocationCheck {
 }
 
 impl RevocationCheck {
-    /// Must be called before the handshake, so that no reading of the files in between is missed.
+    /// Must be called before the handshake, so that a reload during the handshake is not missed.
     pub(super) fn new(tls: &Arc<TlsManager>, role: TlsRole) -> Self {
         Self { tls: Arc::clone(tls), role, generation: tls.generation.load(Ordering::Acquire) }
     }
 
-    /// Fails if one of the other end's certificates, `presented`, was revoked.
+    /// Fails if a certificate that the remote end presented has been revoked.
     pub(super) fn check(&mut self, presented: &[CertificateDer<'_>]) -> io::Result<()> {
         let current = self.tls.generation.load(Ordering::Acquire);
         if current == self.generation {

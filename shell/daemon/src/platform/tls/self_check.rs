@@ -1,5 +1,5 @@
-//! Checks this member's own certificate as others will check it. So a flaw is known at the start,
-//! and not only when the cluster fails to form.
+//! Checks this member's certificate as its peers and clients will, so that a defect is reported at
+//! startup and not only when the cluster fails to form.
 
 use std::net::IpAddr;
 
@@ -14,8 +14,7 @@ use super::rejection::{CertChain, CertRejection, san_command};
 use super::trust_store::TrustStore;
 use super::verifier::ChainVerifier;
 
-/// Warns if others will refuse the certificates in `file`. `verifier` verifies with the authorities
-/// that this member trusts.
+/// Warns if peers or clients will reject the chain in `file`. `verifier` has this member's CAs.
 pub(super) fn warn_of_certificate(
     file: &str,
     role: TlsRole,
@@ -28,7 +27,7 @@ pub(super) fn warn_of_certificate(
     }
 }
 
-/// Warns of flags that do less than they seem to.
+/// Warns about flags that have less effect than they appear to.
 pub(super) fn warn_of_flags(security: &Security, exposure: &Exposure) {
     for suite in security.suites.refused() {
         warn!("-cipher-suites: {suite} stays off, because it is no longer secure");
@@ -48,7 +47,7 @@ fn find_defects(
 ) -> Vec<String> {
     let now = UnixTime::now();
     let Some(info) = CertInfo::parse(chain.leaf) else { return Vec::new() };
-    // Members present it as servers and as clients, and usually trust the same authorities.
+    // Members present it both as servers and as clients, and usually trust the same CAs.
     let mut defects: Vec<String> = match verifier.filter(|_| role == TlsRole::Peer) {
         Some(verifier) => {
             let verify = |purpose| verifier.verify(chain, purpose, now).err();

@@ -1,4 +1,4 @@
-//! Self-signed certificates.
+//! Generates the self-signed certificates of `-auto-tls` and `-peer-auto-tls`.
 
 use std::fmt::Display;
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use rcgen::{CertificateParams, DnType, KeyPair};
 use rustls::crypto::CryptoProvider;
 use rustls::sign::CertifiedKey;
 
-/// The hosts of this member, as far as it knows them.
+/// Returns the host names and addresses in this member's URLs, plus `localhost`.
 pub(super) fn hosts(config: &Config) -> Vec<String> {
     let urls = config.listen_client_urls.iter().chain(&config.listen_peer_urls);
     let urls = urls.chain(&config.advertise_client_urls).filter(|url| !url.is_unspecified());
@@ -20,7 +20,7 @@ pub(super) fn hosts(config: &Config) -> Vec<String> {
     hosts
 }
 
-/// A new certificate for `hosts` with a new key.
+/// Generates a key and a certificate for `hosts`.
 pub(super) fn identity(
     hosts: &[String],
     provider: &CryptoProvider,

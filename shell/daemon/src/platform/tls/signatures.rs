@@ -1,4 +1,4 @@
-//! Verifies that the other end of a handshake holds the key of its certificate.
+//! Verifies that the remote end of a handshake holds the key of its certificate.
 
 use rustls::client::danger::HandshakeSignatureValid;
 use rustls::crypto::{
@@ -69,8 +69,8 @@ impl SignatureVerifier {
     }
 }
 
-/// The key of a certificate of version 1. The library cannot read such certificates, but their keys
-/// are like any other.
+/// Returns the key of a version 1 certificate. webpki cannot parse such certificates, but it can
+/// use their keys.
 fn v1_public_key(certificate: &CertificateDer<'_>) -> Option<SubjectPublicKeyInfoDer<'static>> {
     let raw = RawCertificate::parse(certificate).filter(|raw| raw.is_version_1)?;
     Some(SubjectPublicKeyInfoDer::from(raw.key.to_vec()))

@@ -1,4 +1,4 @@
-//! A connection, with TLS or without.
+//! The stream type of the platform: TCP, with or without TLS.
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;
@@ -47,10 +47,8 @@ impl MaybeTlsStream {
             StreamKind::Tls(_) => Err(io::Error::other("TLS inside TLS is not supported")),
         }
     }
-}
 
-impl MaybeTlsStream {
-    /// The certificate of the other end, in words.
+    /// Describes the remote end's certificate.
     pub(crate) fn certificate(&self) -> Option<String> {
         let StreamKind::Tls(tls) = &self.0 else { return None };
         let (_, session) = tls.stream.get_ref();
@@ -59,7 +57,7 @@ impl MaybeTlsStream {
 }
 
 impl TlsConnection {
-    /// Returns the stream, unless the other end's certificate was revoked.
+    /// Returns the stream, unless the remote end's certificate was revoked.
     fn checked_stream(&mut self) -> io::Result<Pin<&mut TlsStream<TcpStream>>> {
         let (_, session) = self.stream.get_ref();
         self.revocation.check(session.peer_certificates().unwrap_or_default())?;

@@ -1,4 +1,4 @@
-//! Handshakes over real sockets, and what both ends report if one fails.
+//! Tests of handshakes over real sockets, and of the errors that both ends report.
 
 use std::net::Ipv4Addr;
 use std::path::Path;
@@ -85,7 +85,7 @@ fn path(dir: &Path, file: &str) -> String {
     dir.join(file).to_str().unwrap().to_owned()
 }
 
-/// Connects to `host` at an address of this machine. The server greets clients that it accepts.
+/// Connects over loopback with `host` as server name. The server greets clients that it accepts.
 async fn handshake(server: &TlsPeer, client: &TlsPeer, host: &str) -> HandshakeResults {
     let (server, client) = (server.loaded(), client.loaded());
     connect(Some(server), &client, Scheme::Https, host).await
@@ -313,7 +313,7 @@ async fn revoked_certificate_fails_new_and_open_connections() {
     assert_contains(&here, "it was revoked");
     assert_contains(&there, "the certificate sent to it was revoked");
 
-    // Another authority uses the same serial numbers.
+    // Another CA uses the same serial numbers.
     let other = TestCa::new("other");
     let server = end(&good, &[]);
     certificates::replace_file(&server.dir.path().join("crl.pem"), &other.crl(&[&bad]));
@@ -342,7 +342,7 @@ async fn revoked_certificate_fails_new_and_open_connections() {
     assert!(accepted.write_all(b"3").await.is_err());
 }
 
-/// A resumed session does not show the certificate again, and it may have expired since.
+/// A resumed session does not present the certificate again, which may have expired since.
 #[tokio::test]
 async fn client_cert_auth_disables_session_resumption() {
     let ca = TestCa::new("one");
@@ -351,7 +351,7 @@ async fn client_cert_auth_disables_session_resumption() {
     let closed = TlsPeer::new().with_cert(&own).with_ca(&ca).requiring_cert();
     for (server, expected) in [(open, HandshakeKind::Resumed), (closed, HandshakeKind::Full)] {
         let tls = server.loaded();
-        // Other clients keep sessions. This member's own client keeps none.
+        // Unlike a member, other clients cache sessions.
         let mut config = ClientConfig::clone(
             &tls.with_context(TlsRole::Peer, TlsContext::client_config).unwrap().unwrap(),
         );
@@ -414,7 +414,7 @@ async fn certificate_from_expired_ca_or_non_ca_is_rejected() {
         handshake_errors(&TlsPeer::new().with_cert(&old.issue(&["a"])), &client, "a").await;
     assert_contains(&here, "the authority CN=old in its chain expired at 2001-01-01T00:00:00Z");
 
-    // A certificate that is listed for itself, like that of another member, must not sign others.
+    // A directly trusted leaf certificate, such as another member's, must not act as a CA.
     let (holder, itself) = certificates::self_signed_leaf(&["a"]);
     let client = TlsPeer::new().with_ca(&holder);
     assert_eq!(

@@ -1,4 +1,4 @@
-//! The trusted certificate authorities.
+//! The set of trusted CAs.
 
 use rustls::DistinguishedName;
 use rustls::pki_types::{CertificateDer, TrustAnchor, UnixTime};
@@ -6,10 +6,10 @@ use webpki::{Error, anchor_from_trusted_cert};
 
 use super::certificate::CertInfo;
 
-/// The authorities in a file, or those of the system.
+/// The CAs from a file or from the system.
 #[derive(Debug, Default)]
 pub(super) struct TrustStore {
-    /// The trust anchors that verify signatures, in the order of `known`.
+    /// The trust anchors that verify signatures, in the order of `cas`.
     pub(super) anchors: Vec<TrustAnchor<'static>>,
     cas: Vec<TrustedCa>,
     /// Their names, which help a client with several certificates to choose one.
@@ -23,7 +23,7 @@ struct TrustedCa {
 }
 
 impl TrustStore {
-    /// Adds an authority. Returns false if the certificate cannot be parsed.
+    /// Adds a CA. Returns false if the certificate cannot be parsed.
     pub(super) fn add(&mut self, certificate: CertificateDer<'static>) -> bool {
         let Ok(anchor) = anchor_from_trusted_cert(&certificate).map(|anchor| anchor.to_owned())
         else {
@@ -36,7 +36,7 @@ impl TrustStore {
         true
     }
 
-    /// Whether this certificate itself is in the list. Then no other needs to vouch for it.
+    /// Whether this exact certificate is trusted, in which case it needs no issuer.
     pub(super) fn contains(&self, certificate: &CertificateDer<'_>) -> bool {
         self.cas.iter().any(|ca| ca.certificate == *certificate)
     }
@@ -45,9 +45,8 @@ impl TrustStore {
         self.cas.is_empty()
     }
 
-    /// Checks that a listed authority may sign certificates and is valid now. webpki checks only
-    /// intermediate authorities, but a certificate that was listed for itself must not vouch for
-    /// others.
+    /// Checks that a trust anchor is a CA and is valid now. webpki checks only intermediate CAs,
+    /// but a directly trusted leaf certificate must not vouch for other certificates.
     ///
     /// # Errors
     /// The reason why it may not sign.
@@ -57,12 +56,12 @@ impl TrustStore {
         match ca.and_then(|ca| ca.info.as_ref()) {
             Some(info) if !info.is_ca => Err(Error::EndEntityUsedAsCa),
             Some(info) => info.check_time(now),
-            // If the details cannot be parsed, the list alone makes the authority trusted.
+            // If the details cannot be parsed, being listed is enough.
             None => Ok(()),
         }
     }
 
-    /// Details of the authorities, for messages.
+    /// Returns the details of the CAs, for messages.
     pub(super) fn infos(&self) -> impl Iterator<Item = &CertInfo> {
         self.cas.iter().filter_map(|ca| ca.info.as_ref())
     }

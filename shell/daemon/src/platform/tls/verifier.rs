@@ -1,13 +1,13 @@
-//! Verification of certificates.
+//! Verifies the certificate chains of clients, peers and servers.
 //!
-//! The library verifies chains as browsers do. It rejects three kinds of certificates that openssl
-//! makes by default and etcd accepts. Accepting them lets in nobody new:
+//! webpki verifies chains as browsers do. It rejects three kinds of leaf certificate that openssl
+//! creates by default and etcd accepts. Accepting them grants no additional access:
 //!
-//! - A certificate that is its own authority: the administrator has listed it.
-//! - A certificate with CA:TRUE: its holder could sign itself another one.
-//! - A certificate of version 1: it is equivalent to one of version 3 without extensions.
+//! - A certificate that is itself in the trust store: the administrator has listed it.
+//! - A certificate with CA:TRUE: its holder could issue itself another certificate.
+//! - A version 1 certificate: it is equivalent to a version 3 certificate without extensions.
 //!
-//! The last two are accepted only if a trusted authority has signed them directly.
+//! The last two are accepted only if a trusted CA has signed them directly.
 
 use std::fmt::Debug;
 use std::sync::Arc;
@@ -17,7 +17,7 @@ use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, Server
 use rustls::pki_types::{CertificateDer, ServerName, TrustAnchor, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
-use webpki::{EndEntityCert, Error as Flaw, VerifiedPath, spki_for_anchor};
+use webpki::{EndEntityCert, VerifiedPath, spki_for_anchor};
 
 use super::certificate::{CertInfo, names_in};
 use super::crl::RevocationSet;
@@ -27,7 +27,7 @@ use super::rejection::{self, CertChain, CertRejection};
 use super::signatures::SignatureVerifier;
 use super::trust_store::TrustStore;
 
-/// Verifies the certificates of the other end in one role.
+/// Verifies the remote end's certificates for one role.
 #[derive(Clone, Debug)]
 pub(super) struct ChainVerifier {
     pub(super) roots: Arc<TrustStore>,
@@ -63,24 +63,23 @@ impl ChainVerifier {
         info: Option<&CertInfo>,
         purpose: KeyPurpose,
         now: UnixTime,
-    ) -> Result<(), Flaw> {
+    ) -> Result<(), webpki::Error> {
         let listed = self.roots.contains(chain.leaf);
         let leaf = match EndEntityCert::try_from(chain.leaf) {
             Ok(leaf) if !listed => leaf,
             Ok(_) => return self.verify_leaf(chain, info, purpose, now),
-            Err(Flaw::UnsupportedCertVersion) if listed => {
+            Err(webpki::Error::UnsupportedCertVersion) if listed => {
                 return self.verify_leaf(chain, info, purpose, now);
             }
-            Err(error @ Flaw::UnsupportedCertVersion) => {
+            Err(error @ webpki::Error::UnsupportedCertVersion) => {
                 return self.verify_direct_issuer(chain, info, purpose, now, error);
             }
             Err(error) => return Err(error),
         };
         let check = |path: &VerifiedPath<'_>| self.check_path(path, now);
-        let (algorithms, anchors) = (self.signatures.0.all, &self.roots.anchors);
         let verified = leaf.verify_for_usage(
-            algorithms,
-            anchors,
+            self.signatures.0.all,
+            &self.roots.anchors,
             chain.intermediates,
             now,
             purpose,
@@ -89,21 +88,21 @@ impl ChainVerifier {
         );
         match verified {
             Ok(_) => Ok(()),
-            Err(error @ Flaw::CaUsedAsEndEntity) => {
+            Err(error @ webpki::Error::CaUsedAsEndEntity) => {
                 self.verify_direct_issuer(chain, info, purpose, now, error)
             }
             Err(error) => Err(error),
         }
     }
 
-    /// Checks what the library does not: revocation, and the authority at the end of the chain.
-    fn check_path(&self, path: &VerifiedPath<'_>, now: UnixTime) -> Result<(), Flaw> {
+    /// Checks what webpki does not: revocation, and the validity of the trust anchor.
+    fn check_path(&self, path: &VerifiedPath<'_>, now: UnixTime) -> Result<(), webpki::Error> {
         let leaf = path.end_entity();
         let mut certificates = path.intermediate_certificates();
         let revoked = self.revoked.contains(leaf.issuer(), leaf.serial())
             || certificates.any(|one| self.revoked.contains(one.issuer(), one.serial()));
         if revoked {
-            return Err(Flaw::CertRevoked);
+            return Err(webpki::Error::CertRevoked);
         }
         self.roots.check(path.anchor(), now)
     }
@@ -115,37 +114,38 @@ impl ChainVerifier {
         info: Option<&CertInfo>,
         purpose: KeyPurpose,
         now: UnixTime,
-    ) -> Result<(), Flaw> {
-        let (info, raw) = info.zip(RawCertificate::parse(chain.leaf)).ok_or(Flaw::BadDer)?;
+    ) -> Result<(), webpki::Error> {
+        let (info, raw) =
+            info.zip(RawCertificate::parse(chain.leaf)).ok_or(webpki::Error::BadDer)?;
         info.check_time(now)?;
         purpose.check(&info.purposes)?;
         let revoked = self.revoked.contains(raw.issuer, raw.serial);
-        if revoked { Err(Flaw::CertRevoked) } else { Ok(()) }
+        if revoked { Err(webpki::Error::CertRevoked) } else { Ok(()) }
     }
 
-    /// Checks everything, and that a trusted authority has signed the certificate directly.
-    /// `fallback` is the library's own error, which applies if the chain is longer.
+    /// Like [`Self::verify_leaf`], and also checks that a trusted CA signed the leaf directly.
+    /// `fallback` is webpki's error, which applies if the chain is longer.
     fn verify_direct_issuer(
         &self,
         chain: CertChain<'_>,
         info: Option<&CertInfo>,
         purpose: KeyPurpose,
         now: UnixTime,
-        fallback: Flaw,
-    ) -> Result<(), Flaw> {
+        fallback: webpki::Error,
+    ) -> Result<(), webpki::Error> {
         self.verify_leaf(chain, info, purpose, now)?;
-        let raw = RawCertificate::parse(chain.leaf).ok_or(Flaw::BadDer)?;
+        let raw = RawCertificate::parse(chain.leaf).ok_or(webpki::Error::BadDer)?;
         let mut error = match chain.contains_issuer(&raw) {
-            // The chain may be valid, but only the library could verify it, and it cannot.
+            // The chain may be valid, but verifying it needs webpki, which rejects the leaf.
             true => fallback,
-            false => Flaw::UnknownIssuer,
+            false => webpki::Error::UnknownIssuer,
         };
         let is_issuer = |anchor: &&TrustAnchor<'_>| *anchor.subject == *raw.issuer;
         for anchor in self.roots.anchors.iter().filter(is_issuer) {
-            // Only the library can check name constraints.
+            // Only webpki can check name constraints.
             let unconstrained = anchor.name_constraints.is_none();
             if !unconstrained || !self.signatures.has_signed(&spki_for_anchor(anchor), &raw) {
-                error = Flaw::InvalidSignatureForPublicKey;
+                error = webpki::Error::InvalidSignatureForPublicKey;
                 continue;
             }
             match self.roots.check(anchor, now) {
@@ -236,8 +236,8 @@ impl ClientCertVerifier for ChainVerifier {
     }
 }
 
-/// Accepts every certificate, if the other end holds its key. Nothing more can be checked when
-/// members sign their own certificates.
+/// Accepts any certificate whose key the remote end holds. Nothing more can be checked when members
+/// use self-signed certificates.
 #[derive(Debug)]
 pub(super) struct AcceptAnyCert(pub(super) SignatureVerifier);
 

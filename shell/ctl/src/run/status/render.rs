@@ -1,4 +1,4 @@
-//! The report as text.
+//! Renders the report of `status` as text.
 
 use std::fmt::Write as _;
 
@@ -6,7 +6,7 @@ use quorate_core::api::diagnosis::{ClusterReport, MemberReport, MemberRole, Seve
 use quorate_core::base::time::WallTime;
 use quorate_core::base::time::rfc3339;
 
-/// The columns of the members.
+/// The columns of the member table.
 const COLUMNS: [&str; 8] =
     ["MEMBER", "ROLE", "RELEASE", "BEHIND", "DISK", "NETWORK", "FREE SPACE", "CERTIFICATE"];
 
@@ -39,7 +39,7 @@ pub(super) fn report(report: &ClusterReport, now: WallTime) -> String {
     text
 }
 
-/// Texts from members keep their place on the screen.
+/// Flattens text from a member, so that it cannot break the layout.
 fn one_line(text: &str) -> String {
     text.replace(['\n', '\t'], " ")
 }
@@ -75,7 +75,7 @@ fn row(member: &MemberReport, now: WallTime) -> [String; 8] {
         one_line(member.label()),
         member.role.as_str().to_owned(),
         if member.release.is_empty() { placeholder() } else { one_line(&member.release) },
-        member.behind.map_or_else(placeholder, |after| after.to_string()),
+        member.behind.map_or_else(placeholder, |lag| lag.to_string()),
         ms(member.disk_ms),
         network,
         space,
@@ -87,7 +87,7 @@ fn placeholder() -> String {
     "-".to_owned()
 }
 
-/// The time since a moment, in its largest unit.
+/// Formats the time since the RFC 3339 timestamp `at`, in a single unit.
 fn format_age(at: &str, now: WallTime) -> String {
     let at = rfc3339::parse(at).unwrap_or_default();
     let seconds = ((now.unix_nanos() - at) / 1_000_000_000).max(0);

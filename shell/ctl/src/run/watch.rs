@@ -1,13 +1,15 @@
-//! `watch` and `exec-watch`.
+//! `watch` and `exec-watch`: print each change of a key, or run a command for it.
 
+use std::ffi::OsString;
+use std::os::unix::ffi::OsStringExt as _;
 use std::process::{Command, Stdio};
 use std::thread;
 
 use quorate_shell::Platform;
 
-use crate::failure::{BAD_ARGUMENTS, CliError, SERVER_ERROR};
+use super::CommandRun;
+use crate::failure::{CliError, RequestError};
 use crate::keys::{KeysResponse, WatchOptions};
-use crate::run::CommandRun;
 use crate::store::KeysClient;
 
 fn watch_options(run: &CommandRun<'_>, key: &str) -> WatchOptions {
@@ -23,7 +25,7 @@ pub(crate) async fn print<P: Platform>(
     let key = run.args.arguments.first().ok_or_else(|| CliError::missing_argument("key"))?;
     let mut events = store.watch(watch_options(run, key));
     loop {
-        let event = events.next().await.map_err(|error| error.with_status(SERVER_ERROR))?;
+        let event = events.next().await.map_err(RequestError::into_server_error)?;
         if event.node.dir {
             continue;
         }
@@ -38,7 +40,7 @@ pub(crate) async fn print<P: Platform>(
     }
 }
 
-/// Runs a command for each event, and does not wait for its end.
+/// Spawns a command for each event, without waiting for it to exit.
 pub(crate) async fn execute<P: Platform>(
     store: &KeysClient<'_, P>,
     run: &CommandRun<'_>,
@@ -52,7 +54,7 @@ pub(crate) async fn execute<P: Platform>(
     };
     let mut events = store.watch(watch_options(run, key));
     loop {
-        let event = events.next().await.map_err(|error| error.with_status(SERVER_ERROR))?;
+        let event = events.next().await.map_err(RequestError::into_server_error)?;
         if event.node.dir {
             let key = String::from_utf8_lossy(&event.node.key.0);
             run.console.eprint(format!("Ignored dir {key} change\n"));
@@ -60,20 +62,17 @@ pub(crate) async fn execute<P: Platform>(
         }
         let mut command = Command::new(program);
         command.args(arguments).envs(environment(&event)).stdin(Stdio::null());
-        let mut child = command.spawn().map_err(|error| CliError {
-            status: BAD_ARGUMENTS,
-            text: format!("exec: {program:?}: {error}\n"),
-        })?;
+        let failed = |error| CliError::new(format!("exec: {program:?}: {error}\n"));
+        let mut child = command.spawn().map_err(failed)?;
         thread::spawn(move || child.wait());
     }
 }
 
-/// The variables for the command. They cannot hold a zero byte, so the text ends there.
-fn environment(event: &KeysResponse) -> [(&'static str, std::ffi::OsString); 4] {
-    use std::os::unix::ffi::OsStringExt as _;
+/// Returns the command's environment. Variables cannot hold NUL, so values are truncated there.
+fn environment(event: &KeysResponse) -> [(&'static str, OsString); 4] {
     let text = |bytes: &[u8]| {
         let end = bytes.iter().position(|byte| *byte == 0).unwrap_or(bytes.len());
-        std::ffi::OsString::from_vec(bytes[..end].to_vec())
+        OsString::from_vec(bytes[..end].to_vec())
     };
     [
         ("ETCD_WATCH_ACTION", text(event.action.as_bytes())),

@@ -1,6 +1,6 @@
-//! `status`: one screen that tells whether the cluster is well, and if not, why.
+//! `status`: a one-screen report on whether the cluster is healthy, and if not, why.
 //!
-//! [`quorate_core::api::diagnosis`] decides whom to ask, and judges the answers.
+//! [`quorate_core::api::diagnosis`] chooses the URLs to query, and evaluates the responses.
 
 mod render;
 
@@ -10,22 +10,23 @@ use quorate_core::api::diagnosis::{ClusterReport, SURVEY_PATHS, Survey};
 use quorate_core::base::http::CallResponse;
 use quorate_core::base::time::rfc3339::Rfc3339;
 use quorate_shell::Platform;
+use quorate_shell::join::join_all;
 use tokio::time::sleep;
 
+use super::CommandRun;
 use crate::failure::{CliError, NOT_HEALTHY};
-use crate::join;
 use crate::net::{ClusterClient, Request};
-use crate::run::CommandRun;
 
 const REFRESH_INTERVAL: Duration = Duration::from_secs(2);
-/// Clears the terminal, and begins at its top.
+/// Clears the terminal, and moves the cursor to the top.
 const CLEAR_SCREEN: &str = "\x1b[H\x1b[2J\x1b[3J";
 
 pub(crate) async fn run<P: Platform>(
     cluster: &ClusterClient<P>,
     run: &CommandRun<'_>,
 ) -> Result<(), CliError> {
-    let (json, watch) = (run.args.is_set("json"), run.args.is_set("watch"));
+    let json = run.args.is_set("json");
+    let watch = run.args.is_set("watch");
     loop {
         let report = survey(cluster).await;
         let text = if json {
@@ -53,7 +54,7 @@ pub(crate) async fn run<P: Platform>(
     }
 }
 
-/// Asks all members, at the same time.
+/// Queries all members concurrently.
 async fn survey<P: Platform>(cluster: &ClusterClient<P>) -> ClusterReport {
     let mut survey = Survey::new(&cluster.urls());
     loop {
@@ -62,18 +63,18 @@ async fn survey<P: Platform>(cluster: &ClusterClient<P>) -> ClusterReport {
             return survey.report(cluster.platform().now().wall);
         }
         let queries = urls.iter().map(|url| query_member(cluster, url));
-        let responses = join::join_all(queries).await;
+        let responses = join_all(queries).await;
         for (url, response) in urls.iter().zip(responses) {
             survey.answered(url, response);
         }
     }
 }
 
-/// Asks one URL for everything, at the same time: a member may take long for some answers.
+/// Requests all survey paths from one URL concurrently, because some responses may be slow.
 async fn query_member<P: Platform>(
     cluster: &ClusterClient<P>,
     url: &str,
 ) -> Vec<Result<CallResponse, String>> {
     let requests = SURVEY_PATHS.map(Request::get);
-    join::join_all(requests.iter().map(|request| cluster.send_to(url, request))).await
+    join_all(requests.iter().map(|request| cluster.send_to(url, request))).await
 }

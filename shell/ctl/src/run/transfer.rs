@@ -1,4 +1,4 @@
-//! `export` and `import`: keys to a file and back.
+//! `export` and `import`: copy a tree of keys to and from a JSON file.
 
 use std::fs::File;
 use std::io::{Read as _, Write as _, stdin};
@@ -6,17 +6,17 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 
 use quorate_shell::Platform;
+use quorate_shell::join::join_all;
 
-use crate::failure::{CliError, RequestError, SERVER_ERROR};
-use crate::join;
+use super::CommandRun;
+use crate::failure::{CliError, RequestError};
 use crate::keys::export::{ExportedNode, ImportEntry};
 use crate::keys::{KeyAction, Precondition};
 use crate::progress::{Progress, Unit};
-use crate::run::CommandRun;
 use crate::settings::Api;
 use crate::store::KeysClient;
 
-/// How many keys are on their way to the cluster at the same time.
+/// The number of concurrent writes during an import.
 const IMPORT_CONCURRENCY: usize = 16;
 
 pub(crate) async fn export<P: Platform>(
@@ -28,13 +28,13 @@ pub(crate) async fn export<P: Platform>(
     let directory = if key.is_empty() { default } else { key }.to_owned();
     let action = KeyAction::List { directory, recursive: true, sorted: true, quorum: true };
     let progress = Progress::new("receiving", Unit::Bytes, 0);
-    let response = store.read_all(&action, |len| {
+    let response = store.execute_with_progress(&action, |len| {
         progress.inc_length(len as u64);
         progress.inc(len as u64);
     });
     let response = response.await;
     progress.finish_and_clear();
-    let mut node = response.map_err(|error| error.with_status(SERVER_ERROR))?.node;
+    let mut node = response.map_err(RequestError::into_server_error)?.node;
     if node.key.0.is_empty() {
         node.key = "/".into();
     }
@@ -51,7 +51,7 @@ pub(crate) async fn export<P: Platform>(
     Ok(())
 }
 
-/// What has become of the keys.
+/// The numbers of keys imported, and skipped because they already existed.
 #[derive(Default)]
 struct ImportCounts {
     imported: AtomicU64,
@@ -74,8 +74,8 @@ pub(crate) async fn import<P: Platform>(
         .and_then(|exported| exported.entries(into))
         .map_err(import_error)?;
     let progress = Progress::new("importing", Unit::Keys, entries.len() as u64);
-    let (counts, only_new) = (ImportCounts::default(), run.args.is_set("new"));
-    // Parents come first, and their times to live must not end up on what a child has created.
+    let counts = ImportCounts::default();
+    // Directories come first: a child would create its parent implicitly, without the TTL.
     let (directories, keys): (Vec<ImportEntry>, Vec<ImportEntry>) =
         entries.into_iter().partition(|entry| entry.value.is_none());
     let mut result = Ok(());
@@ -88,19 +88,17 @@ pub(crate) async fn import<P: Platform>(
                 let entry = next().filter(|_| !failed.load(Ordering::Relaxed));
                 let Some(entry) = entry else { return Ok(()) };
                 let key = entry.key.clone();
-                import_entry(store, run.settings.api, entry, only_new, &counts).await.map_err(
-                    |error| {
-                        failed.store(true, Ordering::Relaxed);
-                        let mut failure = error.with_status(SERVER_ERROR);
-                        failure.text.push_str(&format!("{key} was not imported\n"));
-                        failure
-                    },
-                )?;
+                if let Err(error) = import_entry(store, run, entry, &counts).await {
+                    failed.store(true, Ordering::Relaxed);
+                    let mut failure = error.into_server_error();
+                    failure.text.push_str(&format!("{key} was not imported\n"));
+                    return Err(failure);
+                }
                 progress.inc(1);
             }
         };
         if result.is_ok() {
-            let results = join::join_all((0..workers).map(|_| worker())).await;
+            let results = join_all((0..workers).map(|_| worker())).await;
             result = results.into_iter().collect();
         }
     }
@@ -118,7 +116,7 @@ pub(crate) async fn import<P: Platform>(
     result
 }
 
-/// The beginning of a sentence about so many keys.
+/// Returns "1 key was" or "N keys were".
 fn format_key_count(keys: u64) -> String {
     if keys == 1 { "1 key was".to_owned() } else { format!("{keys} keys were") }
 }
@@ -134,28 +132,23 @@ fn read_input(path: &str) -> std::io::Result<Vec<u8>> {
 
 async fn import_entry<P: Platform>(
     store: &KeysClient<'_, P>,
-    api: Api,
+    run: &CommandRun<'_>,
     entry: ImportEntry,
-    only_new: bool,
     counts: &ImportCounts,
 ) -> Result<(), RequestError> {
     let ImportEntry { key, value, ttl } = entry;
     let is_key = value.is_some();
-    if !is_key && api == Api::V3 {
+    if !is_key && run.settings.api == Api::V3 {
         return Ok(());
     }
-    let exist = (only_new || !is_key).then_some(false);
+    let exist = (run.args.is_set("new") || !is_key).then_some(false);
     let action = KeyAction::Set { key, value, ttl, exist, previous: Precondition::default() };
-    match store.execute(&action).await {
-        Ok(_) => {
-            counts.imported.fetch_add(u64::from(is_key), Ordering::Relaxed);
-            Ok(())
-        }
-        // A directory may exist, and so may a key that must be new.
-        Err(error) if exist.is_some() && error.text.starts_with("105:") => {
-            counts.skipped.fetch_add(u64::from(is_key), Ordering::Relaxed);
-            Ok(())
-        }
-        Err(error) => Err(error),
-    }
+    let counter = match store.execute(&action).await {
+        Ok(_) => &counts.imported,
+        // Error 105, "Key already exists", is expected for directories and with `--new`.
+        Err(error) if exist.is_some() && error.text.starts_with("105:") => &counts.skipped,
+        Err(error) => return Err(error),
+    };
+    counter.fetch_add(u64::from(is_key), Ordering::Relaxed);
+    Ok(())
 }
