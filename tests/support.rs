@@ -1,9 +1,9 @@
-//! What the black-box tests share: real processes on real sockets and disks.
+//! Shared helpers for the black-box tests, which run real processes on real sockets and disks.
 //!
-//! The tests do not know the inside of the server. They do what a user would do: command lines,
-//! HTTP requests, signals. They check what a user would see: answers, logs, exit statuses, files.
+//! The tests treat the server as a user would: they send command lines, HTTP requests and signals,
+//! and they check responses, logs, exit statuses and files.
 
-#![allow(dead_code, reason = "each test binary uses its part of this")]
+#![allow(dead_code, reason = "each test binary uses only some of the helpers")]
 
 pub(crate) mod address;
 pub(crate) mod backup;
@@ -54,7 +54,7 @@ pub(crate) use skip::{SkipReason, report_skipped};
 /// Path of the binary that cargo built.
 pub(crate) const QUORATE: &str = env!("CARGO_BIN_EXE_quorate");
 
-/// The binary that members run: the one that `QUORATE_BINARY` names, or [`QUORATE`].
+/// Returns the binary that members run: `QUORATE_BINARY` if it is set, or else [`QUORATE`].
 pub(crate) fn binary() -> PathBuf {
     std::env::var_os("QUORATE_BINARY").map_or_else(|| QUORATE.into(), PathBuf::from)
 }

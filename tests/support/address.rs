@@ -1,4 +1,4 @@
-//! Addresses that no other process uses.
+//! Allocates loopback addresses that no other process uses.
 
 use std::collections::hash_map::RandomState;
 use std::env::temp_dir;
@@ -7,12 +7,11 @@ use std::hash::BuildHasher as _;
 use std::net::{Ipv4Addr, TcpListener};
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// How many addresses are tried.
 const MAX_ATTEMPTS: usize = 100;
 
-/// A loopback address for one test, with etcd's ports free on it.
+/// Returns a loopback address for one test, with etcd's ports free on it.
 ///
-/// All of 127/8 is this machine. Free ports of 127.0.0.1 do not work: while a member is down, any
+/// All of 127/8 is local. Ephemeral ports on 127.0.0.1 would not work: while a member is down, any
 /// outgoing connection may take its port, and the member could not restart.
 pub(crate) fn unique_address() -> Ipv4Addr {
     static COUNTER: AtomicU64 = AtomicU64::new(0);
@@ -20,8 +19,7 @@ pub(crate) fn unique_address() -> Ipv4Addr {
     for _ in 0..MAX_ATTEMPTS {
         let number = random.hash_one(COUNTER.fetch_add(1, Ordering::Relaxed));
         let [a, b, c, ..] = number.to_be_bytes();
-        // Neither 127.0.x.y, which other programs like to use, nor the first or last address of a
-        // net.
+        // Avoid 127.0.x.y, which other programs use, and network and broadcast addresses.
         let address = Ipv4Addr::new(127, a.max(1), b, c.clamp(1, 254));
         if [2379, 2380].iter().all(|port| TcpListener::bind((address, *port)).is_ok()) {
             return address;
@@ -30,8 +28,8 @@ pub(crate) fn unique_address() -> Ipv4Addr {
     panic!("no free loopback address found in {MAX_ATTEMPTS} attempts");
 }
 
-/// A lock on addresses that are the same in every run. It is held until this is dropped. Test runs
-/// at the same time take turns.
+/// A machine-wide lock for tests that need fixed addresses, so that concurrent test runs do not
+/// collide. It is released on drop.
 pub(crate) struct FixedAddressLock {
     _lock: File,
 }

@@ -1,4 +1,4 @@
-//! The commands that take and restore backups.
+//! Builds the `quorate backup` and `quorate restore` commands.
 
 use std::path::Path;
 use std::process::Command;

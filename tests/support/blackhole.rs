@@ -1,4 +1,4 @@
-//! Addresses that do not answer, like those of dead machines.
+//! Addresses that drop connection attempts, like those of dead machines.
 
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::os::fd::OwnedFd;
@@ -9,7 +9,7 @@ use rustix::net::{AddressFamily, SocketType, bind, listen, socket};
 use super::address::unique_address;
 use super::wait::wait_until;
 
-/// How long to wait for a connection that the system accepts by itself.
+/// A connection that takes longer than this shows that the accept queue is full.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(300);
 
 /// A loopback address where connections to etcd's ports are neither accepted nor refused: no

@@ -1,4 +1,4 @@
-//! A browser without a window.
+//! Renders HTML pages in headless Chromium.
 
 use std::process::{Command, Stdio};
 
@@ -8,14 +8,14 @@ use super::{SkipReason, report_skipped};
 
 const CHROMIUM: &str = "chromium";
 
-/// Chromium, with a profile of its own.
+/// Chromium with a temporary profile.
 #[derive(Debug)]
 pub(crate) struct Browser {
     profile: TempDir,
 }
 
 impl Browser {
-    /// Chromium. If it is missing, reports that `test` is left out.
+    /// Finds Chromium. If it is missing, reports `test` as skipped.
     pub(crate) fn for_test(test: &str) -> Option<Self> {
         let version = Command::new(CHROMIUM).arg("--version").stderr(Stdio::null()).output();
         if version.is_ok_and(|output| output.status.success()) {
@@ -25,8 +25,8 @@ impl Browser {
         None
     }
 
-    /// Opens a page, runs its scripts for some seconds of their own time, and returns what the page
-    /// then is, as HTML.
+    /// Opens a page, runs its scripts for three seconds of virtual time, and returns the DOM as
+    /// HTML.
     pub(crate) fn open(&self, url: &str) -> String {
         let profile = self.profile.path().display();
         let output = Command::new(CHROMIUM)

@@ -1,4 +1,4 @@
-//! Certificate authorities and certificates for tests.
+//! Generates CAs, certificates and CRLs for tests.
 
 use std::fs;
 use std::path::Path;
@@ -12,21 +12,21 @@ use rcgen::{
 /// The serial number of the next certificate.
 static NEXT_SERIAL: AtomicU64 = AtomicU64::new(1);
 
-/// An authority that signs certificates.
+/// A CA that signs certificates.
 pub(crate) struct TestCa {
     issuer: Issuer<'static, KeyPair>,
-    /// Its own certificate, in PEM.
+    /// The CA certificate, in PEM.
     pub(crate) pem: String,
 }
 
-/// A self-signed certificate without the flag of an authority, and an `TestCa` that signs with
-/// its key nevertheless.
+/// Returns a self-signed certificate without the CA flag, and a `TestCa` that signs with its key
+/// nevertheless.
 pub(crate) fn self_signed_leaf(names: &[&str]) -> (TestCa, IssuedCert) {
     let names: Vec<String> = names.iter().map(ToString::to_string).collect();
-    let mut params = CertificateParams::new(names).expect("names that are names");
+    let mut params = CertificateParams::new(names).expect("the names must be valid");
     ValidityPeriod::Current.apply_to(&mut params);
     let key = key();
-    let pem = params.self_signed(&key).expect("a key signs").pem();
+    let pem = params.self_signed(&key).expect("self-signing must succeed").pem();
     let issued = IssuedCert { certificate: pem.clone(), key: key.serialize_pem(), serial: 0 };
     (TestCa { issuer: Issuer::new(params, key), pem }, issued)
 }
@@ -61,7 +61,7 @@ impl TestCa {
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         params.distinguished_name.push(DnType::CommonName, name);
         let key = key();
-        let certificate = params.self_signed(&key).expect("an authority signs itself");
+        let certificate = params.self_signed(&key).expect("self-signing must succeed");
         Self { issuer: Issuer::new(params, key), pem: certificate.pem() }
     }
 
@@ -72,13 +72,13 @@ impl TestCa {
 
     pub(crate) fn issue_with(&self, names: &[&str], validity: ValidityPeriod) -> IssuedCert {
         let names: Vec<String> = names.iter().map(ToString::to_string).collect();
-        let mut params = CertificateParams::new(names).expect("names that are names");
+        let mut params = CertificateParams::new(names).expect("the names must be valid");
         params.distinguished_name.push(DnType::CommonName, "infra");
         validity.apply_to(&mut params);
         let serial = NEXT_SERIAL.fetch_add(1, Ordering::Relaxed);
         params.serial_number = Some(SerialNumber::from(serial));
         let key = key();
-        let certificate = params.signed_by(&key, &self.issuer).expect("an authority signs");
+        let certificate = params.signed_by(&key, &self.issuer).expect("signing must succeed");
         IssuedCert { certificate: certificate.pem(), key: key.serialize_pem(), serial }
     }
 
@@ -98,7 +98,7 @@ impl TestCa {
             revoked_certs: revoked.iter().map(entry).collect(),
             key_identifier_method: KeyIdMethod::Sha256,
         };
-        let signed = list.signed_by(&self.issuer).expect("an authority signs");
+        let signed = list.signed_by(&self.issuer).expect("signing must succeed");
         signed.pem().expect("a list in PEM")
     }
 
@@ -132,7 +132,7 @@ fn key() -> KeyPair {
     KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).expect("a key is made")
 }
 
-/// Replaces a file atomically, as a careful administrator does.
+/// Replaces a file atomically, so that a reloading member never reads half of it.
 pub(crate) fn replace_file(path: &Path, text: &str) {
     let new = path.with_extension("new");
     fs::write(&new, text).expect("a file is written");

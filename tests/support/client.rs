@@ -13,12 +13,12 @@ use ureq::{Agent, Body};
 
 use super::certificates::{IssuedCert, TestCa};
 
-/// The timeout of a request. It is longer than the server lets a client wait for a quorum.
+/// The request timeout. It exceeds the server's timeout for reaching a quorum.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
 /// The timeout of a watch.
 pub(crate) const WATCH_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Why there was no answer.
+/// Why a request got no response.
 pub(crate) type TransportError = ureq::Error;
 
 /// Sends requests. By default each has its own connection, so that none uses the connection of a
@@ -28,7 +28,7 @@ pub(crate) struct Client {
     agent: Agent,
 }
 
-/// An answer of any status.
+/// A response of any status.
 #[derive(Debug)]
 pub(crate) struct TestResponse {
     pub(crate) status: u16,
@@ -57,7 +57,7 @@ impl Client {
         Self::plain(REQUEST_TIMEOUT, 1)
     }
 
-    /// A client for TLS. It trusts `ca`, and shows its `identity` certificate if it has one.
+    /// A TLS client that trusts `ca`, and presents `identity` if it is given.
     pub(crate) fn with_tls(ca: &TestCa, identity: Option<&IssuedCert>) -> Self {
         let chain = |pem: &str| {
             let certificate = Certificate::from_pem(pem.as_bytes()).expect("a certificate in PEM");
@@ -115,7 +115,7 @@ impl Client {
         TestResponse::read(self.agent.post(url).content_type(FORM_CONTENT_TYPE).send(form)?)
     }
 
-    /// Any request, with any headers.
+    /// Sends a request with arbitrary method and headers.
     pub(crate) fn request(
         &self,
         method: &str,
@@ -139,13 +139,12 @@ impl Client {
         TestResponse::read(self.agent.get(url).force_send_body().send(body)?)
     }
 
-    /// Sends a POST whose answer ends only when the client closes it. Returns once the headers have
-    /// arrived.
+    /// Sends a POST with a streaming response. Returns once the headers have arrived.
     pub(crate) fn post_watch(&self, url: &str, body: &str) -> Result<WatchStream, TransportError> {
         self.post_watch_with(url, &BTreeMap::new(), body)
     }
 
-    /// The same with headers.
+    /// Like [`Self::post_watch`], with headers.
     pub(crate) fn post_watch_with(
         &self,
         url: &str,
@@ -157,7 +156,7 @@ impl Client {
         Ok(WatchStream::new(self.agent.run(config.build())?))
     }
 
-    /// A POST of any bytes, with any headers.
+    /// Sends a POST with a binary body and arbitrary headers.
     pub(crate) fn post_bytes(
         &self,
         url: &str,
@@ -168,7 +167,7 @@ impl Client {
         TestResponse::read(self.agent.run(request.body(body.to_vec())?)?)
     }
 
-    /// Starts a request whose answer ends only when something has happened, or never.
+    /// Starts a request without a body, whose response is a long poll or a stream.
     pub(crate) fn open_stream(
         &self,
         method: &str,
@@ -219,13 +218,13 @@ impl TestResponse {
     /// `X-Etcd-Index`.
     ///
     /// # Panics
-    /// If the answer has none.
+    /// If the response has none.
     pub(crate) fn index(&self) -> u64 {
         let index = self.header("X-Etcd-Index").and_then(|index| index.parse().ok());
         index.unwrap_or_else(|| panic!("no X-Etcd-Index in {self:?}"))
     }
 
-    /// The body.
+    /// Parses the body as JSON.
     ///
     /// # Panics
     /// If it is not JSON.
@@ -238,10 +237,10 @@ impl TestResponse {
         self.json().pointer(pointer).cloned().unwrap_or(Value::Null)
     }
 
-    /// The answer itself, if its status is 200 or 201.
+    /// Asserts that the status is 200 or 201, and returns the response.
     ///
     /// # Panics
-    /// If the status is another one.
+    /// On any other status.
     pub(crate) fn ok(self) -> Self {
         assert!(matches!(self.status, 200 | 201), "not a success: {self:?}");
         self
@@ -259,16 +258,16 @@ impl WatchStream {
         Self { head, lines: Box::new(BufReader::new(body.into_reader()).lines()) }
     }
 
-    /// The next event; `None` if the answer has ended or was cut off.
+    /// The next event; `None` if the response has ended or was cut off.
     pub(crate) fn try_next_event(&mut self) -> Option<Value> {
         let line = self.lines.next()?.ok().filter(|line| !line.is_empty())?;
         Some(serde_json::from_str(&line).expect("an event is JSON"))
     }
 
-    /// The next event; `None` if the answer has ended.
+    /// The next event; `None` if the response has ended.
     pub(crate) fn next_event(&mut self) -> Option<Value> {
         loop {
-            let line = self.lines.next()?.expect("the watch broke off");
+            let line = self.lines.next()?.expect("reading the watch failed");
             if !line.is_empty() {
                 return Some(serde_json::from_str(&line).expect("an event is JSON"));
             }

@@ -32,14 +32,14 @@ pub(crate) struct Cluster {
     flags: Vec<String>,
     /// The members in `-initial-cluster`.
     initial_members: Vec<usize>,
-    /// The members that run etcd, and etcd's program.
+    /// The members that run etcd, and the etcd binary.
     etcd: Option<(Vec<usize>, PathBuf)>,
     /// Whether the advertised peer ports are left to a relay.
     is_relayed: bool,
 }
 
 impl Cluster {
-    /// A cluster of which nothing is started yet.
+    /// Creates a cluster without starting any member.
     pub(crate) fn new(size: usize) -> Self {
         Self {
             client: Client::new(),
@@ -75,7 +75,7 @@ impl Cluster {
         self
     }
 
-    /// Uses TLS for members and clients. All must show certificates.
+    /// Uses mutual TLS for peers and clients.
     pub(crate) fn with_tls(self) -> Self {
         let ca = TestCa::new("members and clients");
         let issued = ca.issue(&[self.host()]);
@@ -84,7 +84,7 @@ impl Cluster {
         let client = Client::with_tls(&ca, Some(&issued));
         let mut cluster = self.with_https(client);
         let file = |name: &str| cluster.dir().join(name).to_string_lossy().into_owned();
-        let (certificate, key, ca_file) = (file("member.pem"), file("member.key"), file("ca.pem"));
+        let [certificate, key, ca_file] = ["member.pem", "member.key", "ca.pem"].map(file);
         for side in ["", "peer-"] {
             cluster.flags.extend([
                 format!("-{side}cert-file={certificate}"),
@@ -148,7 +148,7 @@ impl Cluster {
         self.peer_list(&self.initial_members)
     }
 
-    /// A list of these members.
+    /// Formats these members as a value of `-initial-cluster`.
     pub(crate) fn peer_list(&self, members: &[usize]) -> String {
         let pair = |member: &usize| format!("{}={}", name(*member), self.peer_url(*member));
         members.iter().map(pair).collect::<Vec<_>>().join(",")
@@ -183,7 +183,7 @@ impl Cluster {
         self.command_for(&binary(), member)
     }
 
-    /// The same command line for another program with etcd's flags.
+    /// Like [`Self::command`], for another binary that takes etcd's flags.
     pub(crate) fn command_for(&self, executable: &Path, member: usize) -> Command {
         let client_url = self.url(member, "");
         let listen_url = format!("{}://{}", self.scheme, self.peer_listen_address(member));
@@ -234,13 +234,13 @@ impl Cluster {
         }
     }
 
-    /// SIGKILL.
+    /// Kills a member with SIGKILL.
     pub(crate) fn kill(&mut self, member: usize) {
         let mut process = self.members[member].take().expect("the member runs");
         process.kill();
     }
 
-    /// SIGKILL for all running members, one right after the other.
+    /// Kills all running members with SIGKILL, as close together as possible.
     pub(crate) fn kill_all(&mut self) {
         for process in self.members.iter().flatten() {
             process.signal(Signal::KILL);
@@ -272,7 +272,7 @@ impl Cluster {
         self.members[member].is_some()
     }
 
-    /// The members that run.
+    /// Returns the running members.
     pub(crate) fn running(&self) -> Vec<usize> {
         (0..self.size()).filter(|member| self.is_running(*member)).collect()
     }
@@ -293,9 +293,9 @@ impl Cluster {
     /// If it exits meanwhile.
     pub(crate) fn await_member(&mut self, member: usize) {
         let url = self.url(member, "/v2/keys/?quorum=true");
-        wait_for("the member answers through the quorum", || {
+        wait_for("the member serves a quorum read", || {
             assert!(self.process(member).is_running(), "member {member} ended");
-            // v3 auth closes the v2 keys. A member says so only once it has reached a quorum.
+            // With v3 auth, v2 keys return 401. A member does so only after reaching a quorum.
             let is_closed = |response: &TestResponse| {
                 response.status == 401 && response.body.contains("-enable-v2")
             };
@@ -321,7 +321,7 @@ impl Cluster {
         (0..self.size()).find(|member| name(*member) == leader).expect("the leader is a member")
     }
 
-    /// Sets a key, with retries: the leader may just be gone.
+    /// Sets a key, with retries in case the leader has just failed.
     pub(crate) fn put(&self, member: usize, key: &str, value: &str) -> TestResponse {
         let url = self.url(member, &format!("/v2/keys{key}"));
         wait_for("the write is acknowledged", || {
@@ -346,11 +346,11 @@ impl Cluster {
         self.client.get(&url).unwrap_or_else(|error| panic!("member {member}: {error}"))
     }
 
-    /// Waits until all members give the same answer for `key` at the same `X-Etcd-Index`. Returns
-    /// that answer, with the whole tree below `key`.
+    /// Waits until all members return the same response for `key` at the same `X-Etcd-Index`.
+    /// Returns that response, with the whole tree below `key`.
     pub(crate) fn await_converged(&self, key: &str) -> TestResponse {
         let path = format!("{key}?recursive=true&sorted=true");
-        wait_for("all members show the same at the same index", || {
+        wait_for("all members have converged", || {
             let mut responses: Vec<TestResponse> =
                 (0..self.size()).map(|member| self.get_local(member, &path)).collect();
             let last = responses.pop()?;
@@ -361,7 +361,7 @@ impl Cluster {
     }
 }
 
-/// The name of a member in the list.
+/// Returns the `-name` of a member.
 pub(crate) fn name(member: usize) -> String {
     format!("infra{member}")
 }
@@ -376,7 +376,7 @@ pub(crate) fn isolate(command: &mut Command) {
     command.current_dir("/");
 }
 
-/// The same command with resource limits. Each limit is the arguments of one `ulimit`.
+/// Wraps a command with resource limits. Each limit holds the arguments of one `ulimit`.
 pub(crate) fn with_ulimits(command: &Command, limits: &[String]) -> Command {
     let script: String = limits.iter().map(|limit| format!("ulimit {limit} && ")).collect();
     let mut limited = Command::new("sh");
@@ -404,6 +404,6 @@ pub(crate) fn dir_contents(dir: &Path) -> Vec<(PathBuf, Vec<u8>)> {
 }
 
 fn ports(member: usize) -> Ports {
-    let member = u16::try_from(member).expect("few members");
+    let member = u16::try_from(member).expect("too many members");
     Ports { client: 2379 + 10 * member, peer: 2380 + 10 * member }
 }

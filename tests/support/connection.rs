@@ -1,13 +1,13 @@
-//! Many requests on one connection.
+//! A keep-alive HTTP/1.1 connection with separate send and receive steps.
 //!
-//! The test chooses when to send and when to read. So two servers can work at the same time.
+//! A test can send to two servers before it reads, so that both work at the same time.
 
 use std::io::{self, BufRead as _, BufReader, Read as _, Write as _};
 use std::net::TcpStream;
 
 use super::raw::connect;
 
-/// A connection that stays open. Its answers come in the order of the requests.
+/// A connection that stays open. Its responses come in the order of the requests.
 #[derive(Debug)]
 pub(crate) struct KeepAliveConnection {
     url: String,
@@ -16,11 +16,11 @@ pub(crate) struct KeepAliveConnection {
     is_closing: bool,
 }
 
-/// The beginning of an answer.
+/// The status line and framing of a response.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct RawResponseHead {
     pub(crate) status: u16,
-    /// The bytes of the body. `None` if it comes in chunks.
+    /// The length of the body, or `None` if it is chunked.
     length: Option<usize>,
 }
 
@@ -28,11 +28,11 @@ impl KeepAliveConnection {
     /// Connects to the host and port of an `http` URL.
     pub(crate) fn open(url: &str) -> Self {
         let stream = connect(url);
-        stream.set_nodelay(true).expect("it can be set");
+        stream.set_nodelay(true).expect("setting a socket option failed");
         Self { url: url.to_owned(), stream: BufReader::new(stream), is_closing: false }
     }
 
-    /// Sends a request, and does not wait for its answer. An empty token is left out.
+    /// Sends a request, and does not wait for its response. An empty token is left out.
     pub(crate) fn send(
         &mut self,
         method: &str,
@@ -52,14 +52,14 @@ impl KeepAliveConnection {
         self.stream.get_mut().write_all(request.as_bytes())
     }
 
-    /// Reads the next answer: its status and its body.
+    /// Reads the next response: its status and its body.
     pub(crate) fn read_response(&mut self) -> io::Result<(u16, String)> {
         let response = self.read_head().and_then(|head| Ok((head.status, self.read_body(head)?)));
         self.is_closing |= response.is_err();
         response
     }
 
-    /// Reads the beginning of an answer. If it is a stream, [`chunk`](Self::chunk) reads the rest.
+    /// Reads the head of a response. For a stream, [`Self::read_chunk`] reads the rest.
     pub(crate) fn read_head(&mut self) -> io::Result<RawResponseHead> {
         let first = self.read_line()?;
         let status = super::raw::status(&first).ok_or_else(|| io::Error::other(first))?;
@@ -77,7 +77,7 @@ impl KeepAliveConnection {
         Ok(RawResponseHead { status, length })
     }
 
-    /// Reads the rest of an answer.
+    /// Reads the body that follows `head`.
     pub(crate) fn read_body(&mut self, head: RawResponseHead) -> io::Result<String> {
         let Some(length) = head.length else {
             let mut body = String::new();
@@ -94,7 +94,7 @@ impl KeepAliveConnection {
         let size = self.read_line()?;
         let size = usize::from_str_radix(&size, 16).map_err(io::Error::other)?;
         let chunk = self.read_text(size)?;
-        // Fields may follow the last chunk.
+        // Trailers may follow the last chunk.
         while !self.read_line()?.is_empty() {}
         Ok(Some(chunk).filter(|_| size > 0))
     }

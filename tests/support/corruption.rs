@@ -1,4 +1,4 @@
-//! Damages the log file of a stopped member.
+//! Corrupts the log file of a stopped member.
 
 use std::fs::{self, File, OpenOptions};
 use std::os::unix::fs::FileExt as _;
@@ -23,7 +23,7 @@ pub(crate) fn overwrite(file: &Path, at: usize, bytes: &[u8]) {
     open(file).write_all_at(bytes, at as u64).expect("the file is written");
 }
 
-/// Cuts off a file at an offset.
+/// Truncates a file at an offset.
 pub(crate) fn truncate(file: &Path, at: usize) {
     open(file).set_len(at as u64).expect("the file is cut");
 }

@@ -1,7 +1,7 @@
-//! Many keys of the v3 API with values of 4 KiB, written and read through the JSON gateway.
+//! A large v3 data set with 4 KiB values, written and read through the JSON gateway.
 //!
-//! Keys and values are made as base64 text, and responses are scanned instead of parsed. Otherwise
-//! an unoptimized test would take longer than the server.
+//! Keys and values are generated directly as base64, and responses are scanned instead of parsed.
+//! Otherwise the unoptimized test code would be slower than the server.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -24,12 +24,12 @@ const BATCH_BYTES: u64 = BATCH_KEYS as u64 * VALUE_BYTES;
 pub(crate) struct Dataset {
     /// Four characters of base64.
     prefix: &'static str,
-    /// How often each batch was written. That is a part of its values.
+    /// How often each batch was written. The count is part of the batch's values.
     writes: Vec<u32>,
 }
 
 impl Dataset {
-    /// A data set with at least so many bytes of values. Nothing is written yet.
+    /// Creates a data set with at least `bytes` of values, without writing it.
     pub(crate) fn new(prefix: &'static str, bytes: u64) -> Self {
         Self { prefix, writes: vec![0; bytes.div_ceil(BATCH_BYTES) as usize] }
     }
@@ -68,7 +68,8 @@ impl Dataset {
 
     fn transaction(&self, batch: usize) -> String {
         let puts = (0..BATCH_KEYS).map(|index| {
-            let (key, value) = (self.key(batch, index), self.value(batch, index));
+            let key = self.key(batch, index);
+            let value = self.value(batch, index);
             format!(r#"{{"request_put":{{"key":"{key}","value":"{value}"}}}}"#)
         });
         format!(r#"{{"success":[{}]}}"#, puts.collect::<Vec<_>>().join(","))
@@ -78,15 +79,15 @@ impl Dataset {
         format!("{}{batch:08}{index:04}", self.prefix)
     }
 
-    /// 273 times 15 bytes, and one more.
+    /// Returns a value in base64. It decodes to 273 × 15 + 1 = 4096 bytes.
     fn value(&self, batch: usize, index: usize) -> String {
         format!("{}{:04}", self.key(batch, index), self.writes[batch]).repeat(273) + "AA=="
     }
 }
 
-/// A client that writes new keys at a fixed rate, to one member after the other.
+/// A client that writes new keys at a fixed rate, to the members in round-robin order.
 pub(crate) struct PacedWriter {
-    /// The thread ends when this is dropped.
+    /// Dropping this stops the thread.
     running: Sender<()>,
     bytes: Arc<AtomicU64>,
     thread: JoinHandle<Dataset>,
@@ -100,7 +101,8 @@ impl PacedWriter {
         let acknowledged = Arc::clone(&bytes);
         let interval = Duration::from_secs_f64(BATCH_BYTES as f64 / bytes_per_second as f64);
         let thread = thread::spawn(move || {
-            let (mut data, mut urls) = (Dataset::new("pace", 0), urls.iter().cycle());
+            let mut data = Dataset::new("pace", 0);
+            let mut urls = urls.iter().cycle();
             let mut next_write = Instant::now();
             loop {
                 data.writes.push(1);
@@ -122,7 +124,7 @@ impl PacedWriter {
         self.bytes.load(Ordering::Relaxed)
     }
 
-    /// Stops the client, and returns what was acknowledged.
+    /// Stops the client, and returns the acknowledged data.
     pub(crate) fn stop(self) -> Dataset {
         drop(self.running);
         self.thread.join().expect("every write was acknowledged")

@@ -11,19 +11,19 @@ use hickory_proto::rr::{Name, RData, Record, RecordType};
 
 const TTL: u32 = 300;
 
-/// The server. It runs until the test process ends.
+/// A DNS server that runs until the test process exits.
 #[derive(Clone, Debug)]
 pub(crate) struct MockDnsServer {
     address: SocketAddr,
     zone: Arc<Mutex<Zone>>,
 }
 
-/// Its records, by name in lower case without a final dot. Names without records do not exist.
+/// The records, by lower-case name without a final dot. Names without records get NXDOMAIN.
 #[derive(Debug, Default)]
 struct Zone {
     services: BTreeMap<String, Vec<(String, u16)>>,
     hosts: BTreeMap<String, Vec<IpAddr>>,
-    /// Names for which it answers SERVFAIL.
+    /// Names that get SERVFAIL.
     failing: Vec<String>,
     /// The names that were queried.
     queries: Vec<String>,
@@ -38,7 +38,7 @@ impl MockDnsServer {
     /// Starts a server at an address where the system's resolver may look for it.
     pub(crate) fn start_at(address: &str) -> Self {
         let socket = UdpSocket::bind(address).expect("the address is free");
-        let address = socket.local_addr().expect("it is bound");
+        let address = socket.local_addr().expect("the socket is bound");
         let server = Self { address, zone: Arc::default() };
         let zone = Arc::clone(&server.zone);
         thread::spawn(move || serve(&socket, &zone));

@@ -1,5 +1,7 @@
-//! Real etcd. 3.4 is the last release whose members write only v2 requests to the log if clients
-//! use only the v2 API. 2.3 is the last release before the v3 API.
+//! Finds and runs real etcd, for comparisons and mixed clusters.
+//!
+//! 3.4 is the last release whose members write only v2 requests to the log if clients use only the
+//! v2 API. 2.3 is the last release before the v3 API.
 
 use std::env;
 use std::path::{Path, PathBuf};
@@ -23,7 +25,7 @@ pub(crate) fn server() -> Option<PathBuf> {
 /// The server of etcd 2.3, if the environment names it.
 ///
 /// # Panics
-/// If the named program is not etcd 2.3.
+/// If the named binary is not etcd 2.3.
 pub(crate) fn server_2_3() -> Option<PathBuf> {
     let path = PathBuf::from(env::var_os(ETCD_2_3_VAR)?);
     let found = find_binary(&path, "--version", "etcd Version: 2.3");
@@ -31,7 +33,7 @@ pub(crate) fn server_2_3() -> Option<PathBuf> {
     found
 }
 
-/// The server of etcd 3.4. If it is missing, reports that `test` is left out.
+/// The server of etcd 3.4. If it is missing, reports `test` as skipped.
 pub(crate) fn server_or_skip(test: &str) -> Option<PathBuf> {
     let server = server();
     if server.is_none() {
@@ -40,8 +42,8 @@ pub(crate) fn server_or_skip(test: &str) -> Option<PathBuf> {
     server
 }
 
-/// Starts etcd 3.4 and Quorate, each as a cluster of one member without data, to compare them. `None`
-/// if etcd is not installed.
+/// Starts etcd 3.4 and Quorate, each as an empty single-member cluster, to compare them. Returns
+/// `None` if etcd is not installed.
 pub(crate) fn side_by_side(etcd_flags: &[&str], quorate_flags: &[&str]) -> Option<[Cluster; 2]> {
     let mut etcd = Cluster::new(1).with_flags(etcd_flags);
     let mut command = etcd.command_for(&server()?, 0);
@@ -54,8 +56,8 @@ pub(crate) fn side_by_side(etcd_flags: &[&str], quorate_flags: &[&str]) -> Optio
     Some([etcd, quorate])
 }
 
-/// Describes why a program of etcd 3.4 is missing. Some distributions have another release;
-/// `.ci/run` cannot change that.
+/// Describes why a binary of etcd 3.4 is missing. Some distributions ship another release, which
+/// `.ci/run` cannot change.
 pub(crate) fn missing(program: &str) -> SkipReason {
     match Command::new(program).arg("--version").output() {
         Ok(_) => SkipReason::Other(format!("the {program} that is installed is not of etcd 3.4")),
@@ -63,7 +65,7 @@ pub(crate) fn missing(program: &str) -> SkipReason {
     }
 }
 
-/// The server of etcd 2.3. If it is missing, reports that `test` is left out.
+/// The server of etcd 2.3. If it is missing, reports `test` as skipped.
 pub(crate) fn server_2_3_or_skip(test: &str) -> Option<PathBuf> {
     let server = server_2_3();
     if server.is_none() {
@@ -82,7 +84,7 @@ pub(crate) fn client() -> Option<PathBuf> {
     find_binary(Path::new("etcdctl"), "version", "etcdctl version: 3.4")
 }
 
-/// The client of etcd 3.4. If it is missing, reports that `test` is left out.
+/// The client of etcd 3.4. If it is missing, reports `test` as skipped.
 pub(crate) fn client_or_skip(test: &str) -> Option<PathBuf> {
     let client = client();
     if client.is_none() {
@@ -99,7 +101,7 @@ pub(crate) fn etcdctl(program: &Path, cluster: &Cluster, user: &str, args: &[&st
     if !user.is_empty() {
         command.args(["--user", user]);
     }
-    command.args(args).output().expect("it runs")
+    command.args(args).output().expect("the command failed to start")
 }
 
 fn find_binary(path: &Path, flag: &str, version: &str) -> Option<PathBuf> {

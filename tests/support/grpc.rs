@@ -1,4 +1,4 @@
-//! A gRPC client that can also misbehave: it reads and sends only when it is told to.
+//! A low-level gRPC client. It reads and sends only on demand, so tests can play a slow client.
 
 use std::future::poll_fn;
 
@@ -18,7 +18,7 @@ pub(crate) struct GrpcClient {
     token: String,
 }
 
-/// One call. An error is the gRPC status and its message, or what broke the stream.
+/// One call. Its errors are the gRPC status with its message, or the transport error.
 pub(crate) struct GrpcCall {
     method: RpcMethod,
     requests: SendStream<Bytes>,
@@ -57,8 +57,14 @@ impl GrpcClient {
         let mut sender = self.sender.clone().ready().await.map_err(to_message)?;
         let (response, requests) =
             sender.send_request(head.body(()).map_err(to_message)?, false).map_err(to_message)?;
-        let (reader, data) = (FrameReader::new(usize::MAX), Bytes::new());
-        Ok(GrpcCall { method, requests, response: Some(response), body: None, reader, data })
+        Ok(GrpcCall {
+            method,
+            requests,
+            response: Some(response),
+            body: None,
+            reader: FrameReader::new(usize::MAX),
+            data: Bytes::new(),
+        })
     }
 
     /// Begins a call, and sends its first request.
@@ -80,12 +86,12 @@ impl GrpcClient {
 }
 
 impl GrpcCall {
-    /// Queues a request, in a DATA frame of its own as Go's client does.
+    /// Queues a request in a separate DATA frame, as Go's client does.
     pub(crate) fn send(&mut self, request: &RpcRequest) {
         self.send_bytes(frame(&request.encode()), false);
     }
 
-    /// Queues any bytes. If the call has failed, [`next`](Self::next) says why.
+    /// Queues raw bytes. If the call has failed, [`next`](Self::next) returns the error.
     pub(crate) fn send_bytes(&mut self, bytes: Bytes, is_last: bool) {
         drop(self.requests.send_data(bytes, is_last));
     }

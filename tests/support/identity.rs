@@ -1,4 +1,4 @@
-//! The IDs that etcd computed for real command lines.
+//! The member and cluster IDs that etcd computed for recorded command lines.
 
 use serde_json::Value;
 
@@ -22,7 +22,7 @@ pub(crate) fn recorded(initial_cluster: &str, token: &str) -> ClusterIds {
         |vector: &&Value| vector["initial_cluster"] == initial_cluster && vector["token"] == token;
     let vector = vectors.iter().find(matches);
     let vector = vector.unwrap_or_else(|| panic!("no vector for {initial_cluster} and {token}"));
-    let text = |value: &Value| value.as_str().expect("a text").to_owned();
+    let text = |value: &Value| value.as_str().expect("a JSON string").to_owned();
     let members = vector["members"].as_array().expect("members");
     let mut members: Vec<_> =
         members.iter().map(|m| (text(&m["name"]), text(&m["id_hex"]))).collect();

@@ -9,9 +9,9 @@ use super::process::{Process, Signal};
 /// How often the command is started.
 const ROUNDS: usize = 20;
 
-/// Kills a command as soon as it has begun to write `staging`, the directory that it renames to
-/// `to` at its end. Afterwards `to` is either complete or absent. If a staging directory is left,
-/// the next command must refuse it, which `assert_refused` checks.
+/// Kills a command as soon as it starts writing `staging`, the directory that it finally renames to
+/// `to`. Afterwards `to` must be either complete or absent. If a staging directory is left, the
+/// next run must refuse to start, which `assert_refused` checks.
 pub(crate) fn kill_while_staging(
     command: impl Fn() -> Command,
     (staging, to): (&Path, &Path),
@@ -21,7 +21,7 @@ pub(crate) fn kill_while_staging(
     let mut interrupted = 0;
     for round in 0..ROUNDS {
         let mut process = Process::start(command(), &log);
-        // Polls without a pause, because the command needs only a few disk operations.
+        // Busy-waits, because the command needs only a few disk operations.
         while !staging.exists() && !to.exists() && process.is_running() {}
         if process.is_running() {
             process.signal(Signal::KILL);
@@ -37,5 +37,5 @@ pub(crate) fn kill_while_staging(
         assert_refused(&command().output().expect("the program can be started"));
         fs::remove_dir_all(staging).expect("a directory can be removed");
     }
-    assert!(interrupted > 0, "none was killed before its end");
+    assert!(interrupted > 0, "the command always finished before it was killed");
 }

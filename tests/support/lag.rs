@@ -1,4 +1,4 @@
-//! Fills the log, so that a member falls behind.
+//! Fills the log, so that a stopped member needs a snapshot to catch up.
 
 use std::thread;
 
@@ -6,14 +6,13 @@ use super::client::{Client, TestResponse, TransportError};
 use super::cluster::Cluster;
 use super::wait::wait_until;
 
-/// More entries than a leader keeps for slow followers. A follower that misses so many gets a
-/// snapshot.
+/// More entries than a leader retains for slow followers.
 const LAG_ENTRIES: usize = 5_600;
 /// How many clients send requests at the same time.
 pub(crate) const CLIENTS: usize = 32;
 
-/// Sends requests from many clients, until the log has grown by more than a leader keeps. `send`
-/// gets the URL of the member, the number of the client and the number of the request.
+/// Sends [`LAG_ENTRIES`] requests from concurrent clients. `send` gets the member's URL, the
+/// client's number and the request's number.
 pub(crate) fn fill_log(
     cluster: &Cluster,
     members: [usize; 2],
@@ -21,13 +20,14 @@ pub(crate) fn fill_log(
 ) {
     thread::scope(|scope| {
         for number in 0..CLIENTS {
-            let (url, send) = (cluster.url(members[number % 2], ""), &send);
+            let url = cluster.url(members[number % 2], "");
+            let send = &send;
             scope.spawn(move || {
                 let client = Client::pooled();
                 for round in 0..LAG_ENTRIES.div_ceil(CLIENTS) {
-                    wait_until("the request is carried out", || {
+                    wait_until("the request succeeds", || {
                         let response = send(&client, &url, number, round);
-                        response.expect("nobody is killed meanwhile").status < 500
+                        response.expect("the member must stay reachable").status < 500
                     });
                 }
             });

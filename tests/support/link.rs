@@ -1,8 +1,8 @@
-//! A slow network link between one member and the others, made of relays at the peer ports.
+//! A slow network link between one member and its peers, built from relays at the peer ports.
 //!
-//! The member connects to the others, and they connect to it, so every peer port needs a relay. A
-//! relay cannot tell which member has connected. But the others keep their connections to each
-//! other, so the link carries those that are opened after [`ThrottledLink::throttle`].
+//! Connections go in both directions, so every peer port needs a relay. A relay cannot tell which
+//! member has connected. But the peers keep their existing connections to each other, so the link
+//! throttles exactly the connections that are opened after [`ThrottledLink::throttle`].
 
 use std::io::{self, Read as _, Write as _};
 use std::net::{Shutdown, TcpListener, TcpStream};
@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use super::cluster::Cluster;
 
-/// A direction makes up for so much lost time, because threads sleep longer than they ask for.
+/// How much lost time a direction may catch up on, because threads oversleep.
 const MAX_BURST: Duration = Duration::from_millis(20);
 
 /// The relays of a cluster that was made with [`Cluster::relayed`].
@@ -24,7 +24,7 @@ struct LinkState {
     /// The member at the far end of the link.
     member: Option<usize>,
     bytes_per_second: u64,
-    /// From the member, and to it. All connections share them.
+    /// Outbound from the member, then inbound. All connections share the bandwidth.
     directions: [LinkDirection; 2],
     sockets: Vec<TcpStream>,
 }
@@ -32,7 +32,7 @@ struct LinkState {
 #[derive(Default)]
 struct LinkDirection {
     bytes: u64,
-    /// The direction stalls once it has carried so many bytes.
+    /// The direction stalls once it has carried this many bytes.
     stall_at: Option<u64>,
     busy_until: Option<Instant>,
 }
@@ -59,7 +59,8 @@ impl ThrottledLink {
     /// Puts a stopped member at the far end of the link.
     pub(crate) fn throttle(&self, member: usize, bytes_per_second: u64) {
         let mut state = self.state();
-        (state.member, state.bytes_per_second) = (Some(member), bytes_per_second);
+        state.member = Some(member);
+        state.bytes_per_second = bytes_per_second;
     }
 
     /// The bytes that the link has carried to the member.
@@ -67,7 +68,7 @@ impl ThrottledLink {
         self.state().directions[TO_MEMBER].bytes
     }
 
-    /// Delivers no more than about so many bytes in all, until [`Self::resume`].
+    /// Stalls delivery after roughly `bytes` in total, until [`Self::resume`].
     pub(crate) fn stall_at(&self, bytes: u64) {
         self.state().directions[TO_MEMBER].stall_at = Some(bytes);
     }
@@ -78,7 +79,9 @@ impl ThrottledLink {
 
     /// Closes all connections over the link. New ones can be opened.
     pub(crate) fn disconnect(&self) {
-        self.state().sockets.drain(..).for_each(|socket| close(&socket));
+        for socket in self.state().sockets.drain(..) {
+            close(&socket);
+        }
     }
 
     fn relay(&self, client: TcpStream, member: usize, target: &str) -> io::Result<()> {
@@ -94,7 +97,10 @@ impl ThrottledLink {
             let link = self.clone();
             thread::spawn(move || match link.copy(&from, &to, direction) {
                 Ok(()) => drop(to.shutdown(Shutdown::Write)),
-                Err(_) => [&from, &to].into_iter().for_each(close),
+                Err(_) => {
+                    close(&from);
+                    close(&to);
+                }
             });
         }
         Ok(())
@@ -123,7 +129,8 @@ impl ThrottledLink {
         while self.state().directions[direction].is_stalled() {
             sleep(MAX_BURST);
         }
-        let (mut state, now) = (self.state(), Instant::now());
+        let mut state = self.state();
+        let now = Instant::now();
         let time = Duration::from_secs_f64(bytes as f64 / state.bytes_per_second as f64);
         let direction = &mut state.directions[direction];
         let end = direction.busy_until.unwrap_or(now).max(now - MAX_BURST) + time;

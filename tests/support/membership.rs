@@ -1,4 +1,4 @@
-//! Membership changes, as an operator makes them.
+//! Lists, adds and removes members through the API, as an operator does.
 
 use std::process::Command;
 
@@ -8,26 +8,28 @@ use super::client::TestResponse;
 use super::cluster::Cluster;
 use super::wait::wait_for;
 
-/// The member list of one member.
+/// Returns the member list as member `via` reports it.
 pub(crate) fn list_members(cluster: &Cluster, via: usize) -> Vec<Value> {
-    let response = cluster.client.get(&cluster.url(via, "/v2/members")).expect("answered");
+    let response =
+        cluster.client.get(&cluster.url(via, "/v2/members")).expect("the member must respond");
     response.at("/members").as_array().expect("a list").clone()
 }
 
-/// The ID of the member with this peer URL.
+/// Returns the ID of `member`, as member `via` reports it.
 pub(crate) fn id_of(cluster: &Cluster, via: usize, member: usize) -> String {
-    let (members, url) = (list_members(cluster, via), cluster.peer_url(member));
+    let members = list_members(cluster, via);
+    let url = cluster.peer_url(member);
     let found = members.iter().find(|member| member["peerURLs"] == json!([url]));
-    found.expect("it is listed")["id"].as_str().expect("an ID").to_owned()
+    found.expect("the member must be listed")["id"].as_str().expect("an ID").to_owned()
 }
 
-/// The number of learners, as one member knows it.
+/// Returns the number of learners, as member `via` reports it.
 pub(crate) fn learner_count(cluster: &Cluster, via: usize) -> usize {
     let response = cluster.client.get(&format!("{}/members", cluster.peer_url(via)));
-    response.expect("answered").body.matches("\"isLearner\":true").count()
+    response.expect("the member must respond").body.matches("\"isLearner\":true").count()
 }
 
-/// Requests a membership change, with retries: a leader may just have gone.
+/// Requests a membership change, with retries in case the leader has just failed.
 fn request_change(what: &str, mut send: impl FnMut() -> Option<TestResponse>) -> TestResponse {
     wait_for(what, || send().filter(|response| response.status != 500))
 }
@@ -42,7 +44,7 @@ pub(crate) fn add(cluster: &Cluster, via: usize, member: usize) -> String {
     response.at("/id").as_str().expect("an ID").to_owned()
 }
 
-/// Removes a member through the API, and returns the answer.
+/// Removes a member through the API, and returns the response.
 pub(crate) fn remove(cluster: &Cluster, via: usize, id: &str) -> TestResponse {
     let url = cluster.url(via, &format!("/v2/members/{id}"));
     request_change("the removal is answered", || cluster.client.delete(&url).ok())
@@ -55,7 +57,7 @@ pub(crate) fn join_command(cluster: &Cluster, member: usize, list: &str) -> Comm
     command
 }
 
-/// Starts a member that joins the running cluster. Its list has these members.
+/// Starts a member that joins the running cluster, with `members` in its `-initial-cluster`.
 pub(crate) fn join(cluster: &mut Cluster, member: usize, members: &[usize]) {
     let command = join_command(cluster, member, &cluster.peer_list(members));
     cluster.start_with(member, command);

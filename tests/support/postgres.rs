@@ -17,8 +17,8 @@ use super::wait::wait_for;
 /// The user that Debian creates for PostgreSQL. PostgreSQL refuses to run as root.
 const USER: &str = "postgres";
 
-/// The required programs. Patroni and its processes run in their own process namespace, so that all
-/// can be killed at once, like a machine.
+/// The required programs. Patroni and its children run in a separate PID namespace, so that all can
+/// be killed at once, as in a machine failure.
 const REQUIRED_TOOLS: &[&str] = &["patroni", "unshare", "setpriv"];
 
 /// The API that Patroni uses.
@@ -42,7 +42,7 @@ pub(crate) struct PatroniCluster {
 /// The directory of PostgreSQL's programs, if everything required is installed.
 ///
 /// # Errors
-/// The first thing that is missing.
+/// The first missing requirement.
 pub(crate) fn find_bin_dir() -> Result<PathBuf, SkipReason> {
     if !rustix::process::geteuid().is_root() {
         return Err("only root can become the user postgres and make namespaces".into());
@@ -66,7 +66,7 @@ impl PatroniCluster {
         let dir = tempfile::tempdir().expect("a directory for the servers");
         // The user of the servers needs access.
         let open = fs::set_permissions(dir.path(), Permissions::from_mode(0o755));
-        open.expect("it is this test's own directory");
+        open.expect("chmod failed");
         let machines = (0..count).map(|_| None).collect();
         let client = cluster.client.clone();
         let servers = Self { host: cluster.host().to_owned(), api, client, machines, bin_dir, dir };
@@ -82,18 +82,22 @@ impl PatroniCluster {
         fs::create_dir(&home).expect("a directory is made");
         let id = |flag| {
             let id = shell(&format!("id {flag} {USER}")).and_then(|id| id.trim().parse().ok());
-            id.expect("PostgreSQL came with its user")
+            id.expect("the user postgres must exist")
         };
-        chown(&home, Some(id("-u")), Some(id("-g"))).expect("root gives files away");
-        fs::write(home.join("patroni.yml"), self.configuration(server, etcd)).expect("written");
+        chown(&home, Some(id("-u")), Some(id("-g"))).expect("chown failed");
+        fs::write(home.join("patroni.yml"), self.configuration(server, etcd))
+            .expect("writing patroni.yml failed");
     }
 
-    /// A short time to live makes a failover short. `fsync` is off: only processes are killed, and
-    /// what they have written stays.
+    /// Returns Patroni's configuration. A short TTL speeds up failover. `fsync` is off, because
+    /// only processes are killed, and their writes survive in the page cache.
     fn configuration(&self, server: usize, etcd: &[String]) -> String {
         let hosts: Vec<&str> = etcd.iter().map(|url| url.trim_start_matches("http://")).collect();
-        let (name, home, host) = (name(server), self.home(server), &self.host);
-        let (home, bin_dir) = (home.display(), self.bin_dir.display());
+        let name = name(server);
+        let host = &self.host;
+        let home = self.home(server);
+        let home = home.display();
+        let bin_dir = self.bin_dir.display();
         let Ports { sql, rest } = ports(server);
         let section = match self.api {
             PatroniApi::V2 => "etcd",
@@ -128,7 +132,7 @@ postgresql:
         )
     }
 
-    /// Starts the machine of a server, on the data that it has.
+    /// Starts the machine of a server, with its existing data.
     pub(crate) fn start(&mut self, server: usize) {
         assert!(self.machines[server].is_none(), "server {server} runs already");
         let home = self.home(server);
@@ -199,7 +203,7 @@ struct Ports {
 
 /// The ports of a server, on the address of the cluster.
 fn ports(server: usize) -> Ports {
-    let server = u16::try_from(server).expect("few servers");
+    let server = u16::try_from(server).expect("too many servers");
     Ports { sql: 5432 + server, rest: 8008 + server }
 }
 

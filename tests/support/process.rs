@@ -1,4 +1,4 @@
-//! One process of the server.
+//! Starts, signals and reaps a child process, and captures its output.
 
 use std::fs::{self, File, OpenOptions};
 use std::path::{Path, PathBuf};
@@ -35,7 +35,7 @@ impl Process {
         Self { child, log: log.to_owned(), log_offset }
     }
 
-    /// Sends SIGKILL, and waits for the end.
+    /// Sends SIGKILL, and waits for the process to exit.
     pub(crate) fn kill(&mut self) {
         self.child.kill().expect("a process can be killed");
         self.child.wait().expect("a process can be waited for");
@@ -47,10 +47,10 @@ impl Process {
     }
 
     pub(crate) fn signal(&self, signal: Signal) {
-        kill_process(self.pid(), signal).expect("a process takes signals");
+        kill_process(self.pid(), signal).expect("sending a signal failed");
     }
 
-    /// Its ID, for other programs.
+    /// Returns the process ID as a plain number.
     pub(crate) fn id(&self) -> u32 {
         self.child.id()
     }
@@ -58,7 +58,7 @@ impl Process {
     /// Waits until the process exits by itself.
     pub(crate) fn wait(&mut self) -> ExitStatus {
         let child = &mut self.child;
-        wait_for("the process ends", || child.try_wait().expect("a process can be waited for"))
+        wait_for("the process exits", || child.try_wait().expect("a process can be waited for"))
     }
 
     /// Whether it still runs.

@@ -1,4 +1,4 @@
-//! Proxies, and clusters behind them.
+//! Runs `quorate` in proxy mode.
 
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
@@ -13,7 +13,7 @@ use super::cluster::isolate;
 use super::process::Process;
 use super::wait::{wait_for, wait_until};
 
-/// A proxy with its own directory, which is deleted with it.
+/// A proxy with a temporary directory.
 #[derive(Debug)]
 pub(crate) struct Proxy {
     pub(crate) process: Option<Process>,
@@ -37,7 +37,7 @@ impl Proxy {
         format!("http://{}:2379{path}", self.host)
     }
 
-    /// Its command line, without the flags that tell it the cluster.
+    /// Returns its command line, without the flags that name the cluster.
     pub(crate) fn command(&self) -> Command {
         let mut command = Command::new(Path::new(QUORATE));
         command.args(["-name", "proxy", "-data-dir"]).arg(self.data_dir());
@@ -53,7 +53,7 @@ impl Proxy {
         self.process = Some(Process::start(command, &self.dir.path().join("log")));
     }
 
-    /// A proxy that already forwards.
+    /// Starts a proxy, and waits until it forwards requests.
     pub(crate) fn started(flags: &[&str]) -> Self {
         let mut proxy = Self::new();
         proxy.start(flags);
@@ -66,8 +66,11 @@ impl Proxy {
         let client = Client::new();
         let url = self.url("/v2/config/local/proxy");
         wait_for("the proxy has endpoints", || {
-            assert!(self.process.as_mut().expect("it was started").is_running(), "the proxy ended");
-            // Until it knows that it is a proxy, this path does not exist.
+            assert!(
+                self.process.as_mut().expect("the proxy must be started").is_running(),
+                "the proxy ended"
+            );
+            // This path exists only once the process has decided to run as a proxy.
             let response = client.get(&url).ok().filter(|response| response.status == 200)?;
             let found = response.at("/endpoints");
             let found: Vec<String> = found
@@ -85,14 +88,17 @@ impl Proxy {
 
     pub(crate) fn await_log(&mut self, text: &str) {
         wait_until(&format!("the proxy says {text}"), || {
-            assert!(self.process.as_mut().expect("it was started").is_running(), "the proxy ended");
+            assert!(
+                self.process.as_mut().expect("the proxy must be started").is_running(),
+                "the proxy ended"
+            );
             self.log().contains(text)
         });
     }
 
-    /// SIGKILL.
+    /// Kills the proxy with SIGKILL.
     pub(crate) fn kill(&mut self) {
-        self.process.take().expect("it runs").kill();
+        self.process.take().expect("the process must be running").kill();
     }
 
     pub(crate) fn get(&self, path: &str) -> TestResponse {
@@ -104,7 +110,7 @@ impl Proxy {
     }
 }
 
-/// A listening socket for a server that the test plays, and its URL.
+/// Returns a listening socket for a mock server, and its URL.
 pub(crate) fn listener() -> (TcpListener, String) {
     let address = unique_address();
     let listener = TcpListener::bind((address, 2379)).expect("the address is free");

@@ -1,6 +1,6 @@
-//! The few parts of etcd's peer protocol that tests send themselves.
+//! Encodes the few messages of etcd's peer protocol that tests send.
 
-/// A message with which a member forwards a request to its leader, which writes it to the log.
+/// Encodes a `MsgProp`, with which a follower forwards a request to its leader.
 pub(crate) fn proposal(from: u64, to: u64, request: &[u8]) -> Vec<u8> {
     // raftpb.Entry: type, term, index, data.
     let entry = [field(1, 0), field(2, 0), field(3, 0), nested(4, request)].concat();
@@ -8,13 +8,17 @@ pub(crate) fn proposal(from: u64, to: u64, request: &[u8]) -> Vec<u8> {
     [field(1, 2), field(2, to), field(3, from), field(4, 0), nested(7, &entry)].concat()
 }
 
-/// A request to the v2 store, with any text as its method.
+/// Encodes a request to the v2 store. The method may be invalid.
 pub(crate) fn request(id: u64, method: &str, path: &str, value: &str) -> Vec<u8> {
     let texts = [(2, method), (3, path), (4, value), (6, "")];
     let numbers = [5, 7, 9, 10, 11, 12, 13, 14, 15, 16];
     let mut request = field(1, id);
-    texts.iter().for_each(|(number, text)| request.extend(nested(*number, text.as_bytes())));
-    numbers.iter().for_each(|number| request.extend(field(*number, 0)));
+    for (number, text) in texts {
+        request.extend(nested(number, text.as_bytes()));
+    }
+    for number in numbers {
+        request.extend(field(number, 0));
+    }
     request
 }
 

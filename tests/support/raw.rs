@@ -1,4 +1,4 @@
-//! Requests byte by byte, which no HTTP library would send.
+//! Sends raw bytes to an HTTP port, for requests that no HTTP library would produce.
 
 use std::io::{Read as _, Write as _};
 use std::net::{Shutdown, TcpStream};
@@ -10,8 +10,8 @@ const READ_TIMEOUT: Duration = Duration::from_secs(60);
 /// A connection to the host and port of an `http` URL.
 pub(crate) fn connect(url: &str) -> TcpStream {
     let address = url.trim_start_matches("http://").split('/').next().expect("a host and a port");
-    let stream = TcpStream::connect(address).expect("it listens");
-    stream.set_read_timeout(Some(READ_TIMEOUT)).expect("it can be set");
+    let stream = TcpStream::connect(address).expect("the server must be listening");
+    stream.set_read_timeout(Some(READ_TIMEOUT)).expect("setting a socket option failed");
     stream
 }
 
@@ -23,7 +23,7 @@ pub(crate) fn send(url: &str, request: &[u8]) -> String {
     read_to_end(stream)
 }
 
-/// The same, but closes the sending side after the request.
+/// Like [`send`], but half-closes the connection after the request.
 pub(crate) fn send_and_shutdown(url: &str, request: &[u8]) -> String {
     let mut stream = connect(url);
     let _ = stream.write_all(request);
@@ -31,15 +31,15 @@ pub(crate) fn send_and_shutdown(url: &str, request: &[u8]) -> String {
     read_to_end(stream)
 }
 
-/// Everything that still arrives.
+/// Reads until the server closes the connection.
 pub(crate) fn read_to_end(mut stream: TcpStream) -> String {
-    // If the connection is reset, what was read before counts.
+    // After a reset, the bytes read so far are returned.
     let mut response = Vec::new();
     let _ = stream.read_to_end(&mut response);
     String::from_utf8_lossy(&response).into_owned()
 }
 
-/// The status of an answer; `None` if there is none.
+/// The status of a response; `None` if there is none.
 pub(crate) fn status(response: &str) -> Option<u16> {
     response.strip_prefix("HTTP/1.")?.get(2..5)?.parse().ok()
 }

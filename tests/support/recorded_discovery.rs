@@ -1,6 +1,7 @@
-//! The tests that cover the recorded scenarios with a discovery service or with proxies: the title,
-//! the test, and the reason if Quorate differs. These scenarios only make sense with a service.
+//! Maps the recorded etcd scenarios that need a discovery service or a proxy to the tests that
+//! cover them.
 
+/// The scenario's title, the covering test, and the reason if Quorate differs from etcd.
 type Coverage = (&'static str, &'static str, Option<&'static str>);
 
 const GUIDE_WORDING: Option<&str> = Some("the words are the guide's");
@@ -12,7 +13,7 @@ const REFUSED_EARLY: Option<&str> = Some(
     "it is told before this member registers, so that the first one of that name is not harmed",
 );
 
-/// The scenarios.
+/// The coverage of each scenario.
 pub(crate) const DISCOVERY: &[Coverage] = &[
     ("first of three: waits", "cluster_forms_through_a_discovery_token", None),
     ("infra0 complete log", "cluster_forms_through_a_discovery_token", None),

@@ -1,4 +1,4 @@
-//! Requests of the v3 API with etcd's answers, and a replay that compares another server with them.
+//! Replays recorded v3 requests against a server, and compares its responses with etcd's.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
@@ -14,11 +14,11 @@ use super::client::{Client, TestResponse};
 use super::transcript::spawn_reader;
 use super::wait::WAIT_TIMEOUT;
 
-/// Requests to the gateway of etcd 3.4.23, and its answers, one a line. Each scenario begins on a
-/// fresh server named `n1`.
+/// Requests to the gateway of etcd 3.4.23 with its responses, one per line. Each scenario starts on
+/// a fresh server named `n1`.
 const TRANSCRIPTS: &str = include_str!("../data/v3-transcripts.jsonl");
 
-/// Lists without an order, or in that of random IDs.
+/// Lists that are unordered, or ordered by random IDs.
 const UNORDERED_FIELDS: [&str; 3] = ["keys", "leases", "members"];
 
 /// One recorded action and its result.
@@ -28,7 +28,7 @@ pub(crate) struct V3Step {
     pub(crate) step: u32,
     #[serde(default)]
     pub(crate) op: V3StepOp,
-    /// Which of the open streams.
+    /// The name of the stream that the step refers to.
     #[serde(default)]
     id: String,
     /// How long to sleep, or how long a stream must stay silent.
@@ -49,7 +49,7 @@ pub(crate) struct V3Step {
     /// Several messages in one body.
     stream: Option<Vec<Value>>,
     body: Option<String>,
-    /// Fields of the answer that later steps name.
+    /// Response fields to save as variables for later steps.
     #[serde(default)]
     capture: BTreeMap<String, String>,
     #[serde(default)]
@@ -59,28 +59,28 @@ pub(crate) struct V3Step {
 #[derive(Clone, Copy, Debug, Default, Deserialize, PartialEq, Eq)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum V3StepOp {
-    /// A request; its answer is compared.
+    /// Sends a request and compares the response.
     #[default]
     Request,
-    /// A stream begins.
+    /// Opens a stream.
     Start,
-    /// A stream brings these messages.
+    /// Expects these messages on a stream.
     Await,
-    /// The same for one message. That it is one chunk of HTTP cannot be seen from here.
+    /// Like `Await`, for one message that was recorded as one HTTP chunk. Chunking is not checked.
     Chunk,
-    /// A stream brings these events, in any number of messages.
+    /// Expects these events on a stream, in any number of messages.
     Events,
-    /// A stream stays silent for a time.
+    /// Expects no message on a stream for `ms`.
     Silent,
     /// The client closes a stream.
     Close,
     /// The server is killed and started again.
     Restart,
-    /// Nothing happens for a time.
+    /// Sleeps for `ms`.
     Sleep,
 }
 
-/// What is compared. Absent fields are not.
+/// The expected response. Absent fields are not compared.
 #[derive(Debug, Default, Deserialize)]
 struct V3Expectation {
     status: Option<u16>,
@@ -140,7 +140,7 @@ impl V3Replayer {
         })
     }
 
-    /// Repeats a step. If the answer differs, the error says how and where.
+    /// Replays a step. If the response differs, the error says how and where.
     pub(crate) fn step(&mut self, step: &V3Step) -> Result<(), String> {
         let result = self.execute(step);
         result.map_err(|error| {
@@ -198,11 +198,11 @@ impl V3Replayer {
             }
             V3StepOp::Silent => match self.streams[&step.id].recv_timeout(duration) {
                 Err(RecvTimeoutError::Timeout) => {}
-                other => return Err(format!("it is not silent: {other:?}")),
+                other => return Err(format!("unexpected message: {other:?}")),
             },
             V3StepOp::Close => drop(self.streams.remove(&step.id)),
             V3StepOp::Sleep => thread::sleep(duration),
-            // The test has done that.
+            // The caller restarts the server.
             V3StepOp::Restart => {}
         }
         Ok(())
@@ -232,16 +232,17 @@ impl V3Replayer {
     }
 
     fn send(&self, step: &V3Step) -> Result<TestResponse, String> {
-        let (method, url) = (step.method.as_deref().unwrap_or("POST"), self.url(step));
+        let method = step.method.as_deref().unwrap_or("POST");
+        let url = self.url(step);
         let response = match method {
             "GET" if step.peer => self.client.get_with_body(&url, &self.body(step)),
             "GET" => self.client.get(&url),
             _ => self.client.request(method, &url, &self.headers(step), Some(&self.body(step))),
         };
-        response.map_err(|error| format!("no answer: {error}"))
+        response.map_err(|error| format!("no response: {error}"))
     }
 
-    /// The text with the values of the variables that it names.
+    /// Replaces each `{name}` with the variable's value.
     fn substitute(&self, text: &str) -> String {
         let fill = |text: String, (name, value): (&String, &String)| {
             text.replace(&format!("{{{name}}}"), value)
@@ -249,8 +250,8 @@ impl V3Replayer {
         self.variables.iter().fold(text.to_owned(), fill)
     }
 
-    /// The value without abbreviations: `text:foo` stands for the base64 of `foo`, `filler:N` for
-    /// that of `N` bytes, `{name}` for a variable, and `{"repeat": N, "item": X}` for `N` items.
+    /// Expands abbreviations: `text:foo` stands for the base64 of `foo`, `filler:N` for that of `N`
+    /// bytes, `{name}` for a variable, and `{"repeat": N, "item": X}` for `N` items.
     fn expand(&self, value: &Value) -> Value {
         match value {
             Value::String(short) => {
@@ -302,7 +303,7 @@ impl V3Replayer {
     }
 }
 
-/// Compares two values, except for what differs from run to run. `at` is the place for messages.
+/// Compares two values, ignoring parts that vary between runs. `at` is the JSON path, for errors.
 pub(crate) fn compare_json(expected: &Value, actual: &Value, at: &str) -> Result<(), String> {
     let is_match = match (expected, actual) {
         (Value::String(text), _) if text.starts_with('<') => matches_placeholder(text, actual),

@@ -1,4 +1,4 @@
-//! Processes that exit by themselves, and their output.
+//! Runs commands that are expected to exit, and checks their error messages and hints.
 
 use std::fs;
 use std::process::{Command, Output};
@@ -17,7 +17,7 @@ pub(crate) struct ProcessExit {
     pub(crate) output: String,
 }
 
-/// Runs a command until it exits by itself.
+/// Runs a command until it exits. For a member, also checks that `quorate explain` predicted it.
 pub(crate) fn run(mut command: Command) -> ProcessExit {
     let dir = tempfile::tempdir().expect("a directory for the output");
     isolate(&mut command);
@@ -26,7 +26,8 @@ pub(crate) fn run(mut command: Command) -> ProcessExit {
     let mut process = Process::start(command, &dir.path().join("output"));
     let status = process.wait().code();
     let exit = ProcessExit { status, output: process.log() };
-    // Others may answer later than it was explained. A malformed command line is not explained.
+    // A decision to wait predicts nothing, because peers may respond later. A malformed command
+    // line has no explanation.
     if let Some(explanation) =
         explanation.flatten().filter(|explanation| explanation["decision"] != "wait")
     {
@@ -35,12 +36,12 @@ pub(crate) fn run(mut command: Command) -> ProcessExit {
     exit
 }
 
-/// What `quorate explain` says about a start with this command line. `None` if that is malformed.
+/// Runs `quorate explain -json` with a member's arguments. Returns `None` if they are malformed.
 pub(crate) fn run_explain(start: &Command) -> Option<Value> {
     let mut command = Command::new(start.get_program());
     command.args(["explain", "-json"]).args(start.get_args());
     isolate(&mut command);
-    let output = command.output().expect("it runs");
+    let output = command.output().expect("the command failed to start");
     if output.status.code() == Some(2) {
         return None;
     }
@@ -51,7 +52,7 @@ pub(crate) fn run_explain(start: &Command) -> Option<Value> {
     Some(explanation)
 }
 
-/// The message and the hints that a start has printed.
+/// Extracts the error message and hints from a member's output.
 pub(crate) fn refusal_lines(output: &str) -> Vec<String> {
     let lines = output.lines().skip_while(|line| !line.starts_with("quorate: "));
     let text = |line: &str| {
@@ -61,11 +62,14 @@ pub(crate) fn refusal_lines(output: &str) -> Vec<String> {
     lines.map(text).collect()
 }
 
-/// The same, as it was explained.
+/// Extracts the error message and hints from the output of `quorate explain -json`.
 pub(crate) fn explained_refusal(explanation: &Value) -> Vec<String> {
     let hints = explanation["hints"].as_array().into_iter().flatten();
     let texts = [&explanation["refusal"]].into_iter().chain(hints);
-    texts.flat_map(|text| text.as_str().expect("a text").lines()).map(str::to_owned).collect()
+    texts
+        .flat_map(|text| text.as_str().expect("a JSON string").lines())
+        .map(str::to_owned)
+        .collect()
 }
 
 impl ProcessExit {
@@ -94,8 +98,8 @@ pub(crate) fn is_absent(path: &std::path::Path) -> bool {
     fs::symlink_metadata(path).is_err()
 }
 
-/// Checks that a command was refused with these words and at least one hint, and wrote nothing to
-/// standard output.
+/// Checks that a command failed with a message that contains `text` and at least one hint, and
+/// wrote nothing to standard output.
 pub(crate) fn assert_refused(output: &Output, text: &str) {
     assert_eq!(output.status.code(), Some(1), "{output:?}");
     let error = String::from_utf8_lossy(&output.stderr);

@@ -1,4 +1,4 @@
-//! The length and the random choices of soak runs.
+//! Environment settings and a seeded random generator for soak tests.
 
 use std::env;
 

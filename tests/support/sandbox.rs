@@ -1,7 +1,7 @@
-//! Runs tests in their own namespaces.
+//! Runs tests in separate Linux namespaces.
 //!
-//! Such a test first calls [`inside`]. This starts the test binary again under `unshare`, for this
-//! one test, and reports the result. In that second process the test continues.
+//! Such a test first calls [`enter`], which re-runs that one test under `unshare` and reports the
+//! result. The test's body continues only in that second process.
 
 use std::process::{Command, Stdio};
 
@@ -9,11 +9,11 @@ use super::{SkipReason, report_skipped};
 
 const SANDBOX_VAR: &str = "QUORATE_TEST_INSIDE";
 
-/// Returns true within the namespaces, where the test `name` of `module` continues. Otherwise runs
-/// the test there to its end, or reports it as left out if namespaces are not available.
+/// Returns true inside the namespaces, where the test `name` of `module` continues. Outside, runs
+/// the test there, or reports it as skipped if namespaces are unavailable, and returns false.
 ///
 /// # Panics
-/// If it ran there and failed.
+/// If the test fails inside the namespaces.
 pub(crate) fn enter(module: &str, name: &str, namespaces: &[&str], tools: &[&str]) -> bool {
     if std::env::var_os(SANDBOX_VAR).is_some_and(|value| value == name) {
         return true;
@@ -31,7 +31,7 @@ pub(crate) fn enter(module: &str, name: &str, namespaces: &[&str], tools: &[&str
         .env(SANDBOX_VAR, name)
         .stdin(Stdio::null())
         .output()
-        .expect("unshare was there before");
+        .expect("unshare failed to start");
     let [stdout, stderr] = [output.stdout, output.stderr].map(|bytes| lossy(&bytes));
     assert!(output.status.success(), "{name} failed within its namespaces:\n{stdout}\n{stderr}");
     // The harness also succeeds if no test has this name.
@@ -42,7 +42,7 @@ pub(crate) fn enter(module: &str, name: &str, namespaces: &[&str], tools: &[&str
     false
 }
 
-/// The harness's name of a test: its path within the program.
+/// Returns the name that the test harness uses: the test's path without the crate.
 fn test_path(module: &str, name: &str) -> String {
     match module.split_once("::") {
         Some((_, module)) => format!("{module}::{name}"),
@@ -71,8 +71,8 @@ pub(crate) fn run(command: &mut Command) -> Result<(), String> {
     Err(format!("{command:?}: {} {}", output.status, lossy(&output.stderr)))
 }
 
-/// Creates network namespaces as the guide's machines, `infra0` at 10.0.1.10 and so on. The current
-/// namespace joins their network at 10.0.1.1.
+/// Creates network namespaces for the machines of etcd's Clustering Guide: `infra0` at 10.0.1.10
+/// and so on. The current namespace joins their network at 10.0.1.1.
 pub(crate) fn make_machines(machines: usize) {
     let sh = |script: &str| {
         run(Command::new("sh").args(["-e", "-c", script])).expect("a network is made");

@@ -1,10 +1,9 @@
-//! Recorded command lines, and how each release of etcd reacted.
+//! Recorded bootstrap command lines, and how each release of etcd reacted.
 
 use serde_json::Value;
 
 use super::refusal::ProcessExit;
 
-/// The recordings.
 const TRANSCRIPTS: &str = include_str!("../data/bootstrap-transcripts.json");
 /// The release that Quorate is compared with.
 const ETCD_RELEASE: &str = "2.3.8";
@@ -17,16 +16,16 @@ pub(crate) struct BootstrapScenario {
     pub(crate) title: String,
     pub(crate) args: Vec<String>,
     pub(crate) environment: Vec<(String, String)>,
-    /// What the release did.
+    /// The outcome with [`ETCD_RELEASE`].
     pub(crate) etcd: StartOutcome,
 }
 
-/// How a start ended, reduced to what two programs can be compared by.
+/// The outcome of a start, reduced to the facts that etcd and Quorate can be compared on.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum StartOutcome {
     /// It exited with this status, and this line as the reason.
     Exited(i32, String),
-    /// It runs. The IDs of member and cluster, if it has logged them.
+    /// It is running, with the member and cluster IDs if it has logged them.
     Running(Option<(String, String)>),
 }
 
@@ -37,7 +36,7 @@ pub(crate) fn recorded() -> Vec<BootstrapScenario> {
 }
 
 fn parse_scenario(value: &Value) -> BootstrapScenario {
-    let text = |value: &Value| value.as_str().expect("a text").to_owned();
+    let text = |value: &Value| value.as_str().expect("a JSON string").to_owned();
     let list = |value: &Value| -> Vec<String> {
         value.as_array().into_iter().flatten().map(text).collect()
     };
@@ -79,7 +78,7 @@ fn etcd_reason(lines: &[String]) -> String {
     strip_prefix(reason.or_else(|| lines.first()).map_or("", String::as_str))
 }
 
-/// The IDs of member and cluster in the log of either program. For a member, Quorate writes
+/// Finds the member and cluster IDs in the log of etcd or Quorate. Quorate writes a member as
 /// `NAME (ID)`.
 pub(crate) fn parse_ids<'a>(lines: impl Iterator<Item = &'a str>) -> Option<(String, String)> {
     let word = |text: &str| text.split_whitespace().next().map(str::to_owned);

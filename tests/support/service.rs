@@ -1,4 +1,4 @@
-//! `quorate discovery`, the public discovery service.
+//! Runs `quorate discovery`, the public discovery service.
 
 use std::path::Path;
 use std::process::Command;
@@ -13,7 +13,7 @@ use super::cluster::isolate;
 use super::process::Process;
 use super::wait::wait_until;
 
-/// A service with its own directory.
+/// A discovery service with a temporary directory.
 #[derive(Debug)]
 pub(crate) struct DiscoveryProcess {
     pub(crate) process: Option<Process>,
@@ -25,7 +25,7 @@ pub(crate) struct DiscoveryProcess {
 }
 
 impl DiscoveryProcess {
-    /// A service that answers.
+    /// Starts a service, and waits until it is healthy.
     pub(crate) fn started(flags: &[&str]) -> Self {
         let base = format!("http://{}:2379", unique_address());
         let mut service = Self::new(base, flags, Client::new());
@@ -33,7 +33,7 @@ impl DiscoveryProcess {
         service
     }
 
-    /// The same, with https and a certificate of `ca`.
+    /// Like [`Self::started`], with HTTPS and a certificate from `ca`.
     pub(crate) fn started_tls(ca: &TestCa, flags: &[&str]) -> Self {
         let host = unique_address().to_string();
         let client = Client::with_tls(ca, None);
@@ -54,7 +54,7 @@ impl DiscoveryProcess {
         service
     }
 
-    /// The same, but ready as soon as the service answers anything, even an error.
+    /// Like [`Self::with_backend`], but waits only for any response, even an error.
     pub(crate) fn unhealthy(endpoints: &str) -> Self {
         let mut service = Self::for_backend(endpoints, &[]);
         service.launch();
@@ -77,7 +77,7 @@ impl DiscoveryProcess {
 
     pub(crate) fn start(&mut self) {
         self.launch();
-        wait_until("the service is well", || {
+        wait_until("the service is healthy", || {
             self.client.get(&self.url("/health")).is_ok_and(|response| response.status == 200)
         });
     }
@@ -99,7 +99,7 @@ impl DiscoveryProcess {
     }
 
     pub(crate) fn kill(&mut self) {
-        self.process.take().expect("it runs").kill();
+        self.process.take().expect("the process must be running").kill();
     }
 
     pub(crate) fn dir(&self) -> &Path {

@@ -1,4 +1,4 @@
-//! A service manager that gets notifications, like systemd.
+//! A mock of systemd that receives `sd_notify` messages.
 
 use std::ffi::OsString;
 use std::os::linux::net::SocketAddrExt as _;
@@ -8,7 +8,7 @@ use std::process::Command;
 
 use super::wait::WAIT_TIMEOUT;
 
-/// The socket for notifications of processes.
+/// The notification socket.
 #[derive(Debug)]
 pub(crate) struct MockSystemd {
     socket: UnixDatagram,
@@ -41,7 +41,7 @@ impl MockSystemd {
     /// The next message.
     pub(crate) fn recv(&self) -> String {
         let mut message = [0; 4096];
-        let len = self.socket.recv(&mut message).expect("it is told something");
+        let len = self.socket.recv(&mut message).expect("no notification arrived");
         String::from_utf8_lossy(&message[..len]).into_owned()
     }
 

@@ -1,14 +1,14 @@
-//! Tests, or parts of them, that cannot run everywhere.
+//! Skips tests that need other programs or root.
 //!
-//! They need other programs, or root. If those are missing, the test prints this and passes, so
-//! that all tests pass on any machine. But `.ci/run` installs the programs where it can. If one is
-//! missing there, the test fails, because otherwise nobody would run it.
+//! A skipped test prints a notice and passes, so that the suite passes on any machine. But
+//! `.ci/run` installs the programs where it can, so a missing program there fails the test.
+//! Otherwise the test might never run.
 
 use std::env;
 use std::fmt::{Display, Formatter, Result};
 use std::io::{Write as _, stderr};
 
-/// What a test lacks.
+/// Why a test is skipped.
 #[derive(Debug)]
 pub(crate) enum SkipReason {
     /// A program that `.ci/run` installs.
@@ -38,8 +38,7 @@ impl Display for SkipReason {
     }
 }
 
-/// Reports that a test, or a part of it, could not run here. The test then passes, and its output
-/// has this line.
+/// Prints a `LEFT OUT` line for a test, or a part of it, that cannot run here.
 ///
 /// # Panics
 /// If `CI=true` and the missing program could have been installed.

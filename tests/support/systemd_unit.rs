@@ -1,4 +1,4 @@
-//! Reads units of systemd, as far as etcd's units need it.
+//! Parses systemd unit files, as far as etcd's units require.
 
 use std::fs;
 use std::path::Path;
@@ -16,6 +16,8 @@ pub(crate) struct SystemdUnit {
 }
 
 impl SystemdUnit {
+    /// Parses the unit file at `path`.
+    ///
     /// # Panics
     /// If the unit does not exist, or has no `ExecStart=`.
     pub(crate) fn read(path: &Path) -> Self {
@@ -35,7 +37,8 @@ impl SystemdUnit {
             let value = value.replace("%p", &name).replace("%H", host.trim());
             match key {
                 "Environment" => {
-                    unit.environment.extend(split_words(&value).iter().map(|w| split_assignment(w)))
+                    unit.environment
+                        .extend(split_words(&value).iter().map(|w| split_assignment(w)));
                 }
                 "EnvironmentFile" => files.push(value),
                 "ExecStart" => unit.exec = split_words(&value),
@@ -61,7 +64,7 @@ impl SystemdUnit {
         unit
     }
 
-    /// Its command with another program, run as its user if it has one.
+    /// Returns the unit's command with `program` as the binary, run as the unit's user if set.
     pub(crate) fn command(&self, program: &Path) -> Command {
         let mut command = match &self.user {
             Some(user) => {

@@ -1,4 +1,4 @@
-//! Compares texts byte for byte, except for what differs from run to run.
+//! Compares text with a template byte for byte, except for parts that vary between runs.
 //!
 //! `"<uint>"` stands for a number, `"<expiration>"` for a time in quotes, and so on. `{name}`
 //! stands for the value of a variable. A `ttl` may be one second lower than recorded.
@@ -22,7 +22,7 @@ impl Variables {
 
 const TTL_FIELD: &str = "\"ttl\":";
 
-/// The byte of the text at which it differs from the template; `None` if it does not.
+/// Returns the offset in `text` of the first mismatch with the template, if any.
 pub(crate) fn first_mismatch(template: &str, text: &str) -> Option<usize> {
     let (mut expected, mut actual) = (template, text);
     let at = |actual: &str| Some(text.len() - actual.len());
@@ -42,7 +42,7 @@ pub(crate) fn first_mismatch(template: &str, text: &str) -> Option<usize> {
             }
             (expected, actual) = (rest, left);
         } else {
-            let next = expected.chars().next().expect("it is not empty");
+            let next = expected.chars().next().expect("the loop condition checks this");
             let Some(left) = actual.strip_prefix(next) else { return at(actual) };
             (expected, actual) = (&expected[next.len_utf8()..], left);
         }
@@ -50,7 +50,7 @@ pub(crate) fn first_mismatch(template: &str, text: &str) -> Option<usize> {
     if actual.is_empty() { None } else { at(actual) }
 }
 
-/// The placeholder at the beginning: its kind, whether it is quoted, and what follows.
+/// Parses a leading placeholder: its kind, whether it is quoted, and the remaining template.
 fn placeholder(template: &str) -> Option<(&str, bool, &str)> {
     let bare = template.strip_prefix('"').unwrap_or(template);
     let (kind, rest) = bare.strip_prefix('<')?.split_once('>')?;
@@ -60,7 +60,7 @@ fn placeholder(template: &str) -> Option<(&str, bool, &str)> {
     known.then_some((kind, quoted, rest))
 }
 
-/// The rest of the text after a value of this kind at its beginning.
+/// Skips a leading value of this kind, and returns the remaining text.
 fn skip_value<'a>(kind: &str, quoted: bool, text: &'a str) -> Option<&'a str> {
     if matches!(kind, "uint" | "number") {
         let (digits, rest) = digits(text);

@@ -1,4 +1,4 @@
-//! Discovery tokens in a separate cluster, and members that use them.
+//! Creates discovery tokens in a separate cluster, and starts members that use them.
 
 use std::process::Command;
 
@@ -23,7 +23,7 @@ pub(crate) fn registrations(service: &Cluster, url: &str) -> Vec<String> {
     registrations_at(&service.client, url)
 }
 
-/// The same, for any service.
+/// Like [`registrations`], for any discovery service.
 pub(crate) fn registrations_at(client: &Client, url: &str) -> Vec<String> {
     let response = client.get(&format!("{url}?sorted=true")).expect("the service answers");
     let nodes = response.at("/node/nodes");

@@ -1,4 +1,4 @@
-//! Recorded requests with etcd's answers, and a replay that compares another server with them.
+//! Replays recorded v2 requests against a server, and compares its responses with etcd's.
 
 use std::collections::BTreeMap;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
@@ -11,16 +11,16 @@ use super::client::{Client, TestResponse, WatchStream};
 use super::template::{Variables, first_mismatch};
 use super::wait::WAIT_TIMEOUT;
 
-/// Requests to etcd 3.4.23 with `--enable-v2` as Debian builds it, and its answers, one a line.
-/// Each scenario begins on a fresh server named `n1`. The children of directories were sorted,
-/// because etcd's own order is random without `sorted`.
+/// Requests to Debian's etcd 3.4.23 with `--enable-v2`, with its responses, one per line. Each
+/// scenario starts on a fresh server named `n1`. The children of directories were sorted, because
+/// etcd's order is random without `sorted`.
 const TRANSCRIPTS: &str = include_str!("../data/v2-transcripts.jsonl");
 
-/// Answers that replace recorded ones, in the same form. Either Quorate differs on purpose, as
+/// Responses that override recorded ones, in the same form. Either Quorate differs on purpose, as
 /// listed in `docs/generated/differences.md`, or the order depends on random IDs.
 const OVERRIDES: &str = include_str!("../data/v2-wanted.jsonl");
 
-/// The pause between two requests of a polling step.
+/// The delay between two requests of a polling step.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// One recorded action and its result.
@@ -28,10 +28,10 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 pub(crate) struct V2Step {
     scenario: String,
     step: u32,
-    /// The kind of action, if it is not a single request with its answer.
+    /// The kind of action, if it is not a single request with its response.
     #[serde(default)]
     op: V2StepOp,
-    /// Which of the open watches.
+    /// The name of the watch that the step refers to.
     #[serde(default)]
     id: String,
     /// How long to sleep, or how long a watch must stay silent.
@@ -51,10 +51,10 @@ pub(crate) struct V2Step {
     #[serde(default)]
     sent: BTreeMap<String, String>,
     body: Option<String>,
-    /// Fields of the answer that later steps name.
+    /// Response fields to save as variables for later steps.
     #[serde(default)]
     capture: BTreeMap<String, String>,
-    /// Absent if no answer is compared.
+    /// Absent if no response is compared.
     status: Option<u16>,
     /// `None` if the header must be absent.
     #[serde(default)]
@@ -74,31 +74,31 @@ pub(crate) struct V2Step {
 #[derive(Clone, Copy, Debug, Default, Deserialize)]
 #[serde(rename_all = "lowercase")]
 enum V2StepOp {
-    /// A request; its answer is compared.
+    /// Sends a request and compares the response.
     #[default]
     Request,
-    /// The same request many times; the last answer is compared.
+    /// Sends a request `count` times, and compares the last response.
     Repeat,
-    /// The same request until it is answered with the wanted status.
+    /// Repeats a request until its status is `until`.
     Poll,
-    /// A watch begins; its headers come at once.
+    /// Opens a watch, whose headers must arrive at once.
     Start,
-    /// A watch delivers these events.
+    /// Expects these events on a watch.
     Await,
-    /// A watch stays silent for a time.
+    /// Expects no event on a watch for `ms`.
     Silent,
     /// The client closes a watch.
     Close,
-    /// Nothing happens for a time.
+    /// Sleeps for `ms`.
     Sleep,
 }
 
 #[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq)]
 #[serde(rename_all = "lowercase")]
 enum WatchEnd {
-    /// The server ends the answer.
+    /// The server ends the response.
     Eof,
-    /// The client gives up.
+    /// The client closes the connection.
     Close,
 }
 
@@ -114,10 +114,10 @@ pub(crate) fn recorded() -> Vec<(String, Vec<V2Step>)> {
     scenarios
 }
 
-/// All recorded scenarios, with the replaced answers.
+/// Returns all recorded scenarios, with the overrides applied.
 ///
 /// # Panics
-/// If a replacement belongs to no recorded request, or equals the recorded answer.
+/// If a replacement belongs to no recorded request, or equals the recorded response.
 pub(crate) fn expected() -> Vec<(String, Vec<V2Step>)> {
     let mut scenarios = recorded();
     for replacement in steps(OVERRIDES) {
@@ -134,7 +134,7 @@ pub(crate) fn expected() -> Vec<(String, Vec<V2Step>)> {
         assert_ne!(
             (step.status, &step.text),
             (replacement.status, &replacement.text),
-            "it is as in etcd"
+            "the override equals etcd's response"
         );
         *step = replacement;
     }
@@ -155,13 +155,13 @@ pub(crate) struct V2Replayer {
 }
 
 impl V2Replayer {
-    /// `base_url` is the URL of the server without a path. `variables` has the values that differ from
-    /// server to server, by their names in the recording.
+    /// `base_url` is the server's URL without a path. `variables` has the values that differ
+    /// between servers, by their names in the recording.
     pub(crate) fn new(base_url: String, variables: Variables) -> Self {
         Self { client: Client::new(), base_url, variables, watches: BTreeMap::new() }
     }
 
-    /// Repeats a step. If the answer differs, the error says how and where.
+    /// Replays a step. If the response differs, the error says how and where.
     pub(crate) fn step(&mut self, step: &V2Step) -> Result<(), String> {
         let result = self.execute(step);
         result.map_err(|error| {
@@ -189,7 +189,7 @@ impl V2Replayer {
             V2StepOp::Silent => {
                 return match self.watches[&step.id].recv_timeout(duration) {
                     Err(RecvTimeoutError::Timeout) => Ok(()),
-                    other => Err(format!("it is not silent: {other:?}")),
+                    other => Err(format!("unexpected message: {other:?}")),
                 };
             }
             V2StepOp::Close => {
@@ -219,7 +219,7 @@ impl V2Replayer {
         let body = body.map(|body| self.variables.fill(&body));
         let url = self.url(step, round);
         let response = self.client.request(&step.method, &url, &step.sent, body.as_deref());
-        response.map_err(|error| format!("no answer: {error}"))
+        response.map_err(|error| format!("no response: {error}"))
     }
 
     fn poll(&self, step: &V2Step) -> Result<TestResponse, String> {
@@ -244,7 +244,7 @@ impl V2Replayer {
         if step.then == Some(WatchEnd::Eof) {
             match events.recv_timeout(WAIT_TIMEOUT) {
                 Ok(None) => {}
-                other => return Err(format!("the answer does not end: {other:?}")),
+                other => return Err(format!("the response does not end: {other:?}")),
             }
         }
         if step.then.is_some() {
@@ -296,7 +296,7 @@ pub(crate) fn spawn_reader(watch: WatchStream) -> (TestResponse, Receiver<Option
                 return;
             }
         }
-        // The test may have ended, and no longer listen.
+        // The receiver may have been dropped.
         let _ = sender.send(None);
     });
     (head, events)

@@ -1,11 +1,11 @@
-//! An HTTP proxy, like those between company networks and the Internet.
+//! A forward HTTP proxy, like those between company networks and the Internet.
 
 use std::io::{self, BufRead as _, BufReader, Read, Write as _};
 use std::net::{Shutdown, TcpListener, TcpStream};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
 
-/// The proxy. It only supports CONNECT.
+/// A proxy that supports only `CONNECT`.
 #[derive(Debug)]
 pub(crate) struct ConnectProxy {
     /// `HOST:PORT`
@@ -17,7 +17,7 @@ impl ConnectProxy {
     /// Starts the proxy. If there are `credentials`, requests need them in `Proxy-Authorization`.
     pub(crate) fn open(credentials: Option<&'static str>) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a port is free");
-        let address = listener.local_addr().expect("it is bound").to_string();
+        let address = listener.local_addr().expect("the socket is bound").to_string();
         let heads = Arc::<Mutex<Vec<String>>>::default();
         let seen = Arc::clone(&heads);
         thread::spawn(move || {
@@ -60,7 +60,8 @@ fn relay(
         return client.write_all(b"HTTP/1.1 502 Nobody there\r\nContent-Length: 0\r\n\r\n");
     };
     client.write_all(b"HTTP/1.1 200 Connection established\r\n\r\n")?;
-    let (from, to) = (client.try_clone()?, upstream.try_clone()?);
+    let from = client.try_clone()?;
+    let to = upstream.try_clone()?;
     thread::spawn(move || copy(from, to));
     copy(upstream, client);
     Ok(())

@@ -1,4 +1,4 @@
-//! Waits for what must happen eventually. No test requires a speed.
+//! Polls for conditions that must eventually hold. No test depends on the machine's speed.
 
 use std::thread::sleep;
 use std::time::{Duration, Instant};

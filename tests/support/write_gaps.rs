@@ -12,7 +12,7 @@ use super::wait::wait_for;
 /// The timeout of a write. After that, the next member is tried.
 const WRITE_TIMEOUT: Duration = Duration::from_millis(300);
 
-/// The pause after each write.
+/// The delay after each write.
 const WRITE_INTERVAL: Duration = Duration::from_millis(5);
 
 /// The default time until a follower campaigns.
@@ -45,13 +45,13 @@ impl GapCause {
             Self::Planned => "planned steps",
             Self::Sigkill => "after SIGKILL",
             Self::Restart => "after a restart",
-            Self::NoHandover => "after a leader left without a word",
+            Self::NoHandover => "after a leader exited without a handover",
         }
     }
 }
 
-/// The gaps, by cause and kind of step. Other load on the machine may lengthen them. So they are
-/// only printed, unless the test is told to check them.
+/// The gaps, by cause and kind of step. Other load on the machine may lengthen them, so they are
+/// only printed unless the test opts in to checking them.
 #[derive(Default)]
 pub(crate) struct WriteGaps {
     steps: BTreeMap<(GapCause, &'static str), Vec<Duration>>,
@@ -82,7 +82,7 @@ impl WriteGaps {
     pub(crate) fn assert_within_limits(&self) {
         for ((cause, step), gaps) in &self.steps {
             let limit = ELECTION_TIMEOUT * cause.max_timeouts();
-            let longest = gaps.iter().max().expect("there is one for each");
+            let longest = gaps.iter().max().expect("each recorded step has a gap");
             assert!(
                 *longest <= limit,
                 "{step}: no write for {longest:?}, and {limit:?} is allowed"
@@ -106,7 +106,7 @@ fn summary<'a>(gaps: impl IntoIterator<Item = &'a Duration>, cause: GapCause) ->
     )
 }
 
-/// A client that writes to any member that answers, and records when it last succeeded.
+/// A client that writes to any available member, and records when it last succeeded.
 pub(crate) struct WriteProbe {
     stop: Arc<AtomicBool>,
     state: Arc<Mutex<ProbeState>>,
@@ -123,7 +123,8 @@ impl WriteProbe {
         let stop = Arc::new(AtomicBool::new(false));
         let state =
             Arc::new(Mutex::new(ProbeState { last: Instant::now(), longest: Duration::ZERO }));
-        let (stopped, shared) = (Arc::clone(&stop), Arc::clone(&state));
+        let stopped = Arc::clone(&stop);
+        let shared = Arc::clone(&state);
         let thread = thread::spawn(move || {
             let client = Client::with_timeout(WRITE_TIMEOUT);
             let mut at = 0;
@@ -131,7 +132,7 @@ impl WriteProbe {
                 let url = format!("{}/v2/keys/pulse", urls[at % urls.len()]);
                 match client.put(&url, "value=1") {
                     Ok(response) if response.status < 500 => {
-                        let mut state = shared.lock().expect("nobody panics with it");
+                        let mut state = shared.lock().expect("the lock is poisoned");
                         state.longest = state.longest.max(state.last.elapsed());
                         state.last = Instant::now();
                         drop(state);
@@ -148,14 +149,14 @@ impl WriteProbe {
     /// for the step in which it began.
     pub(crate) fn take_longest_gap(&self) -> Duration {
         let called_at = Instant::now();
-        wait_for("something can be written", || {
-            let mut state = self.state.lock().expect("nobody panics with it");
+        wait_for("a write succeeds", || {
+            let mut state = self.state.lock().expect("the lock is poisoned");
             (state.last > called_at).then(|| std::mem::take(&mut state.longest))
         })
     }
 
     pub(crate) fn stop(self) {
         self.stop.store(true, Ordering::Relaxed);
-        self.thread.join().expect("the pulse ends");
+        self.thread.join().expect("the probe thread panicked");
     }
 }

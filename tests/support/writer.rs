@@ -1,4 +1,4 @@
-//! Clients that write all the time and remember what was acknowledged.
+//! Background clients that write continuously, to check later that no acknowledged write was lost.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use super::client::{Client, TestResponse};
 
 /// The timeout of a write. A write that takes longer may or may not have happened.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(3);
-/// The pause of a client when a member does not answer.
+/// The delay before a client tries the next member after a failure.
 const RETRY_DELAY: Duration = Duration::from_millis(20);
 /// How many clients write at the same time.
 const CLIENTS: usize = 4;
@@ -20,19 +20,19 @@ const CLIENTS: usize = 4;
 /// The directory that is written to.
 pub(crate) const ACKED_DIR: &str = "/acked";
 
-/// Clients that write numbered keys below [`ACKED_DIR`], one after the other, to one member after the
-/// other. Each client also writes every number to a single key of its own.
+/// Clients that write sequentially numbered keys below [`ACKED_DIR`], to the members in round-robin
+/// order. Each client also writes every number to one register key.
 pub(crate) struct BackgroundWriter {
     stop: Arc<AtomicBool>,
     threads: Vec<JoinHandle<AckedWrites>>,
 }
 
-/// What was acknowledged.
+/// The writes that the cluster acknowledged.
 #[derive(Debug, Default)]
 pub(crate) struct AckedWrites {
-    /// Keys that were written once: the value, and the `modifiedIndex` in the answer.
+    /// Keys that were written once: the value, and the `modifiedIndex` in the response.
     keys: BTreeMap<String, (String, u64)>,
-    /// Keys that were written again and again.
+    /// Keys that were overwritten repeatedly.
     registers: BTreeMap<String, RegisterValues>,
 }
 
@@ -51,7 +51,8 @@ impl BackgroundWriter {
         let stop = Arc::new(AtomicBool::new(false));
         let threads = (0..CLIENTS)
             .map(|client| {
-                let (stop, mut urls) = (Arc::clone(&stop), urls.to_vec());
+                let stop = Arc::clone(&stop);
+                let mut urls = urls.to_vec();
                 let first = client % urls.len();
                 urls.rotate_left(first);
                 thread::spawn(move || write(client, &urls, &stop))
@@ -60,12 +61,12 @@ impl BackgroundWriter {
         Self { stop, threads }
     }
 
-    /// Stops the clients, and returns what was acknowledged.
+    /// Stops the clients, and returns the acknowledged writes.
     pub(crate) fn stop(self) -> AckedWrites {
         self.stop.store(true, Ordering::Relaxed);
         let mut all = AckedWrites::default();
         for thread in self.threads {
-            let one = thread.join().expect("a client saw an answer that cannot be");
+            let one = thread.join().expect("a client got an unexpected response");
             all.keys.extend(one.keys);
             all.registers.extend(one.registers);
         }
@@ -103,10 +104,10 @@ fn write(client: usize, urls: &[String], stop: &AtomicBool) -> AckedWrites {
     AckedWrites { keys, registers: BTreeMap::from([(last, register)]) }
 }
 
-/// Whether the write has certainly happened. Any other answer must be due to a missing quorum,
+/// Whether the write has certainly happened. Any other response must be due to a missing quorum,
 /// because the requests are valid.
 fn is_acknowledged(response: &TestResponse) -> bool {
-    assert!(matches!(response.status, 200 | 201 | 500 | 503), "an unexpected answer: {response:?}");
+    assert!(matches!(response.status, 200 | 201 | 500 | 503), "unexpected response: {response:?}");
     response.status < 500
 }
 
@@ -116,10 +117,10 @@ impl AckedWrites {
         self.keys.len()
     }
 
-    /// Checks that all of it is in a recursive listing of [`ACKED_DIR`].
+    /// Checks that a recursive listing of [`ACKED_DIR`] contains every acknowledged write.
     ///
     /// # Panics
-    /// If something was lost, or has another index than its acknowledgement.
+    /// If a write was lost, or its index differs from the acknowledged one.
     pub(crate) fn assert_stored(&self, listing: &TestResponse) {
         let nodes = listing.at("/node/nodes");
         let nodes: BTreeMap<&str, &Value> = nodes

@@ -1,9 +1,9 @@
-//! The limit: a server that does the least that a durable write over HTTP needs.
+//! The baseline: a server that does the minimum work for a durable write over HTTP.
 //!
-//! It reads the request, appends the body to a log, syncs the log for all requests that wait, and
-//! sends an answer as long as etcd's. It has no keys, so it answers reads with the same text.
-//! After each sync, it writes that text to the socket of each watcher.
-//! Connections share one thread, and syncs have another.
+//! It reads the request, appends the body to a log, syncs once for all waiting requests, and sends
+//! a response as long as etcd's. It stores no keys, so reads get the same fixed response. After
+//! each sync, it writes that response to every watcher's socket. All connections share one thread,
+//! and syncs run on another.
 
 use std::cell::RefCell;
 use std::convert::Infallible;
@@ -28,11 +28,10 @@ use tokio::task::{LocalSet, spawn_blocking, spawn_local, yield_now};
 
 use crate::request::value;
 
-/// The first argument of a process that is this server.
-pub(crate) const MODE_FLAG: &str = "--limit";
+/// The first argument that makes the benchmark binary run as this server.
+pub(crate) const MODE_FLAG: &str = "--baseline";
 
-/// The space that is reserved for the log, so that syncs need not record its length: more than a
-/// measurement fills.
+/// The preallocated size of the log, so that syncs need not update its length. No run fills it.
 const LOG_BYTES: u64 = 4 << 30;
 
 /// Serves on a port of this machine, with a log in `directory`, until the process is killed.
@@ -55,7 +54,7 @@ pub(crate) fn serve(port: &str, directory: &str) -> Result<(), Box<dyn Error>> {
     })
 }
 
-/// Serves a connection until the client ends it, or adds it to the watchers.
+/// Serves a connection until the client closes it, or adds it to the watchers.
 async fn serve_connection(
     stream: TcpStream,
     commits: Rc<GroupCommit>,
@@ -74,7 +73,7 @@ async fn serve_connection(
     http1::Builder::new().serve_connection(Io::new(stream), service).await.map_err(io::Error::other)
 }
 
-/// An answer to a write that replaced a value.
+/// A response to a write that replaced a value.
 fn response_body() -> Bytes {
     let node = format!(
         r#"{{"key":"/bench/00000000","value":"{}","modifiedIndex":100000,"createdIndex":100000}}"#,
@@ -90,13 +89,13 @@ async fn handle_request(
 ) -> Result<Response<Full<Bytes>>, hyper::Error> {
     if request.method() == Method::PUT {
         let body = request.into_body().collect().await?.to_bytes();
-        // The process ends if a sync fails.
+        // The process exits if a sync fails.
         let _ = commits.append(&body).await;
     }
     Ok(Response::new(Full::new(response)))
 }
 
-/// Writes that are not durable yet, and who hears of them.
+/// The writes that are not durable yet, and the watchers to notify afterwards.
 #[derive(Default)]
 struct GroupCommit {
     pending: RefCell<CommitBatch>,
@@ -111,7 +110,7 @@ struct CommitBatch {
 }
 
 impl GroupCommit {
-    /// Appends a record. The receiver hears once it is durable.
+    /// Appends a record. The returned channel fires once it is durable.
     fn append(&self, record: &[u8]) -> oneshot::Receiver<()> {
         let (synced, is_synced) = oneshot::channel();
         let mut pending = self.pending.borrow_mut();
@@ -122,7 +121,7 @@ impl GroupCommit {
     }
 }
 
-/// Syncs all that waits, again and again.
+/// Writes and syncs each batch of pending records.
 async fn sync_loop(commits: Rc<GroupCommit>, mut log: File) -> Result<Infallible, io::Error> {
     loop {
         commits.wakeup.notified().await;
@@ -144,7 +143,7 @@ async fn sync_loop(commits: Rc<GroupCommit>, mut log: File) -> Result<Infallible
             let _ = client.send(());
         }
         if !commits.watchers.borrow().is_empty() {
-            // The writers get their answers first.
+            // The writers get their responses first.
             yield_now().await;
             let event = response_body();
             commits.watchers.borrow_mut().retain_mut(|watcher| watcher.write_all(&event).is_ok());

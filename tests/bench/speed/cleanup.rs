@@ -1,4 +1,4 @@
-//! Leaves no process and no data behind, after Ctrl-C either.
+//! Kills the servers and removes their data when the benchmark exits, including on Ctrl-C.
 
 use std::io;
 use std::process::{Child, Command};
@@ -12,7 +12,7 @@ use tokio::signal::unix::{SignalKind, signal};
 /// The exit status after Ctrl-C: 128 and the number of the signal.
 const EXIT_INTERRUPTED: i32 = 130;
 
-/// What has to go at the end.
+/// The directory and the processes to clean up.
 struct CleanupState {
     root: Option<TempDir>,
     processes: Vec<Pid>,
@@ -33,14 +33,13 @@ impl Drop for CleanupGuard {
     }
 }
 
-/// Makes the directory for all data, and watches for signals.
+/// Creates the root directory for all data, and installs the signal handlers.
 pub(crate) fn install() -> io::Result<CleanupGuard> {
     lock_state().root = Some(tempfile::Builder::new().prefix("quorate-bench-").tempdir()?);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build()?;
-    let (mut interrupt, mut terminate) = {
-        let _context = runtime.enter();
-        (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?)
-    };
+    let _context = runtime.enter();
+    let mut interrupt = signal(SignalKind::interrupt())?;
+    let mut terminate = signal(SignalKind::terminate())?;
     thread::spawn(move || {
         runtime.block_on(async {
             tokio::select! {
@@ -48,10 +47,10 @@ pub(crate) fn install() -> io::Result<CleanupGuard> {
                 _ = terminate.recv() => {}
             }
         });
-        // The lock is kept until the process ends, so that no server starts any more.
+        // The lock is held until the process exits, so that no new server can start.
         let mut state = lock_state();
         for process in &state.processes {
-            // It may have ended by itself.
+            // It may have exited already.
             let _ = kill_process(*process, Signal::KILL);
             let _ = waitpid(Some(*process), WaitOptions::empty());
         }
@@ -76,7 +75,7 @@ pub(crate) fn spawn(command: &mut Command) -> io::Result<Child> {
     Ok(child)
 }
 
-/// Waits for the end of a process, which was told to end.
+/// Waits for a process that has been signalled to exit.
 pub(crate) fn reap(child: &mut Child) {
     // Only a process that was waited for already makes this fail.
     let _ = child.wait();

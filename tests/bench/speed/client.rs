@@ -1,4 +1,4 @@
-//! Single requests.
+//! Sends single blocking requests, for setup and probes.
 
 use std::io::{self, Read as _, Write as _};
 use std::net::{SocketAddr, TcpStream};
@@ -7,19 +7,20 @@ use std::time::{Duration, Instant};
 use crate::connection::{Http2Client, StreamEvent};
 use crate::request::{RequestKind, ResponseLayout, V3CallKind};
 
-/// How long to wait for an answer. Servers give up after five to seven seconds.
+/// How long to wait for a response. Servers give up after five to seven seconds.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Sends a request over a connection of its own, and returns the body of the answer.
+/// Sends a request on a new connection, and returns the response body.
 ///
 /// # Errors
-/// There is no answer, or it is not a success.
+/// There is no response, or it is not a success.
 pub(crate) fn send_request(address: SocketAddr, request: &[u8]) -> io::Result<Vec<u8>> {
     let mut stream = TcpStream::connect(address)?;
     stream.set_nodelay(true)?;
     stream.set_read_timeout(Some(RESPONSE_TIMEOUT))?;
     stream.write_all(request)?;
-    let (mut text, mut chunk) = (Vec::new(), [0; 4096]);
+    let mut text = Vec::new();
+    let mut chunk = [0; 4096];
     loop {
         let read = stream.read(&mut chunk)?;
         if read == 0 {
@@ -36,7 +37,7 @@ pub(crate) fn send_request(address: SocketAddr, request: &[u8]) -> io::Result<Ve
     }
 }
 
-/// Calls the v3 API for one key, over a connection of its own. Returns the length of the response.
+/// Calls the v3 API for one key, on a new connection. Returns the length of the response.
 ///
 /// # Errors
 /// There is no response, or the call failed.
@@ -46,8 +47,10 @@ pub(crate) fn call(address: SocketAddr, call: V3CallKind, key: u64) -> io::Resul
     http.socket().set_read_timeout(Some(RESPONSE_TIMEOUT))?;
     http.open_stream(1);
     http.send_data(1, kind.request().for_key(key), true);
-    let (started, mut buffer) = (Instant::now(), [0; 8192]);
-    let (mut length, mut has_ended) = (0, false);
+    let started = Instant::now();
+    let mut buffer = [0; 8192];
+    let mut length = 0;
+    let mut has_ended = false;
     while !has_ended {
         if started.elapsed() >= RESPONSE_TIMEOUT {
             return Err(io::ErrorKind::TimedOut.into());

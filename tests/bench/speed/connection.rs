@@ -1,4 +1,4 @@
-//! Connections that carry the requests of a load.
+//! Minimal non-blocking HTTP/1 and gRPC connections for the load generator.
 
 mod grpc;
 mod http1;
@@ -13,30 +13,30 @@ pub(crate) use grpc::GrpcConnection;
 pub(crate) use http1::Http1Client;
 pub(crate) use http2::{Http2Client, StreamEvent};
 
-/// A connection that carries requests. It shares the processor with the servers, so it reads only
-/// what it needs.
+/// A connection of the load generator. It shares the CPU with the servers, so it parses as little
+/// as possible.
 pub(crate) trait LoadConnection: Sized {
-    /// How many requests are on their way at once.
+    /// The maximum number of concurrent requests.
     const MAX_IN_FLIGHT: usize;
 
     /// Connects to a server, for requests of this kind.
     fn connect(address: SocketAddr, kind: RequestKind) -> io::Result<Self>;
 
-    /// The socket.
+    /// Returns the socket, for polling.
     fn socket(&self) -> &TcpStream;
 
-    /// Adds a request to those that are sent next.
+    /// Queues a request for the next flush.
     fn enqueue(&mut self, request: &[u8], now: Instant);
 
-    /// Sends what was added. It is little, so the socket has room for it.
+    /// Sends the queued requests. They are small enough to fit into the socket's buffer.
     fn flush(&mut self) -> io::Result<()>;
 
-    /// Reads all that has arrived, and adds the requests that are over to `finished`.
+    /// Reads all available bytes, and appends the completed requests to `finished`.
     fn receive(&mut self, buffer: &mut [u8], finished: &mut Vec<FinishedRequest>)
     -> io::Result<()>;
 }
 
-/// A request that is over.
+/// A completed request.
 pub(crate) struct FinishedRequest {
     /// When it was sent.
     pub(crate) sent_at: Instant,
@@ -44,7 +44,7 @@ pub(crate) struct FinishedRequest {
     pub(crate) succeeded: bool,
 }
 
-/// Reads from a socket. Returns `None` if nothing has arrived and the socket does not block.
+/// Reads from a socket. Returns `None` if the read would block.
 fn read(mut socket: &TcpStream, buffer: &mut [u8]) -> io::Result<Option<usize>> {
     match socket.read(buffer) {
         Ok(0) => Err(io::ErrorKind::UnexpectedEof.into()),

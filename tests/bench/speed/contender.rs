@@ -1,4 +1,4 @@
-//! The servers that are compared.
+//! Finds the servers to compare, and builds their command lines.
 
 use std::error::Error;
 use std::ffi::OsStr;
@@ -11,7 +11,6 @@ use crate::baseline;
 pub(crate) struct Contender {
     /// Its name and version.
     pub(crate) name: String,
-    /// Its program.
     pub(crate) binary: PathBuf,
     /// Whether it can serve the v2 API. etcd 3.6 cannot.
     pub(crate) has_v2: bool,
@@ -25,22 +24,20 @@ enum ServerKind {
     Baseline,
 }
 
-/// Where a member runs.
+/// The name, ports and data directory of one member.
 pub(crate) struct MemberSpec {
-    /// Its name.
     pub(crate) name: String,
     /// The port for clients.
     pub(crate) client: u16,
     /// The port for other members.
     pub(crate) peer: u16,
-    /// Its data directory.
     pub(crate) directory: PathBuf,
 }
 
 /// Finds all contenders. Quorate is the first.
 ///
 /// # Errors
-/// The program of Quorate cannot be run.
+/// The `quorate` binary cannot be run.
 pub(crate) fn find() -> Result<Vec<Contender>, Box<dyn Error>> {
     let quorate = std::env::var_os("QUORATE_BENCH_QUORATE")
         .map_or_else(|| env!("CARGO_BIN_EXE_quorate").into(), PathBuf::from);
@@ -70,7 +67,12 @@ pub(crate) fn find() -> Result<Vec<Contender>, Box<dyn Error>> {
         );
     }
     let binary = std::env::current_exe()?;
-    all.push(Contender { name: "limit".into(), binary, has_v2: true, kind: ServerKind::Baseline });
+    all.push(Contender {
+        name: "baseline".into(),
+        binary,
+        has_v2: true,
+        kind: ServerKind::Baseline,
+    });
     Ok(all)
 }
 
@@ -99,7 +101,7 @@ impl Contender {
         self.kind == ServerKind::Quorate
     }
 
-    /// Whether this is the server that does the least.
+    /// Whether this is the [`baseline`] server.
     pub(crate) fn is_baseline(&self) -> bool {
         self.kind == ServerKind::Baseline
     }
@@ -122,7 +124,7 @@ impl Contender {
             command.args(["--logger=zap", "--log-level=error"]);
             command.args(self.has_v2.then_some("--enable-v2"));
         }
-        let (client, peer) = (url(spec.client), url(spec.peer));
+        let [client, peer] = [spec.client, spec.peer].map(url);
         command
             .args(["--name", &spec.name])
             .args([OsStr::new("--data-dir"), spec.directory.as_os_str()])

@@ -1,4 +1,4 @@
-//! What is measured.
+//! The list of experiments, and their selection by name.
 
 mod binary_size;
 mod failover;
@@ -17,16 +17,16 @@ use crate::contender::Contender;
 use crate::metric::MetricSpec;
 use crate::settings::BenchSettings;
 
-/// The figures of one measurement, in the order of the rows. NaN is a figure that was not measured.
-/// Infinity is the time of an operation that timed out.
+/// The values of one measurement, in the order of the rows. NaN means not measured, and infinity
+/// means that the operation timed out.
 type MeasureResult = Result<Vec<f64>, Box<dyn Error>>;
 type MeasureFn = dyn Fn(&Contender, &BenchSettings) -> MeasureResult;
 
-/// One measurement, which gives one or several figures.
+/// One measurement, which yields one or more rows of the table.
 pub(crate) struct Experiment {
-    /// The word that selects it.
+    /// The name that selects it on the command line.
     pub(crate) name: String,
-    /// What the figures are.
+    /// The metrics that it yields.
     pub(crate) rows: Vec<MetricSpec>,
     /// Whether a contender is measured.
     pub(crate) applies_to: fn(&Contender) -> bool,
@@ -57,10 +57,10 @@ impl Experiment {
     }
 }
 
-/// The experiments whose names begin with one of the words; all of them if there is none.
+/// Returns the experiments whose names start with one of the filters, or all without filters.
 ///
 /// # Errors
-/// A word selects nothing.
+/// A filter matches no experiment.
 pub(crate) fn select(
     filters: &[&str],
     settings: &BenchSettings,

@@ -11,11 +11,11 @@ use rustix::process::Signal;
 
 use crate::process::Process;
 
-/// How long a tool may take until it counts.
+/// The time that perf or strace may need to attach.
 const ATTACH_DELAY: Duration = Duration::from_millis(500);
 const FUTEX_EVENT: &str = "syscalls:sys_enter_futex";
 
-/// Counts while `work` runs. `directory` is for the report of the tool.
+/// Counts the calls while `work` runs. The tool's report is written to `directory`.
 ///
 /// # Errors
 /// Neither perf nor strace can count, or the work failed.
@@ -35,7 +35,9 @@ pub(crate) fn count<T>(
         eprint!("(strace slows the server down; perf would not) ");
         let mut strace = Command::new("strace");
         strace.args(["-f", "-c", "-e", "trace=futex"]);
-        ids.iter().for_each(|id| _ = strace.args(["-p", id]));
+        for id in &ids {
+            strace.args(["-p", id]);
+        }
         strace
     } else {
         return Err("neither perf nor strace can count system calls here".into());

@@ -1,7 +1,7 @@
-//! The load: clients that each send the next request after the answer to the last, or at a fixed rate.
+//! The load generator, in a closed loop or at a fixed rate.
 //!
-//! It runs in one thread and shares the processor with the servers. So it makes two system calls for
-//! an answer or several, besides its part of a call that waits for all connections.
+//! It runs on one thread and shares the CPU with the servers. To stay cheap, it makes two system
+//! calls per batch of responses, plus a shared call that polls all connections.
 
 use std::error::Error;
 use std::io;
@@ -18,17 +18,17 @@ use rustix::io::retry_on_intr;
 use crate::connection::{FinishedRequest, GrpcConnection, Http1Client, LoadConnection};
 use crate::request::RequestKind;
 
-/// How long all connections may wait for an answer.
+/// The run fails if no connection gets a response for this long.
 const RESPONSE_TIMEOUT: Timespec = Timespec { tv_sec: 30, tv_nsec: 0 };
 
-/// What to send.
+/// A workload.
 #[derive(Clone)]
 pub(crate) struct Load {
-    /// What the requests do.
+    /// The kind of all requests.
     pub(crate) kind: RequestKind,
-    /// Requests that are on their way at once, spread over the members.
+    /// The number of requests in flight, spread over the members.
     pub(crate) concurrency: usize,
-    /// The keys, in turn.
+    /// The keys that the requests cycle through.
     pub(crate) keys: Range<u64>,
 }
 
@@ -37,7 +37,7 @@ pub(crate) struct Load {
 pub(crate) enum LoadLimit<'a> {
     /// After this time.
     Elapsed(Duration),
-    /// Once so many requests are answered. No other is sent.
+    /// After exactly this many requests.
     Completed(u64),
     /// Once this is set.
     Signaled(&'a AtomicBool),
@@ -49,7 +49,7 @@ pub(crate) struct LoadResult {
     pub(crate) succeeded: f64,
     /// How long it took, in seconds.
     pub(crate) seconds: f64,
-    /// The time of each request in microseconds, in ascending order.
+    /// The latency of each request in microseconds, in ascending order.
     latencies: Vec<u32>,
 }
 
@@ -65,10 +65,10 @@ impl Load {
         Self { kind, concurrency, keys }.run(addresses, LoadLimit::Completed(count))
     }
 
-    /// Sends requests.
+    /// Sends requests in a closed loop: each response triggers the next request.
     ///
     /// # Errors
-    /// A connection broke, no answer came for a long time, or requests failed.
+    /// A connection broke, no response came for a long time, or requests failed.
     pub(crate) fn run(
         &self,
         addresses: &[SocketAddr],
@@ -81,9 +81,8 @@ impl Load {
         }
     }
 
-    /// Sends calls of the v3 API in an open loop, `rate` a second, until `is_done` returns true.
-    /// Latency counts from the time at which a call was due, so a stall shows in all calls that it
-    /// delays.
+    /// Sends `rate` v3 calls per second in an open loop, until `is_done` returns true. Latency is
+    /// measured from the time at which a call was due, so a stall shows in every call it delays.
     ///
     /// # Errors
     /// A connection broke, the server fell far behind, or calls failed.
@@ -96,16 +95,19 @@ impl Load {
         let mut clients = (0..self.concurrency.div_ceil(GrpcConnection::MAX_IN_FLIGHT))
             .map(|_| GrpcConnection::connect(address, self.kind))
             .collect::<io::Result<Vec<_>>>()?;
-        let (mut request, mut keys) = (self.kind.request(), self.keys.clone().cycle());
-        let (interval, max_lag) =
-            (Duration::from_secs_f64(1.0 / rate), RESPONSE_TIMEOUT.try_into()?);
+        let mut request = self.kind.request();
+        let mut keys = self.keys.clone().cycle();
+        let interval = Duration::from_secs_f64(1.0 / rate);
+        let max_lag: Duration = RESPONSE_TIMEOUT.try_into()?;
         let started = Instant::now();
         let (mut due, mut end) = (started, started);
-        let (mut sent, mut failed, mut latencies) = (0, 0, Vec::new());
-        let (mut buffer, mut finished) = (vec![0; 64 * 1024], Vec::new());
+        let (mut sent, mut failed) = (0, 0);
+        let mut latencies = Vec::new();
+        let mut buffer = vec![0; 64 * 1024];
+        let mut finished = Vec::new();
         loop {
-            let (now, is_done) = (Instant::now(), is_done());
-            if !is_done {
+            let now = Instant::now();
+            if !is_done() {
                 end = now;
             } else if due > end && latencies.len() == sent {
                 return LoadResult::new(latencies, failed, end - started);
@@ -147,7 +149,7 @@ impl Load {
             .map(|n| C::connect(addresses[n % addresses.len()], self.kind))
             .collect::<io::Result<Vec<_>>>()?;
         for (number, client) in clients.iter().enumerate() {
-            // All that has arrived is read, so only what comes later has to be reported.
+            // Edge-triggered polling suffices, because `receive` drains the socket.
             let interest = EventFlags::IN | EventFlags::ET;
             epoll::add(&poll, client.socket(), EventData::new_u64(number as u64), interest)?;
         }
@@ -160,7 +162,9 @@ impl Load {
             clients[client].enqueue(request.for_key(next()), started);
         }
         clients.iter_mut().try_for_each(C::flush)?;
-        let (mut sent, mut failed, mut latencies) = (self.concurrency as u64, 0, Vec::new());
+        let mut sent = self.concurrency as u64;
+        let mut failed = 0;
+        let mut latencies = Vec::new();
         let mut events = Vec::with_capacity(1024);
         let mut buffer = vec![0; 64 * 1024];
         let mut finished = Vec::new();
@@ -212,12 +216,12 @@ impl LoadResult {
         Ok(Self { succeeded: latencies.len() as f64, seconds: time.as_secs_f64(), latencies })
     }
 
-    /// Requests a second.
+    /// Returns the throughput in requests per second.
     pub(crate) fn rate(&self) -> f64 {
         self.succeeded / self.seconds
     }
 
-    /// The time in seconds within which this part of the requests was answered.
+    /// Returns a latency quantile in seconds.
     pub(crate) fn quantile(&self, fraction: f64) -> f64 {
         let index = (self.latencies.len() as f64 * fraction) as usize;
         let last = self.latencies.len().saturating_sub(1);

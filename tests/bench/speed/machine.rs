@@ -1,4 +1,4 @@
-//! The machine: its limits, and its description for the reader of the table.
+//! Prepares the machine for the benchmark, and describes it below the table.
 
 use std::fs;
 use std::path::Path;
@@ -8,14 +8,14 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use crate::settings::NUMERIC_VARS;
 
-/// Allows this process and the servers as many connections as the system does.
+/// Raises the open file limit to the maximum, for this process and the servers.
 pub(crate) fn raise_file_limit() {
     let Rlimit { maximum, .. } = getrlimit(Resource::Nofile);
     // If that fails, the experiment that lacks descriptors fails with a clear error.
     let _ = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
 }
 
-/// Warns if syncs cost nothing where the data is.
+/// Warns if the data directory is in memory, where syncs are free.
 pub(crate) fn warn_if_tmpfs() {
     let dir = std::env::temp_dir();
     if ["tmpfs", "ramfs"].contains(&file_system(&dir).as_str()) {

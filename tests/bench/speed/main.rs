@@ -1,24 +1,24 @@
-//! Measures Quorate beside etcd, on this machine, and prints a table as Markdown.
+//! Benchmarks Quorate against etcd on this machine, and prints a Markdown table.
 //!
 //! ```console
 //! $ cargo bench -p quorate --bench speed                     # everything, for more than an hour
-//! $ cargo bench -p quorate --bench speed -- put-1-256 watch  # what begins like this
+//! $ cargo bench -p quorate --bench speed -- put-1-256 watch  # experiments with these prefixes
 //! ```
 //!
-//! All servers sync each write and keep their data below the temporary directory, so `DEFAULT_TMPDIR` has to
-//! be on the disk to measure. They are measured in turns. So a machine that slows down slows all of
-//! them, and the ratios hold. A server that only speaks HTTP and syncs a log, the *limit*, shows what
-//! the machine can do.
+//! All servers sync each write and keep their data in the temporary directory, so `TMPDIR` must be
+//! on the disk under test. The servers take turns, so a machine that slows down affects all of
+//! them, and the ratios hold. The *baseline*, a server that only speaks HTTP and syncs a log, shows
+//! what the machine can do.
 //!
 //! | variable | meaning | default |
 //! |---|---|---|
-//! | `QUORATE_BENCH_ROUNDS` | turns of each server | 5 |
+//! | `QUORATE_BENCH_ROUNDS` | measurements per server | 5 |
 //! | `QUORATE_BENCH_SECONDS` | length of a measurement | 3 |
 //! | `QUORATE_BENCH_KEYS` | keys of the largest store | 1000000 |
 //! | `QUORATE_BENCH_MEGABYTES` | size of the store in `large-store` | 2000 |
 //! | `QUORATE_BENCH_WATCHERS` | open watch streams | 1000 |
-//! | `QUORATE_BENCH_ETCD` | programs of etcd, separated by colons | `etcd` on the path |
-//! | `QUORATE_BENCH_QUORATE` | another program of Quorate | the one that cargo built |
+//! | `QUORATE_BENCH_ETCD` | etcd binaries, separated by colons | `etcd` on the path |
+//! | `QUORATE_BENCH_QUORATE` | another `quorate` binary | the one that cargo built |
 
 mod baseline;
 mod cleanup;
@@ -53,7 +53,7 @@ fn main() -> ExitCode {
     {
         return exit_code(baseline::serve(port, directory));
     }
-    // `cargo test --all-targets` runs benchmarks too, but without this word.
+    // `cargo test --all-targets` runs benchmarks too, but without `--bench`.
     if !arguments.iter().any(|argument| argument == "--bench") {
         eprintln!("nothing is measured: run this with `cargo bench`, or give --bench");
         return ExitCode::SUCCESS;
@@ -80,7 +80,8 @@ fn run(filters: &[&str]) -> Result<(), Box<dyn Error>> {
     machine::raise_file_limit();
     machine::warn_if_tmpfs();
     let contenders = contender::find()?;
-    let (mut lines, mut failures) = (Vec::new(), 0);
+    let mut lines = Vec::new();
+    let mut failures = 0;
     for experiment in &selected {
         lines.extend(run_rounds(experiment, &contenders, &settings, &mut failures));
     }

@@ -1,20 +1,19 @@
-//! Figures: what they mean, what they should be, and how they are written.
+//! The benchmark's metrics: titles, units, goals and number formatting.
 
 /// A row of the table.
 #[derive(Clone)]
 pub(crate) struct MetricSpec {
-    /// What is measured.
+    /// The title of the row.
     pub(crate) title: String,
     /// The unit of the figures.
     pub(crate) unit: MetricUnit,
-    /// What the figures should be.
     pub(crate) goal: MetricGoal,
 }
 
 /// The unit of a figure.
 #[derive(Clone, Copy)]
 pub(crate) enum MetricUnit {
-    /// None.
+    /// A plain number or ratio.
     Number,
     /// Seconds.
     Seconds,
@@ -22,21 +21,20 @@ pub(crate) enum MetricUnit {
     Bytes,
 }
 
-/// What a figure should be, or its ratio.
+/// The goal for a metric, absolute or relative to another contender.
 #[derive(Clone, Copy)]
 pub(crate) enum MetricGoal {
-    /// At least so many times etcd's.
+    /// At least this multiple of etcd's value.
     MoreThanEtcd(f64),
-    /// At most so many times etcd's.
+    /// At most this multiple of etcd's value.
     LessThanEtcd(f64),
-    /// At least this part of the limit.
+    /// At least this fraction of the baseline's value.
     OfBaseline(f64),
-    /// At most this, whatever others have.
+    /// At most this absolute value.
     AtMost(f64),
 }
 
 impl MetricSpec {
-    /// A row.
     pub(crate) fn new(title: impl Into<String>, unit: MetricUnit, goal: MetricGoal) -> Self {
         Self { title: title.into(), unit, goal }
     }
@@ -64,7 +62,7 @@ impl MetricGoal {
 }
 
 impl MetricUnit {
-    /// A figure with its unit.
+    /// Formats a value with its unit.
     pub(crate) fn format(self, value: f64) -> String {
         let (units, step): (&[&str], f64) = match self {
             _ if value.is_nan() => return "–".into(),
@@ -84,7 +82,7 @@ impl MetricUnit {
     }
 }
 
-/// A number with three digits that count, and commas between thousands.
+/// Formats a number with three significant digits and thousands separators.
 pub(crate) fn format_number(number: f64) -> String {
     let size = number.abs();
     if !size.is_finite() {

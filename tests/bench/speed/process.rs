@@ -1,4 +1,4 @@
-//! A process, and what it has used.
+//! Child processes of the benchmark, and their resource usage.
 
 use std::io;
 use std::iter::Sum;
@@ -6,7 +6,6 @@ use std::ops::Sub;
 use std::process::{Child, Command, ExitStatus};
 
 use procfs::ProcError;
-use procfs::process::Process as Entry;
 use rustix::process::{Pid, Signal, kill_process};
 
 use crate::cleanup;
@@ -14,10 +13,10 @@ use crate::cleanup;
 /// A running process. It is killed when it goes out of scope.
 pub(crate) struct Process(Child);
 
-/// What processes have used since they started.
+/// The resources that processes have used since they started.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct ResourceUsage {
-    /// Processor time in seconds.
+    /// CPU time in seconds.
     pub(crate) cpu: f64,
     /// Bytes that were written to disks.
     pub(crate) written: f64,
@@ -29,24 +28,23 @@ impl Process {
         cleanup::spawn(command).map(Self)
     }
 
-    /// Its ID.
     pub(crate) fn id(&self) -> u32 {
         self.0.id()
     }
 
-    /// How it ended, if it has.
+    /// Returns the exit status, if the process has exited.
     pub(crate) fn try_wait(&mut self) -> io::Result<Option<ExitStatus>> {
         self.0.try_wait()
     }
 
-    /// Sends a signal and waits for the end.
+    /// Sends a signal, and waits for the process to exit.
     pub(crate) fn stop(mut self, signal: Signal) -> io::Result<()> {
         kill_process(Pid::from_child(&self.0), signal)?;
         cleanup::reap(&mut self.0);
         Ok(())
     }
 
-    /// The bytes of memory that it occupies.
+    /// Returns the resident memory in bytes.
     pub(crate) fn memory(&self) -> Result<f64, ProcError> {
         let kibibytes = proc_entry(self.id())?.status()?.vmrss.unwrap_or_default();
         Ok(kibibytes as f64 * 1024.0)
@@ -61,14 +59,14 @@ pub(crate) fn anonymous_memory(id: u32) -> Result<f64, ProcError> {
 
 impl Drop for Process {
     fn drop(&mut self) {
-        // It may have ended already.
+        // It may have exited already.
         let _ = self.0.kill();
         cleanup::reap(&mut self.0);
     }
 }
 
 impl ResourceUsage {
-    /// What the process with this ID has used.
+    /// Reads the usage of the process with this ID.
     pub(crate) fn of(id: u32) -> Result<Self, ProcError> {
         let entry = proc_entry(id)?;
         let stat = entry.stat()?;
@@ -94,6 +92,6 @@ impl Sum for ResourceUsage {
     }
 }
 
-fn proc_entry(id: u32) -> Result<Entry, ProcError> {
-    Entry::new(id.cast_signed())
+fn proc_entry(id: u32) -> Result<procfs::process::Process, ProcError> {
+    procfs::process::Process::new(id.cast_signed())
 }

@@ -1,4 +1,4 @@
-//! Requests that are prepared once, and the heads of their answers.
+//! Pre-encoded request templates, and a minimal parser for HTTP/1 response heads.
 
 use bytes::Bytes;
 use quorate_core::api::v3;
@@ -53,7 +53,7 @@ pub(crate) enum V3CallKind {
 /// A request whose key can be replaced.
 pub(crate) struct RequestTemplate {
     text: Vec<u8>,
-    /// Where its digits are.
+    /// The offsets of the key's digits in `text`.
     key_offsets: Vec<usize>,
 }
 
@@ -116,7 +116,8 @@ impl V3CallKind {
                 v3::RpcRequest::Range(RangeRequest { serializable: true, ..get })
             }
             Self::Range => {
-                let (key, range_end) = ("bench/00000".into(), "bench/00001".into());
+                let key = "bench/00000".into();
+                let range_end = "bench/00001".into();
                 v3::RpcRequest::Range(RangeRequest { key, range_end, ..get })
             }
             // The API server of Kubernetes lists its objects like this.
@@ -133,14 +134,17 @@ impl V3CallKind {
                     ..Compare::default()
                 };
                 let then = RequestOp { request: Some(Operation::Put(put)) };
-                let (compare, success) = (vec![compare], vec![then]);
-                v3::RpcRequest::Txn(TxnRequest { compare, success, ..TxnRequest::default() })
+                v3::RpcRequest::Txn(TxnRequest {
+                    compare: vec![compare],
+                    success: vec![then],
+                    ..TxnRequest::default()
+                })
             }
         }
     }
 }
 
-/// A message of gRPC, with its length before it.
+/// Encodes a request as a length-prefixed gRPC message.
 pub(crate) fn framed(request: &v3::RpcRequest) -> Vec<u8> {
     let message = request.encode();
     let length = (message.len() as u32).to_be_bytes();
@@ -167,20 +171,20 @@ impl RequestTemplate {
     }
 }
 
-/// The head of an answer.
+/// The status and offsets of an HTTP/1 response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ResponseLayout {
-    /// Whether the status is 200 or the like.
+    /// Whether the status is 2xx.
     pub(crate) succeeded: bool,
     /// Where the body begins.
     pub(crate) body: usize,
-    /// Where the answer ends; `None` if the head does not tell.
+    /// Where the response ends, or `None` without a `Content-Length`.
     pub(crate) end: Option<usize>,
 }
 
 impl ResponseLayout {
-    /// Reads the head of an answer, once it is complete. It reads only what a client must know,
-    /// because it shares the processor with the server.
+    /// Parses a response head, or returns `None` while it is incomplete. It parses as little as
+    /// possible, because it shares the CPU with the server.
     pub(crate) fn read(text: &[u8]) -> Option<Self> {
         const CONTENT_LENGTH: &[u8] = b"content-length:";
         let (mut at, mut length) = (0, None);

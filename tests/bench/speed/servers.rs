@@ -1,4 +1,4 @@
-//! A cluster on this machine.
+//! Starts and controls a local cluster of one contender.
 
 use std::error::Error;
 use std::fs::{self, File};
@@ -20,9 +20,9 @@ use crate::contender::{Contender, MemberSpec, url};
 use crate::process::{Process, ResourceUsage};
 use crate::request::{RequestKind, V3CallKind};
 
-/// How long a server may take until it answers. It may have to read a million keys.
+/// How long a server may take to start serving. It may have to read a million keys.
 const START_TIMEOUT: Duration = Duration::from_secs(120);
-/// Between two questions whether a server answers.
+/// The interval at which a starting server is probed.
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 /// The members of a cluster, on an empty data directory. They are killed when this goes out of
@@ -42,8 +42,8 @@ struct BenchMember {
 }
 
 impl BenchCluster {
-    /// Starts a new cluster and waits until each member has taken a write. Returns how long that
-    /// took, too.
+    /// Starts a new cluster, and waits until each member has accepted a write. Also returns how
+    /// long that took.
     pub(crate) fn start(
         contender: &Contender,
         members: usize,
@@ -102,7 +102,7 @@ impl BenchCluster {
         Ok(())
     }
 
-    /// Stops a member as an operator would.
+    /// Stops a member gracefully, with SIGTERM.
     pub(crate) fn stop(&mut self, member: usize) -> io::Result<()> {
         self.members[member].process.take().map_or(Ok(()), |process| process.stop(Signal::TERM))
     }
@@ -127,7 +127,7 @@ impl BenchCluster {
         Ok(self.members.iter().position(is_leader).ok_or("there is no leader")?)
     }
 
-    /// Where clients connect to a member.
+    /// Returns the client address of a member.
     pub(crate) fn address(&self, member: usize) -> SocketAddr {
         self.members[member].address
     }
@@ -137,8 +137,7 @@ impl BenchCluster {
         Ok(self.members[member].process.as_ref().ok_or("the member is stopped")?.id())
     }
 
-    /// Stops the only member as an operator would, starts it again, and returns how long it takes
-    /// from there until it answers a read.
+    /// Restarts the only member gracefully. Returns the time from its start to its first read.
     pub(crate) fn restart(&mut self) -> Result<Duration, Box<dyn Error>> {
         if self.members.len() > 1 {
             return Err("there are several members".into());
@@ -157,7 +156,7 @@ impl BenchCluster {
         }
     }
 
-    /// Where clients connect.
+    /// Returns the client addresses of all members.
     pub(crate) fn addresses(&self) -> Vec<SocketAddr> {
         self.members.iter().map(|member| member.address).collect()
     }
@@ -172,7 +171,7 @@ impl BenchCluster {
         self.processes().map(Process::id).collect()
     }
 
-    /// What all members have used together.
+    /// Returns the total resource usage of all members.
     pub(crate) fn usage(&self) -> Result<ResourceUsage, ProcError> {
         self.processes().map(|process| ResourceUsage::of(process.id())).sum()
     }
@@ -225,8 +224,8 @@ fn member_spec(data: &TempDir, number: usize) -> io::Result<MemberSpec> {
     Ok(MemberSpec { name, client: free_port()?, peer: free_port()?, directory })
 }
 
-/// A free port below those that the system gives to connections. Otherwise a connection could take
-/// the port of a server that is being restarted.
+/// Returns a free port below the ephemeral range. Otherwise an outgoing connection could take the
+/// port of a server that is being restarted.
 fn free_port() -> io::Result<u16> {
     const FIRST_PORT: u16 = 10_000;
     const PORT_COUNT: u16 = 20_000;

@@ -1,10 +1,10 @@
-//! The variables that change a run.
+//! The environment variables that configure a benchmark run.
 
 use std::time::Duration;
 
 /// How much to measure.
 pub(crate) struct BenchSettings {
-    /// Turns of each server.
+    /// The number of measurements per server.
     pub(crate) rounds: usize,
     /// The length of a measurement.
     pub(crate) duration: Duration,

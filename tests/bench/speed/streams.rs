@@ -1,12 +1,12 @@
-//! Clients that watch all keys, each over a stream of its own.
+//! Clients that watch all v2 keys, each on its own connection.
 
 use std::io::{self, Read as _, Write as _};
 use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
-/// The end of the head of an answer.
+/// The end of the head of a response.
 const HEAD_END: &[u8] = b"\r\n\r\n";
-/// The end of an event: that of the node, and that of the event.
+/// The closing braces of an event's node and of the event.
 const EVENT_END: &[u8] = b"}}";
 
 /// Open watch streams.
@@ -20,7 +20,7 @@ impl V2Watchers {
 
     /// Waits until each stream has received one more event.
     ///
-    /// The streams are read one after the other. So this thread mostly sleeps while the server works.
+    /// Streams are read sequentially, so this thread mostly sleeps while the server works.
     pub(crate) fn await_event(&mut self) -> io::Result<()> {
         self.0.iter_mut().try_for_each(|stream| read_until(stream, EVENT_END))
     }
@@ -44,7 +44,7 @@ fn read_until(stream: &mut TcpStream, end: &[u8]) -> io::Result<()> {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
         seen += read;
-        // It is near the end, if it is there.
+        // Search backwards, because the marker is usually near the end.
         if buffer[..seen].windows(end.len()).rev().any(|window| window == end) {
             return Ok(());
         }

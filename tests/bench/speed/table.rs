@@ -1,4 +1,4 @@
-//! The table of all results, as Markdown.
+//! Renders the results as a Markdown table.
 
 use crate::contender::Contender;
 use crate::metric::{MetricGoal, MetricSpec, format_number};
@@ -10,7 +10,7 @@ pub(crate) struct ResultRow {
     figures: Vec<Vec<(usize, f64)>>,
 }
 
-/// The middle and the extremes of some figures.
+/// The minimum, median and maximum of a series.
 #[derive(Clone, Copy)]
 struct Spread {
     min: f64,
@@ -24,7 +24,7 @@ impl ResultRow {
         Self { row, figures: vec![Vec::new(); contenders] }
     }
 
-    /// Adds a figure of the contender at this place.
+    /// Adds a figure for the contender at this index.
     pub(crate) fn add(&mut self, contender: usize, round: usize, figure: f64) {
         if !figure.is_nan() {
             self.figures[contender].push((round, figure));
@@ -35,7 +35,7 @@ impl ResultRow {
         Spread::of(self.figures[contender].iter().map(|(_, figure)| *figure))
     }
 
-    /// The contender that Quorate has to beat: the faster etcd, or the limit.
+    /// Returns the contender that Quorate is compared with: the better etcd, or the baseline.
     fn reference(&self, contenders: &[Contender]) -> Option<usize> {
         let indexes = 0..contenders.len();
         match self.row.goal {
@@ -53,7 +53,7 @@ impl ResultRow {
         }
     }
 
-    /// Quorate's figure as a part of its rival's in the same round.
+    /// Returns the ratio of Quorate's figure to the reference's in the same round.
     fn ratio(&self, contenders: &[Contender]) -> Option<Spread> {
         let theirs = &self.figures[self.reference(contenders)?];
         Spread::of(self.figures[0].iter().filter_map(|(round, ours)| {
@@ -100,7 +100,7 @@ impl Spread {
 /// The median, and the extremes if they differ.
 fn text(spread: Option<Spread>, text: impl Fn(f64) -> String) -> String {
     let Some(Spread { min, median, max }) = spread else { return "–".into() };
-    let (min, median, max) = (text(min), text(median), text(max));
+    let [min, median, max] = [min, median, max].map(text);
     if min == max { median } else { format!("{median} ({min} to {max})") }
 }
 
@@ -111,7 +111,7 @@ pub(crate) fn render(lines: &[ResultRow], contenders: &[Contender]) -> String {
     let mut table = format!("| {} |\n|{}\n", heads.join(" | "), "---|".repeat(heads.len()));
     table.extend(lines.iter().map(|line| line.render(contenders)));
     table += "\nMedians, with the extremes of all rounds. A ratio is Quorate's figure over that of the \
-              better etcd, or of the limit, in the same round. Values have 256 bytes unless a row \
+              better etcd, or of the baseline, in the same round. Values have 256 bytes unless a row \
               says otherwise, and every write is synced.\n";
     table
 }

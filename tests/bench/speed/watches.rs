@@ -1,4 +1,4 @@
-//! Watches of the v3 API that share one stream.
+//! Many v3 watches on one gRPC stream.
 
 use std::io;
 use std::net::SocketAddr;
@@ -10,7 +10,6 @@ use quorate_core::proto::watch::{WatchCreateRequest, WatchRequest, WatchRequestU
 use crate::connection::{Http2Client, StreamEvent};
 use crate::request::framed;
 
-/// The ID of the stream.
 const STREAM_ID: u32 = 1;
 
 /// A stream of watches, each of which watches all keys.
@@ -21,18 +20,18 @@ pub(crate) struct V3Watchers {
     buffer: Vec<u8>,
 }
 
-/// Counts messages of gRPC.
+/// Counts complete gRPC messages.
 #[derive(Default)]
 struct MessageCounter {
     seen: usize,
-    /// The beginning of the length of a message.
+    /// The received part of a message's length prefix.
     head: Vec<u8>,
-    /// What is missing of the current message, in bytes.
+    /// The bytes of the current message that are still to arrive.
     remaining: usize,
 }
 
 impl V3Watchers {
-    /// Begins watches, and waits until the server has answered each.
+    /// Creates `count` watches, and waits until the server has confirmed each.
     pub(crate) fn open(address: SocketAddr, count: usize) -> io::Result<Self> {
         let create = WatchCreateRequest {
             key: "bench/".into(),
@@ -45,14 +44,16 @@ impl V3Watchers {
         http.socket().set_read_timeout(Some(Duration::from_secs(60)))?;
         http.open_stream(STREAM_ID);
         let create = framed(&create);
-        (0..count).for_each(|_| http.send_data(STREAM_ID, &create, false));
-        let (responses, buffer) = (MessageCounter::default(), vec![0; 64 * 1024]);
-        let mut watches = Self { http, count, responses, buffer };
+        for _ in 0..count {
+            http.send_data(STREAM_ID, &create, false);
+        }
+        let responses = MessageCounter::default();
+        let mut watches = Self { http, count, responses, buffer: vec![0; 64 * 1024] };
         watches.await_responses()?;
         Ok(watches)
     }
 
-    /// Waits until each watch has one more answer.
+    /// Waits for one more response per watch.
     pub(crate) fn await_responses(&mut self) -> io::Result<()> {
         let Self { http, count, responses, buffer } = self;
         let mut ended = false;
@@ -73,7 +74,7 @@ impl V3Watchers {
 
 impl MessageCounter {
     fn feed(&mut self, mut chunk: &[u8]) {
-        /// A flag and the length.
+        /// The compression flag and the length.
         const PREFIX_BYTES: usize = 5;
         while !chunk.is_empty() {
             if self.remaining == 0 {

@@ -1,2 +1,2 @@
-# The program knows its own completions, so they always fit it.
+# The binary generates its completions, so they always match its version.
 quorate completions fish | source

@@ -1,4 +1,4 @@
-//! gRPC: several calls at a time.
+//! A gRPC load connection, with several concurrent calls.
 
 use std::io;
 use std::net::{SocketAddr, TcpStream};
@@ -18,7 +18,7 @@ pub(crate) struct GrpcConnection {
 struct InFlightCall {
     id: u32,
     sent_at: Instant,
-    /// Whether there is an answer. A call that fails has only headers.
+    /// Whether a response message has arrived. A failed call has only headers.
     has_response: bool,
 }
 
@@ -62,8 +62,9 @@ impl LoadConnection for GrpcConnection {
         let Self { http, calls, .. } = self;
         let mut on_event = |event: StreamEvent<'_>| match event {
             StreamEvent::Data(id, _) => {
-                let call = calls.iter_mut().find(|call| call.id == id);
-                call.into_iter().for_each(|call| call.has_response = true);
+                if let Some(call) = calls.iter_mut().find(|call| call.id == id) {
+                    call.has_response = true;
+                }
             }
             StreamEvent::End(id) => {
                 if let Some(at) = calls.iter().position(|call| call.id == id) {

@@ -1,4 +1,4 @@
-//! HTTP/1: one request at a time.
+//! An HTTP/1 load connection, with one request at a time.
 
 use std::io::{self, Write as _};
 use std::net::{SocketAddr, TcpStream};
@@ -12,7 +12,7 @@ pub(crate) struct Http1Client {
     socket: TcpStream,
     sent_at: Instant,
     write_buffer: Vec<u8>,
-    /// The beginning of an answer that did not come in one piece.
+    /// The received prefix of an incomplete response.
     partial: Vec<u8>,
 }
 
@@ -71,7 +71,7 @@ impl LoadConnection for Http1Client {
     }
 }
 
-/// Whether the answer is a success, once it is complete.
+/// Returns whether the response is a success, or `None` while it is incomplete.
 fn parse_outcome(text: &[u8]) -> io::Result<Option<bool>> {
     let Some(head) = ResponseLayout::read(text) else { return Ok(None) };
     let no_length = || io::Error::other("an answer has no length");

@@ -1,11 +1,11 @@
-//! The frames of HTTP/2 (RFC 9113), as far as a client of gRPC needs them.
+//! HTTP/2 framing (RFC 9113), as far as a gRPC client needs it.
 
 use std::collections::VecDeque;
 use std::io::{self, Write as _};
 use std::mem;
 use std::net::{SocketAddr, TcpStream};
 
-/// The types of frames.
+// Frame types.
 const DATA: u8 = 0;
 const HEADERS: u8 = 1;
 const RST_STREAM: u8 = 3;
@@ -14,16 +14,15 @@ const PING: u8 = 6;
 const GOAWAY: u8 = 7;
 const WINDOW_UPDATE: u8 = 8;
 
-/// Flags: the last frame of a call, an answer to a setting or ping, all headers are in the frame.
+// Frame flags.
 const END_STREAM: u8 = 1;
 const ACK: u8 = 1;
 const END_HEADERS: u8 = 4;
 
-/// The head of a frame, in bytes.
 const FRAME_HEAD_BYTES: usize = 9;
-/// The bytes that a server may send for each call, and the most for all.
+/// The flow-control window that this client grants, per stream and per connection.
 const MAX_WINDOW: u32 = (1 << 31) - 1;
-/// What either side may send at first for all calls.
+/// The initial flow-control window of a connection.
 const DEFAULT_WINDOW: u32 = (1 << 16) - 1;
 
 /// A connection that carries calls of one method.
@@ -31,23 +30,23 @@ pub(crate) struct Http2Client {
     socket: TcpStream,
     path: &'static str,
     write_buffer: Vec<u8>,
-    /// The beginning of a frame.
+    /// The received prefix of an incomplete frame.
     partial: Vec<u8>,
-    /// The frame of data whose rest is awaited, and how much that is.
+    /// The stream ID and remaining length of the DATA frame that is being received.
     open_frame: (u32, usize),
-    /// Whether the headers of a call are known to the server.
+    /// Whether the request headers are already in the server's HPACK table.
     has_sent_headers: bool,
-    /// What the server has sent since it was told that it may send more.
+    /// The bytes received since the last `WINDOW_UPDATE`.
     received: u32,
-    /// The bytes that may still be sent for all calls.
+    /// The remaining connection-level send window.
     send_window: usize,
-    /// The frames of data that wait for the window: flags, call and payload.
+    /// DATA frames that wait for the send window: flags, stream ID and payload.
     blocked: VecDeque<(u8, u32, Vec<u8>)>,
 }
 
-/// Something that the server has sent.
+/// An event on the stream with the given ID.
 pub(crate) enum StreamEvent<'a> {
-    /// A part of the answer to a call.
+    /// A chunk of the response.
     Data(u32, &'a [u8]),
     /// The end of a call.
     End(u32),
@@ -58,12 +57,11 @@ impl Http2Client {
     pub(crate) fn connect(address: SocketAddr, path: &'static str) -> io::Result<Self> {
         const INITIAL_WINDOW_SIZE: u8 = 4;
         let socket = super::connect(address)?;
-        let (write_buffer, partial) = (b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".to_vec(), Vec::new());
         let mut this = Self {
             socket,
             path,
-            write_buffer,
-            partial,
+            write_buffer: b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".to_vec(),
+            partial: Vec::new(),
             open_frame: (0, 0),
             has_sent_headers: false,
             received: 0,
@@ -77,14 +75,13 @@ impl Http2Client {
         Ok(this)
     }
 
-    /// The socket.
     pub(crate) fn socket(&self) -> &TcpStream {
         &self.socket
     }
 
-    /// Begins a call.
+    /// Queues the headers that start a call.
     pub(crate) fn open_stream(&mut self, id: u32) {
-        /// POST and http, then the four headers that the server has kept: RFC 7541, appendix A.
+        /// `POST` and `http` from HPACK's static table, then four dynamic entries (RFC 7541).
         const INDEXED_HEADERS: [u8; 6] = [0x83, 0x86, 0xc1, 0xc0, 0xbf, 0xbe];
         if self.has_sent_headers {
             return self.write_frame(HEADERS, END_HEADERS, id, &INDEXED_HEADERS);
@@ -105,7 +102,7 @@ impl Http2Client {
         self.has_sent_headers = true;
     }
 
-    /// Adds a part of a call. Calls are small, so only the window of the connection can be exhausted.
+    /// Queues request data. Requests are small, so only the connection's window can run out.
     pub(crate) fn send_data(&mut self, id: u32, part: &[u8], is_last: bool) {
         self.queue_data(if is_last { END_STREAM } else { 0 }, id, part);
     }
@@ -119,7 +116,7 @@ impl Http2Client {
         }
     }
 
-    /// Sends what was added.
+    /// Sends the queued frames.
     pub(crate) fn flush(&mut self) -> io::Result<()> {
         if !self.write_buffer.is_empty() {
             self.socket.write_all(&self.write_buffer)?;
@@ -128,7 +125,7 @@ impl Http2Client {
         Ok(())
     }
 
-    /// Reads once, and reports what has arrived. Returns whether more may wait to be read.
+    /// Reads once, and reports the events. Returns whether more bytes may be available.
     pub(crate) fn receive(
         &mut self,
         buffer: &mut [u8],
@@ -149,7 +146,7 @@ impl Http2Client {
         Ok(read == buffer.len())
     }
 
-    /// Takes all frames that are complete, and the beginning of data. Returns how many bytes it took.
+    /// Parses all complete frames, and DATA frames even if partial. Returns the bytes consumed.
     fn parse_frames(
         &mut self,
         arrived: &[u8],
@@ -169,7 +166,8 @@ impl Http2Client {
             else {
                 return Ok(at);
             };
-            let (length, id) = (u32::from_be_bytes([0, *a, *b, *c]), u32::from_be_bytes(*id));
+            let length = u32::from_be_bytes([0, *a, *b, *c]);
+            let id = u32::from_be_bytes(*id);
             if *kind == DATA {
                 at += FRAME_HEAD_BYTES;
                 self.open_frame = (id, length as usize);

@@ -1,4 +1,4 @@
-//! The size of the program.
+//! Measures the size of the binary.
 
 use std::fs::File;
 use std::io::{self, Read as _};
@@ -19,7 +19,7 @@ fn measure(contender: &Contender, _: &BenchSettings) -> MeasureResult {
     Ok(vec![loaded_size(&find_on_path(&contender.binary))? as f64])
 }
 
-/// The program that this name starts.
+/// Resolves a bare name through `PATH`.
 fn find_on_path(binary: &Path) -> PathBuf {
     let directories = std::env::var_os("PATH").unwrap_or_default();
     let on_path = std::env::split_paths(&directories).map(|directory| directory.join(binary));
@@ -28,7 +28,7 @@ fn find_on_path(binary: &Path) -> PathBuf {
     found.next().unwrap_or_else(|| binary.to_owned())
 }
 
-/// The end of the part of a program that is loaded to run it. Symbols come after that.
+/// Returns the end offset of an ELF file's loadable segments. Symbols come after that.
 fn loaded_size(binary: &Path) -> io::Result<u64> {
     const PT_LOAD: u64 = 1;
     let mut head = Vec::new();
@@ -40,7 +40,10 @@ fn loaded_size(binary: &Path) -> io::Result<u64> {
     if !head.starts_with(b"\x7fELF\x02\x01") {
         return Err(io::Error::other("not a program for a 64-bit little-endian machine"));
     }
-    let (table, size, count) = (number(32, 8)?, number(54, 2)?, number(56, 2)?);
+    // The fields `e_phoff`, `e_phentsize` and `e_phnum`.
+    let table = number(32, 8)?;
+    let size = number(54, 2)?;
+    let count = number(56, 2)?;
     let mut end = 0;
     for index in 0..count {
         let header = (table + index * size) as usize;

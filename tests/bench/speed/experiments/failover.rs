@@ -1,4 +1,4 @@
-//! How long no write succeeds after the leader was killed.
+//! Measures how long writes fail after the leader is killed.
 
 use std::net::SocketAddr;
 use std::sync::mpsc;
@@ -13,13 +13,12 @@ use crate::request::RequestKind;
 use crate::servers::BenchCluster;
 use crate::settings::BenchSettings;
 
-/// Between two writes. Each has its own connection and does not wait for the others.
+/// The interval between writes. Each has its own connection, so none waits for an earlier one.
 const WRITE_INTERVAL: Duration = Duration::from_millis(10);
-/// How long writes go on before the leader is killed.
+/// How long writes run before the leader is killed.
 const WARMUP: Duration = Duration::from_secs(1);
-/// So many writes after the kill show that the cluster works again.
+/// This many writes after the kill show that the cluster has recovered.
 const RECOVERY_WRITES: usize = 200;
-/// How long that may take.
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(super) fn experiment() -> Experiment {
@@ -34,13 +33,14 @@ fn measure(contender: &Contender, _: &BenchSettings) -> MeasureResult {
         servers.addresses().into_iter().partition(is_leader);
     let [leader] = leaders[..] else { return Err("the members do not agree on a leader".into()) };
     let (sender, acks) = mpsc::channel();
-    let (started, mut killed) = (Instant::now(), None);
+    let started = Instant::now();
+    let mut killed = None;
     let mut acked_at = Vec::new();
     for (number, address) in (0..).zip(followers.into_iter().cycle()) {
         let sender = sender.clone();
         thread::spawn(move || {
             if send_request(address, RequestKind::Put.request().for_key(number)).is_ok() {
-                // Nobody listens once the measurement is over.
+                // The receiver is dropped once the measurement is over.
                 let _ = sender.send(Instant::now());
             }
         });

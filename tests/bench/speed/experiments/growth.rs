@@ -1,4 +1,4 @@
-//! Whether the cost of a write grows with the number of keys.
+//! Measures whether the cost of a write grows with the number of keys.
 
 use super::{Experiment, MeasureResult};
 use crate::contender::Contender;

@@ -1,6 +1,6 @@
-//! Stores of gigabytes: catching up, joining, restarts and snapshots, and the memory that they need.
+//! Measures time and memory for catch-up, join, restart and snapshots with gigabytes of data.
 //!
-//! A load takes minutes, so one load gives all figures of a contender.
+//! Loading takes minutes, so one load serves all measurements of a contender.
 
 use std::error::Error;
 use std::process::{Command, Stdio};
@@ -21,9 +21,9 @@ use crate::settings::BenchSettings;
 
 const PUT: RequestKind = RequestKind::V3(V3CallKind::LargePut);
 const MEMBERS: usize = 3;
-/// The store that a member joins is so many times as large.
+/// The store for the join experiment is this many times larger.
 const JOIN_FACTOR: u64 = 4;
-/// Bytes a second that clients write during a join.
+/// The write rate during a join, in bytes per second.
 const WRITE_RATE: f64 = 5e6;
 /// The time between two probes, and between two samples of memory.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
@@ -237,7 +237,7 @@ impl LargeStore {
         self.await_idle(settings)
     }
 
-    /// Waits until the members have finished their writes in the background, but not for ever.
+    /// Waits until the members' background disk writes have ended, for a bounded time.
     fn await_idle(&self, settings: &BenchSettings) -> BenchResult<()> {
         for _ in 0..10 {
             let before = self.servers.usage()?;
@@ -256,7 +256,8 @@ impl LargeStore {
         read: V3CallKind,
         start: Instant,
     ) -> BenchResult<f64> {
-        let (address, last) = (self.servers.address(member), self.keys - 1);
+        let address = self.servers.address(member);
+        let last = self.keys - 1;
         seconds_until(start, self.timeout, || {
             self.servers.check_running(member)?;
             Ok(call(address, read, last).is_ok_and(|length| length > LARGE_VALUE_BYTES))
@@ -265,8 +266,8 @@ impl LargeStore {
 
     /// The seconds that `etcdctl snapshot save` takes.
     fn save_snapshot(&self, member: usize) -> BenchResult<f64> {
-        let (file, log) =
-            (self.servers.data().join("saved"), self.servers.data().join("saved.log"));
+        let file = self.servers.data().join("saved");
+        let log = self.servers.data().join("saved.log");
         let mut command = Command::new(etcdctl());
         command.args(["--endpoints", &url(self.servers.address(member).port())]);
         command.args(["snapshot", "save"]).arg(&file);

@@ -1,4 +1,4 @@
-//! What it costs a member to record itself. etcd cannot do that, so its figure shows how much they vary.
+//! Measures the overhead of `-record`. etcd runs twice without it, so its ratio shows the noise.
 
 use super::throughput::{CONCURRENCY, KEYS, WARMUP};
 use super::{Experiment, MeasureResult};
@@ -38,6 +38,7 @@ fn measure(contender: &Contender, settings: &BenchSettings) -> MeasureResult {
         load.run(&addresses, LoadLimit::Elapsed(WARMUP))?;
         Ok(load.run(&addresses, LoadLimit::Elapsed(settings.duration))?.rate())
     };
-    let (without, with) = (rate(&[])?, rate(&flags)?);
+    let without = rate(&[])?;
+    let with = rate(&flags)?;
     Ok(vec![with, without / with])
 }

@@ -1,8 +1,8 @@
-//! How much slower writes are while a snapshot of many keys is written.
+//! Measures write latency while a snapshot of many keys is written.
 //!
-//! The writes before a snapshot begins are measured, and then those until its file is complete. etcd
-//! begins after as many entries as `--snapshot-count` says, and makes the file at the end. Quorate
-//! begins once its log has grown enough, and makes the file at once.
+//! It compares the writes before a snapshot starts with those until its file is complete. etcd
+//! starts after `--snapshot-count` entries, and creates the file at the end. Quorate starts once
+//! its log has grown enough, and creates the file at once.
 
 use std::error::Error;
 use std::fs;
@@ -20,13 +20,13 @@ use crate::request::{RequestKind, VALUE_BYTES};
 use crate::servers::BenchCluster;
 use crate::settings::BenchSettings;
 
-/// Few enough that the server is not busy all the time, as most servers are.
+/// Few enough that the server is not saturated, as is typical in production.
 const CONNECTIONS: usize = 16;
-/// The part of the writes that is judged.
+/// The latency quantile that is reported.
 const QUANTILE: f64 = 0.999;
 /// How long a snapshot may take.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(120);
-/// Between two looks at the files.
+/// The interval at which the snapshot files are inspected.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 pub(super) fn experiment(settings: &BenchSettings) -> Experiment {
@@ -53,8 +53,9 @@ pub(super) fn experiment(settings: &BenchSettings) -> Experiment {
 fn measure(contender: &Contender, settings: &BenchSettings) -> MeasureResult {
     let keys = settings.keys;
     let quiet_writes = keys / 10;
-    // Members write a few entries of their own, so the load changes a little earlier.
-    let (due, margin) = (keys + quiet_writes, quiet_writes / 20);
+    // Members write a few internal entries, so the quiet phase ends a little early.
+    let due = keys + quiet_writes;
+    let margin = quiet_writes / 20;
     let (servers, _) = BenchCluster::start(contender, 1, &[format!("--snapshot-count={due}")])?;
     let addresses = servers.addresses();
     Load::fill(RequestKind::Put, &addresses, 0..keys)?;
@@ -73,18 +74,20 @@ fn measure(contender: &Contender, settings: &BenchSettings) -> MeasureResult {
         |file: &SnapshotOnDisk| is_new(file) && file.bytes >= min_bytes && !file.is_open;
     let during = run_until(&load, &servers, |files| files.iter().any(is_complete))?;
     eprint!("({} writes before the snapshot, {} during it) ", without.succeeded, during.succeeded);
-    let (without, during, slowest) =
-        (without.quantile(QUANTILE), during.quantile(QUANTILE), during.quantile(1.0));
+    let slowest = during.quantile(1.0);
+    let without = without.quantile(QUANTILE);
+    let during = during.quantile(QUANTILE);
     Ok(vec![without, during, during / without, slowest])
 }
 
-/// Writes until the snapshots are as wanted.
+/// Runs the load until the snapshot files satisfy `condition`.
 fn run_until(
     load: &Load,
     servers: &BenchCluster,
     condition: impl Fn(&[SnapshotOnDisk]) -> bool + Sync,
 ) -> Result<LoadResult, Box<dyn Error>> {
-    let (started, done) = (Instant::now(), AtomicBool::new(false));
+    let started = Instant::now();
+    let done = AtomicBool::new(false);
     let outcome = thread::scope(|scope| {
         scope.spawn(|| {
             while !done.load(Ordering::Relaxed)
@@ -132,7 +135,7 @@ fn snapshots(servers: &BenchCluster) -> io::Result<Vec<SnapshotOnDisk>> {
 fn each_file(directory: &Path, visit: &mut impl FnMut(&Path, u64)) -> io::Result<()> {
     for entry in fs::read_dir(directory)? {
         let entry = entry?;
-        // A file may go while this looks at it.
+        // A file may be removed during the scan.
         let Ok(metadata) = entry.metadata() else { continue };
         if !metadata.is_dir() {
             visit(&entry.path(), metadata.len());

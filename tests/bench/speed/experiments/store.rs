@@ -1,4 +1,4 @@
-//! Many keys: their memory, and how long a member takes to start with them.
+//! Measures memory use and restart time with many v2 keys.
 
 use super::{Experiment, MeasureResult};
 use crate::contender::Contender;
@@ -28,7 +28,8 @@ pub(super) fn experiment(settings: &BenchSettings) -> Experiment {
 fn measure(contender: &Contender, settings: &BenchSettings) -> MeasureResult {
     let (mut servers, _) = BenchCluster::start(contender, 1, &[])?;
     let addresses = servers.addresses();
-    let (tenth, fifth) = (settings.keys / 10, settings.keys / 5);
+    let tenth = settings.keys / 10;
+    let fifth = settings.keys / 5;
     Load::fill(RequestKind::Put, &addresses, 0..tenth)?;
     let memory = servers.memory()?;
     Load::fill(RequestKind::Put, &addresses, tenth..fifth)?;

@@ -1,4 +1,4 @@
-//! How many requests a cluster answers, and what each costs it.
+//! Measures v2 throughput, latency, and the CPU and disk cost per request.
 
 use std::time::Duration;
 
@@ -12,9 +12,9 @@ use crate::request::{RequestKind, V3CallKind};
 use crate::servers::BenchCluster;
 use crate::settings::BenchSettings;
 
-/// How many keys the requests use, in turn.
+/// The number of keys that the requests cycle through.
 pub(super) const KEYS: u64 = 10_000;
-/// The connections at which the costs are measured.
+/// The number of connections at which the costs are measured.
 pub(super) const CONCURRENCY: usize = 256;
 /// The first second of a cluster is not representative.
 pub(super) const WARMUP: Duration = Duration::from_secs(1);
@@ -61,7 +61,7 @@ fn puts(members: usize, connections: usize, goal: MetricGoal) -> Experiment {
             ),
         ]);
         if members == 1 {
-            let share = format!("{rate}, against the limit");
+            let share = format!("{rate}, against the baseline");
             rows.push(MetricSpec::new(share, MetricUnit::Number, MetricGoal::OfBaseline(0.75)));
         }
     }
@@ -110,15 +110,15 @@ fn futex_calls() -> Experiment {
     Experiment::new("futex", rows, measure).with_baseline()
 }
 
-/// What a load has shown.
+/// The results of one load run.
 pub(super) struct LoadMetrics {
-    /// Seconds from the start until all members had taken a write.
+    /// Seconds from the start until every member had accepted a write.
     pub(super) startup: f64,
-    /// Requests a second.
+    /// Throughput in requests per second.
     pub(super) rate: f64,
-    /// The median time of a request in seconds.
+    /// The p50 latency in seconds.
     pub(super) median: f64,
-    /// What each request cost all members together.
+    /// The resources per request, summed over all members.
     pub(super) usage: ResourceUsage,
 }
 
@@ -134,11 +134,12 @@ pub(super) fn measure(
     let write = if load.kind.is_v3() { RequestKind::V3(V3CallKind::Put) } else { RequestKind::Put };
     Load::fill(write, &addresses, load.keys.clone())?;
     load.run(&addresses, LoadLimit::Elapsed(WARMUP.min(settings.duration)))?;
-    let before = (servers.usage()?, ResourceUsage::of(std::process::id())?);
+    let servers_before = servers.usage()?;
+    let load_before = ResourceUsage::of(std::process::id())?;
     let outcome = load.run(&addresses, LoadLimit::Elapsed(settings.duration))?;
-    let ResourceUsage { cpu, written } = servers.usage()? - before.0;
-    // The load should cost much less than the server, or it is the load that is measured.
-    let load_usage = ResourceUsage::of(std::process::id())? - before.1;
+    let ResourceUsage { cpu, written } = servers.usage()? - servers_before;
+    // The load generator must cost much less than the server, or it becomes the bottleneck.
+    let load_usage = ResourceUsage::of(std::process::id())? - load_before;
     eprint!(
         "({:.1} µs of CPU for each request of the load) ",
         load_usage.cpu * 1e6 / outcome.succeeded

@@ -1,4 +1,4 @@
-//! The v3 API over gRPC.
+//! Measures the v3 API over gRPC: throughput, latency, watches, memory and pagination.
 
 use std::error::Error;
 use std::time::Instant;
@@ -13,7 +13,7 @@ use crate::servers::BenchCluster;
 use crate::settings::BenchSettings;
 use crate::watches::V3Watchers;
 
-/// Pages that are read of each store.
+/// The number of pages read at each store size.
 const PAGES: u64 = 500;
 /// Writes in the measurement of watches.
 const WRITES: u64 = 20;
@@ -102,7 +102,7 @@ fn measure_pages(contender: &Contender, settings: &BenchSettings) -> MeasureResu
     let addresses = servers.addresses();
     let few = (settings.keys / 100).max(2 * PAGE_KEYS);
     let page = |keys: u64| -> Result<f64, Box<dyn Error>> {
-        // From all over the store, because what was read last is faster.
+        // Spread the reads over the store, because recently read keys are faster.
         let offsets = (0..PAGES).map(|offset| offset * (keys - PAGE_KEYS) / PAGES);
         let mut latencies = Vec::new();
         for offset in offsets {

@@ -1,4 +1,4 @@
-//! Many watchers: what each costs, and how long a write takes to reach all.
+//! Measures the memory per v2 watcher, and how long a write takes to reach all watchers.
 
 use std::thread::sleep;
 use std::time::{Duration, Instant};
