@@ -277,7 +277,7 @@ impl Cluster {
         (0..self.size()).filter(|member| self.is_running(*member)).collect()
     }
 
-    /// Waits until every running member answers a quorum read.
+    /// Waits until every running member serves a quorum read.
     ///
     /// # Panics
     /// If one of them exits meanwhile.
@@ -287,7 +287,7 @@ impl Cluster {
         }
     }
 
-    /// Waits until a member answers a quorum read.
+    /// Waits until a member serves a quorum read.
     ///
     /// # Panics
     /// If it exits meanwhile.

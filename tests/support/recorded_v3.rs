@@ -126,7 +126,7 @@ impl V3Replayer {
         replay
     }
 
-    /// Waits until the server answers a read, and has published its name. Returns the header.
+    /// Waits until the server serves a read, and has published its name. Returns the header.
     pub(crate) fn await_ready(&self) -> Value {
         let post = |path: &str, body: &str| {
             let url = format!("{}{path}", self.variables["client_url"]);

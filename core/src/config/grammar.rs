@@ -119,35 +119,41 @@ pub(super) fn integer(value: &str) -> Result<i64, String> {
     value.parse().map_err(|_| "value out of range".to_owned())
 }
 
-/// A duration, as Go writes it. One below zero counts as none.
-pub(super) fn duration(value: &str) -> Result<Duration, String> {
-    /// Their nanoseconds. Go accepts both letters for `µ`.
-    const UNITS: [(&str, u128); 8] = [
-        ("ns", 1),
-        ("us", 1000),
-        ("\u{b5}s", 1000),
-        ("\u{3bc}s", 1000),
-        ("ms", 1_000_000),
-        ("s", 1_000_000_000),
-        ("m", 60_000_000_000),
-        ("h", 3_600_000_000_000),
-    ];
-    let malformed = || "parse error".to_owned();
-    if value.is_empty() {
-        return Err(malformed());
-    }
-    let positive = value.strip_prefix('-').unwrap_or(value);
-    let mut rest = positive;
-    let mut nanos = 0_u128;
-    while !rest.is_empty() {
-        let is_number = |c: char| c.is_ascii_digit() || c == '.';
-        let (number, after) = rest.split_at(rest.find(|c| !is_number(c)).unwrap_or(rest.len()));
-        let (unit, after) = after.split_at(after.find(is_number).unwrap_or(after.len()));
-        let nanos_of_unit = match UNITS.iter().find(|(name, _)| *name == unit) {
-            Some((_, nanos)) => *nanos,
-            None if unit.is_empty() && number == value => 1,
-            None => return Err(malformed()),
+/// Splits an unsigned Go duration such as `1h30.5m` into its terms: each number as written, with
+/// its unit in nanoseconds. Returns `None` if a unit is missing or unknown.
+pub fn duration_terms(mut text: &str) -> Option<Vec<(&str, u64)>> {
+    let mut terms = Vec::new();
+    while !text.is_empty() {
+        let (number, rest) = text.split_at(text.find(|c| !is_decimal(c))?);
+        let (unit, rest) = rest.split_at(rest.find(is_decimal).unwrap_or(rest.len()));
+        let unit_nanos = match unit {
+            "ns" => 1,
+            // Go accepts both the micro sign and the Greek letter mu.
+            "us" | "\u{b5}s" | "\u{3bc}s" => 1000,
+            "ms" => 1_000_000,
+            "s" => 1_000_000_000,
+            "m" => 60_000_000_000,
+            "h" => 3_600_000_000_000,
+            _ => return None,
         };
+        terms.push((number, unit_nanos));
+        text = rest;
+    }
+    Some(terms)
+}
+
+const fn is_decimal(c: char) -> bool {
+    c.is_ascii_digit() || c == '.'
+}
+
+/// Parses a Go duration, or a bare number of nanoseconds. A negative duration counts as zero.
+pub(super) fn duration(value: &str) -> Result<Duration, String> {
+    let malformed = || "parse error".to_owned();
+    let positive = value.strip_prefix('-').unwrap_or(value);
+    let bare = value.chars().all(is_decimal).then(|| Vec::from([(value, 1)]));
+    let mut nanos = 0_u128;
+    for (number, unit_nanos) in bare.or_else(|| duration_terms(positive)).ok_or_else(malformed)? {
+        let nanos_of_unit = u128::from(unit_nanos);
         let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
         // More digits make no difference.
         let fraction = &fraction[..fraction.len().min(15)];
@@ -160,7 +166,6 @@ pub(super) fn duration(value: &str) -> Result<Duration, String> {
         };
         let scale = fraction.bytes().fold(1, |scale, _| scale * 10);
         nanos += digits(whole)? * nanos_of_unit + digits(fraction)? * nanos_of_unit / scale;
-        rest = after;
     }
     let nanos = u64::try_from(nanos).map_err(|_| "value out of range".to_owned())?;
     Ok(if positive.len() == value.len() { Duration::from_nanos(nanos) } else { Duration::ZERO })

@@ -3,11 +3,12 @@
 //! Flags take one or two dashes and may follow the arguments. An unknown word with a leading dash
 //! is an argument if it follows another argument, so `set /key -5` works.
 
-mod duration;
 #[cfg(test)]
 mod tests;
 
 use std::time::Duration;
+
+use quorate_core::config::grammar::duration_terms;
 
 /// A command, or a group of commands.
 #[derive(Debug)]
@@ -90,7 +91,7 @@ impl ParsedArgs {
 
     /// Returns the value of a duration flag.
     pub(crate) fn duration(&self, flag: &str) -> Option<Duration> {
-        self.value(flag).and_then(duration::parse)
+        self.value(flag).and_then(parse_duration)
     }
 }
 
@@ -226,7 +227,7 @@ fn parse_flag(
             return Err(format!("invalid boolean value {value:?} for -{name}: parse error"));
         }
         FlagKind::Number => parse_int(&value).err(),
-        FlagKind::Duration(_) if duration::parse(&value).is_none() => Some("parse error"),
+        FlagKind::Duration(_) if parse_duration(&value).is_none() => Some("parse error"),
         _ => None,
     };
     if let Some(cause) = cause {
@@ -234,6 +235,19 @@ fn parse_flag(
     }
     parsed.values.push((flag.names[0], value));
     Ok(next)
+}
+
+/// Parses a Go duration. Unlike a member's flags, it must not be negative and needs a unit.
+fn parse_duration(text: &str) -> Option<Duration> {
+    if text == "0" {
+        return Some(Duration::ZERO);
+    }
+    let unsigned = text.strip_prefix('+').unwrap_or(text);
+    let mut seconds = 0.0;
+    for (number, unit_nanos) in duration_terms(unsigned).filter(|terms| !terms.is_empty())? {
+        seconds += number.parse::<f64>().ok()? * (unit_nanos as f64 / 1e9);
+    }
+    Duration::try_from_secs_f64(seconds).ok()
 }
 
 fn parse_bool(text: &str) -> Option<bool> {

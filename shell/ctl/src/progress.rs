@@ -79,7 +79,8 @@ impl Progress {
 impl Display for Progress {
     /// Formats a progress line for non-terminal output.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let (done, total) = (self.bar.position(), self.bar.length().unwrap_or_default());
+        let done = self.bar.position();
+        let total = self.bar.length().unwrap_or_default();
         let is_known = total > done;
         write!(f, "{}: ", self.label)?;
         match self.unit {

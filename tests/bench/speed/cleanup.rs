@@ -37,9 +37,10 @@ impl Drop for CleanupGuard {
 pub(crate) fn install() -> io::Result<CleanupGuard> {
     lock_state().root = Some(tempfile::Builder::new().prefix("quorate-bench-").tempdir()?);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build()?;
-    let _context = runtime.enter();
+    let context = runtime.enter();
     let mut interrupt = signal(SignalKind::interrupt())?;
     let mut terminate = signal(SignalKind::terminate())?;
+    drop(context);
     thread::spawn(move || {
         runtime.block_on(async {
             tokio::select! {

@@ -84,3 +84,15 @@ fn numbers_parse_as_in_go() {
     }
     assert!(parse_int("").is_err() && parse_int("0x").is_err() && parse_int("1_0").is_err());
 }
+
+#[test]
+fn durations_parse_as_in_go() {
+    for (text, millis) in
+        [("2s", 2_000), ("300ms", 300), ("1m30s", 90_000), ("1.5h", 5_400_000), ("0", 0)]
+    {
+        assert_eq!(parse_duration(text), Some(Duration::from_millis(millis)), "{text}");
+    }
+    for text in ["", "1", "s", "1x", "-1s", "1s2", "1..s"] {
+        assert_eq!(parse_duration(text), None, "{text}");
+    }
+}

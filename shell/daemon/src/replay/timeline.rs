@@ -7,11 +7,12 @@ use std::collections::{BTreeMap, VecDeque};
 use quorate_core::base::id::MemberId;
 use quorate_core::base::member::display_name;
 use quorate_core::base::time::Now;
+use quorate_core::base::time::rfc3339::Rfc3339;
 use quorate_core::interface::{Input, Output};
 use quorate_core::node::Node;
 use quorate_core::raft::Message;
 use quorate_core::tools::recording::RecordingHeader;
-use quorate_core::tools::timeline::{self, Chart, ChartBuilder, describe_message};
+use quorate_core::tools::timeline::{self, Chart, ChartBuilder, ChartMessage, describe_message};
 
 /// More messages would make a browser slow.
 const MAX_MESSAGES: usize = 100_000;
@@ -112,14 +113,12 @@ impl TimelineBuilder {
         let first =
             self.began.values().map(|began| unix_micros(*began, *began)).min().unwrap_or(last);
         let mut chart = self.lanes.take().map(|lanes| lanes.finish(last)).unwrap_or_default();
-        chart.messages.sort_by_key(|message| message.4);
-        for message in &mut chart.messages {
-            let Some(sent) = self.sent.get_mut(&(message.1, message.2, message.6)) else {
-                continue;
-            };
+        chart.messages.sort_by_key(|&ChartMessage(_, _, _, _, received_at, ..)| received_at);
+        for ChartMessage(_, from, to, sent_at, received_at, _, label) in &mut chart.messages {
+            let Some(sent) = self.sent.get_mut(&(*from, *to, *label)) else { continue };
             while let Some(at) = sent.pop_front() {
-                if at <= message.4 && message.4 - at < MAX_LATENCY_MICROS {
-                    message.3 = at;
+                if at <= *received_at && *received_at - at < MAX_LATENCY_MICROS {
+                    *sent_at = at;
                     break;
                 }
             }
@@ -129,7 +128,7 @@ impl TimelineBuilder {
         chart.title = format!(
             "{recorded} recorded members, {:.3} s from {}",
             chart.end as f64 / 1e6,
-            quorate_core::base::time::rfc3339::Rfc3339(first.cast_signed().saturating_mul(1000))
+            Rfc3339(first.cast_signed().saturating_mul(1000))
         );
         chart.about = format!("members: {}", members.join(", "));
         if chart.messages.len() >= MAX_MESSAGES {
