@@ -1,15 +1,11 @@
-//! The client API as pure functions.
+//! The client API as pure functions, so that tests can check every rule without I/O.
 //!
-//! [`router::route`] finds the resource of a request. For `/v2/keys`, the connection's task then
-//! reads the form in the body, if there is one, and calls [`v2::keys::parse`]. The result is a
-//! plain read, which the published [`View`](crate::interface::View) answers, or a [`Request`] for
-//! the node. [`render`](mod@render) turns the node's [`Response`] into a reply. Changes of
-//! `/v2/members` go the same way, through [`v2::members::change`]. Most other resources need only
-//! the view. Nothing here waits, so tests can check every rule of the API as a function from bytes
-//! to bytes.
-//!
-//! [`Route`] lists the resources. [`peer`] has those that other members read on the peer port. The
-//! [`Gate`] checks each request first, and keeps out web pages that run in a browser.
+//! The [`Gate`] rejects cross-site requests from browsers, then [`route`] maps a request to a
+//! [`Route`]. Most resources are served from the published [`View`](crate::interface::View). For
+//! `/v2/keys`, [`v2::keys::parse`] yields either such a local read or a request for the node, and
+//! [`render`](fn@render) turns the node's response into an HTTP reply. Membership changes take the
+//! same path through [`v2::members::change`]. [`v3`] has the gRPC API and its JSON gateway, and
+//! [`peer`] the HTTP resources of the peer port.
 
 pub mod budget;
 pub mod diagnosis;
@@ -35,3 +31,10 @@ pub use router::{Route, route};
 pub use v2::keys::{KeyAction, KeyTarget};
 pub use v2::read::LocalRead;
 pub use v2::render::{RenderContext, Rendered, render};
+
+use crate::interface::View;
+
+/// Returns whether the local member is a learner.
+fn is_learner(view: &View) -> bool {
+    view.member.and_then(|id| view.cluster.members.get(&id)).is_some_and(|member| member.learner)
+}

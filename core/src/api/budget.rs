@@ -1,38 +1,34 @@
-//! One budget for the memory that clients cause.
+//! The memory budget that all client connections share.
 //!
-//! Connections, requests, responses, watches and the history that a slow reader pins are reserved here
-//! before they are allocated. Three rules keep careless clients from starving careful ones:
+//! Memory for connections, requests, responses, watches and the history that a slow reader pins is
+//! reserved here before it is allocated. Three rules keep greedy clients from starving the rest:
 //!
 //! - One connection holds at most half of the budget.
 //! - The more a connection holds, the more it must leave free: 1/32 of the budget for each doubling
-//!   from 64 KiB on. So a connection that holds little finds room when large ones are refused.
-//! - While authentication is on, clients without a login share an eighth, by the same two rules.
+//!   from 64 KiB on. Small reservations therefore still succeed when large ones are refused.
+//! - While auth is enabled, anonymous clients share an eighth, under the same two rules.
 //!
-//! The responses of a connection count apart from the rest. Otherwise a connection with many watches
-//! could leave no room for their events.
+//! A connection's responses are counted separately, so its watches cannot crowd out their events.
 
 use alloc::format;
 use alloc::sync::Arc;
 use core::sync::atomic::Ordering::Relaxed;
 use core::sync::atomic::{AtomicU64, AtomicUsize};
 
-use crate::base::http::Reply;
-use crate::base::http::reply;
+use super::limits::with_close;
+use crate::base::http::{Reply, reply};
 pub use crate::compat::api::budget::*;
 
-/// A connection that holds fewer bytes may use the budget to its end.
+/// A connection that holds less than this needs to leave no headroom.
 const SMALL_USAGE_BYTES: usize = 64 << 10;
-
-/// Each doubling of a holding must leave the budget divided by this free.
+/// Each doubling of a connection's usage must leave another 1/32 of the budget free.
 const HEADROOM_DIVISOR: usize = 32;
-
-/// Clients without a login share the budget divided by this.
+/// Anonymous clients share 1/8 of the budget.
 const ANONYMOUS_DIVISOR: usize = 8;
-
-/// The most bytes that [`Account::has_room`] asks for.
+/// The largest size that [`Account::has_room`] assumes for the next message.
 const PROBE_BYTES: usize = 512 << 10;
 
-/// The memory of all clients of one port. Clones share it.
+/// The memory budget of all clients of one port. Clones share it.
 #[derive(Clone, Debug)]
 pub struct Budget(Arc<Pools>);
 
@@ -49,7 +45,7 @@ struct Pool {
     used: AtomicUsize,
 }
 
-/// The right of one connection to reserve memory. Clones share its holding.
+/// A connection's handle for reserving memory. Clones share the usage counters.
 #[derive(Clone, Debug)]
 pub struct Account {
     connection: Arc<ConnectionUsage>,
@@ -60,7 +56,7 @@ pub struct Account {
 #[derive(Debug)]
 struct ConnectionUsage {
     budget: Budget,
-    /// Bytes by [`UsageKind`].
+    /// Reserved bytes, indexed by [`UsageKind`].
     held: [AtomicUsize; 3],
 }
 
@@ -80,7 +76,7 @@ pub struct Reservation {
     bytes: usize,
 }
 
-/// The budget has no room for a reservation.
+/// The error for a reservation that does not fit in the budget.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{}", self.cause())]
 pub struct BudgetExhausted {
@@ -99,7 +95,7 @@ impl Pool {
         self.limit / 2
     }
 
-    /// Whether `more` bytes fit for a connection that then holds `held`.
+    /// Returns whether `more` bytes fit for a connection that would then hold `held` in total.
     fn fits(&self, more: usize, held: usize) -> bool {
         let doublings =
             (held / SMALL_USAGE_BYTES).checked_ilog2().map_or(0, |log| log as usize + 1);
@@ -110,16 +106,17 @@ impl Pool {
 }
 
 impl Budget {
-    /// A budget of `limit` bytes.
+    /// Creates a budget of `limit` bytes.
     pub fn new(limit: usize) -> Self {
-        let (all, anonymous) = (Pool::new(limit), Pool::new(limit / ANONYMOUS_DIVISOR));
+        let all = Pool::new(limit);
+        let anonymous = Pool::new(limit / ANONYMOUS_DIVISOR);
         Self(Arc::new(Pools { all, anonymous, refusals: AtomicU64::new(0) }))
     }
 
     /// Admits a connection whose own buffers take `overhead` bytes.
     ///
     /// # Errors
-    /// The budget is nearly used up. The rest is for the connections that are open.
+    /// The budget is nearly exhausted. The remainder is kept for open connections.
     pub fn connect(&self, overhead: usize) -> Result<Reservation, BudgetExhausted> {
         let connection =
             Arc::new(ConnectionUsage { budget: self.clone(), held: Default::default() });
@@ -136,7 +133,7 @@ impl Budget {
         self.0.all.used.load(Relaxed)
     }
 
-    /// How many reservations have failed.
+    /// The number of failed reservations.
     pub fn refusals(&self) -> u64 {
         self.0.refusals.load(Relaxed)
     }
@@ -155,7 +152,7 @@ impl Account {
         Self { kind: UsageKind::Responses, ..self.clone() }
     }
 
-    /// The same account for a client that should have logged in, and has not.
+    /// The same account for a client that has not authenticated although auth is enabled.
     #[must_use]
     pub fn anonymous(&self) -> Self {
         Self { is_anonymous: true, ..self.clone() }
@@ -170,7 +167,7 @@ impl Account {
     /// Reserves `bytes`.
     ///
     /// # Errors
-    /// They do not fit.
+    /// The budget is exhausted.
     pub fn reserve(&self, bytes: usize) -> Result<Reservation, BudgetExhausted> {
         let mut reservation = self.charge(0);
         reservation.grow(bytes).map(|()| reservation)
@@ -183,19 +180,18 @@ impl Account {
         reservation
     }
 
-    /// Whether `bytes` would fit now.
+    /// Returns whether a reservation of `bytes` would succeed now.
     pub fn fits(&self, bytes: usize) -> bool {
         let mut held = self.held().load(Relaxed).saturating_add(bytes);
         if self.kind == UsageKind::Overhead {
-            // New connections leave room for the requests of those that are open.
+            // A new connection must leave headroom for the requests of open ones.
             held = held.max(SMALL_USAGE_BYTES);
         }
         let pools = self.pools();
         pools.all.fits(bytes, held) && (!self.is_anonymous || pools.anonymous.fits(bytes, held))
     }
 
-    /// Whether to produce another message, whose size is not known yet. An account that holds nothing
-    /// may always try.
+    /// Returns whether to produce another message of unknown size. Always true if nothing is held.
     pub fn has_room(&self) -> bool {
         let held = self.held().load(Relaxed);
         held == 0 || self.fits(held.min(PROBE_BYTES))
@@ -217,7 +213,7 @@ impl Account {
 }
 
 impl Reservation {
-    /// The account that it is from.
+    /// The account that the bytes are charged to.
     pub const fn account(&self) -> &Account {
         &self.account
     }
@@ -227,14 +223,15 @@ impl Reservation {
         self.bytes
     }
 
-    /// Reserves `bytes` more. Threads that do so at the same moment may overshoot by one reservation each.
+    /// Reserves `bytes` more. Concurrent callers may exceed the limit by one reservation each.
     ///
     /// # Errors
-    /// They do not fit. The reservation is as before.
+    /// The budget is exhausted. The reservation is unchanged.
     pub fn grow(&mut self, bytes: usize) -> Result<(), BudgetExhausted> {
         if bytes > 0 && !self.account.fits(bytes) {
             self.account.pools().refusals.fetch_add(1, Relaxed);
-            let (needed, share) = (self.bytes.saturating_add(bytes), self.account.share());
+            let needed = self.bytes.saturating_add(bytes);
+            let share = self.account.share();
             return Err(BudgetExhausted { needed, share, is_anonymous: self.account.is_anonymous });
         }
         self.charge(bytes);
@@ -251,7 +248,7 @@ impl Reservation {
         }
     }
 
-    /// Returns `bytes` to the budget, or all if there are fewer.
+    /// Returns up to `bytes` to the budget.
     pub fn release(&mut self, bytes: usize) {
         let bytes = bytes.min(self.bytes);
         if bytes > 0 {
@@ -265,16 +262,16 @@ impl Reservation {
     /// Grows or shrinks to `bytes`.
     ///
     /// # Errors
-    /// They do not fit. The reservation is as before.
+    /// The budget is exhausted. The reservation is unchanged.
     pub fn resize(&mut self, bytes: usize) -> Result<(), BudgetExhausted> {
         self.release(self.bytes.saturating_sub(bytes));
         self.grow(bytes - self.bytes)
     }
 
-    /// Moves the bytes into the share of clients without a login.
+    /// Moves the reservation into the pool of anonymous clients.
     ///
     /// # Errors
-    /// They do not fit there. The reservation is then empty.
+    /// That pool is exhausted. The reservation is then empty.
     pub fn make_anonymous(&mut self) -> Result<(), BudgetExhausted> {
         let bytes = self.bytes;
         self.release(bytes);
@@ -290,16 +287,14 @@ impl Drop for Reservation {
 }
 
 impl BudgetExhausted {
-    /// Whether the reservation can never succeed, however idle the member is.
+    /// Returns whether the reservation would fail even on an idle member.
     pub const fn is_permanent(&self) -> bool {
         self.needed > self.share
     }
 
     /// The reply to an HTTP request. The connection is closed, because the body may be unread.
     pub fn reply(&self) -> Reply {
-        let mut reply = reply::text(429, format!("{self}\n"));
-        reply.headers.push(("Connection", "close".into()));
-        reply
+        with_close(reply::text(429, format!("{self}\n")))
     }
 
     fn cause(&self) -> alloc::string::String {

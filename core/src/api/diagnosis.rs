@@ -1,20 +1,16 @@
-//! Whether a cluster is well, and if not, why.
+//! Cluster health checks for `quorate ctl status` and the status page.
 //!
-//! A [`Survey`] says which URLs to ask, and takes their answers. Its [`ClusterReport`] has the facts of
-//! each member, and [findings](Finding) with a remedy. All [`SURVEY_PATHS`] are answered without a quorum,
-//! and members that do not answer are part of the report.
-//!
-//! Nothing here connects to a server: `quorate ctl status` does that, and other readers can.
+//! A [`Survey`] lists the URLs to query and collects their responses; the caller does the I/O. The
+//! resulting [`ClusterReport`] describes each member and lists [findings](Finding) with remedies.
+//! Members serve all [`SURVEY_PATHS`] without a quorum, and unreachable members are reported too.
 
 mod checks;
-mod member;
 mod metrics;
 mod report;
 mod responses;
 mod survey;
 
-pub use checks::{Finding, Severity};
-pub use report::{ClusterReport, MemberReport, MemberRole};
+pub use report::{ClusterReport, Finding, MemberReport, MemberRole, Severity};
 pub use survey::{SURVEY_PATHS, Survey};
 
 #[cfg(test)]

@@ -1,16 +1,13 @@
 //! A public discovery service, as pure functions from requests to replies.
 //!
-//! It speaks the protocol of the [client](crate::discovery::Client), with the token right after the
-//! host, as in `https://discovery.etcd.io/TOKEN`. Anyone can use it, so it allows little:
-//! - Only the service makes tokens, and they cannot be guessed.
-//! - It serves only the size and the members of a token, and lets clients wait for members.
-//! - A member can register once, with a valid registration.
-//! - Nothing can be changed or deleted.
+//! The service speaks the protocol of the [discovery client](crate::discovery), with URLs like
+//! `https://discovery.etcd.io/TOKEN`. Anyone can reach it, so it allows only the following:
+//! - creating a token, which is random and cannot be guessed,
+//! - reading a token's size and members, and waiting for members,
+//! - registering a member once, with a valid entry. Nothing can be changed or deleted.
 //!
-//! All other requests are refused before they reach the store.
-//!
-//! The tokens are in the service's own store, or in another cluster ([`Backend`]). Both answer like
-//! the v2 API.
+//! All other requests are refused before they reach the store. Tokens are stored locally or in a
+//! separate cluster ([`Backend`]); both respond in the format of the v2 API.
 
 mod backend;
 mod expiry;
@@ -23,15 +20,14 @@ use alloc::string::{String, ToString as _};
 use bytes::Bytes;
 
 use super::page::is_for_browser;
-use super::v2::error::V2Error;
-use super::v2::keys::ROOT as KEYS;
+use super::v2::KEYS_DIR;
+use super::v2::error::{V2Code, V2Error};
+use super::v2::keys::parse_uint;
 use super::{LocalRead, health, path};
-use crate::base::http::reply;
-use crate::base::http::{CallResponse, Method, Reply, RequestHead};
+use crate::base::http::{CallResponse, Method, Reply, RequestHead, reply};
 use crate::base::time::Duration;
 use crate::discovery::response::ServiceResponse;
 use crate::state::cluster::list::InitialCluster;
-use crate::state::v2::store;
 use crate::state::v2::store::{Command, Expiry, Verb, Watch};
 
 pub use backend::{Backend, forward_response, to_response, unavailable};
@@ -39,35 +35,34 @@ pub use expiry::{TokenSweeper, activity};
 pub use limits::RateLimiter;
 pub use page::{page, page_reads};
 
-/// Bytes that the body of a registration may have. Percent-encoding can make three of one.
+/// The maximum size of a registration's body. Percent-encoding can triple a value's length.
 pub const BODY_LIMIT: usize = 3 * VALUE_LIMIT + 64;
-/// Bytes that a registration may have.
+/// The maximum size of a decoded registration.
 const VALUE_LIMIT: usize = 4 << 10;
-/// The size of a cluster if the request gives none, as in the guide.
+/// The cluster size if the request gives none, as in etcd's clustering guide.
 const DEFAULT_SIZE: u64 = 3;
-/// The largest size that a token can have.
 const MAX_SIZE: u64 = 1000;
-/// Bytes of a token: 160 bits.
+/// The length of a token before hex encoding: 160 bits.
 pub const TOKEN_BYTES: usize = 20;
 
 const REGISTRY_DIR: &str = "_etcd/registry";
 const ACTIVITY_DIR: &str = "_etcd/activity";
 
-/// The settings of a service.
+/// The settings of a discovery service.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ServiceConfig {
-    /// The part before the token in the URLs that clients get, without a slash at its end.
+    /// The base of the token URLs that clients get, without a trailing slash.
     pub public_url: String,
     /// A token expires after this time without a registration.
     pub token_ttl: Duration,
 }
 
-/// What a request asks for.
+/// A parsed request to the service.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ServiceRequest {
-    /// Nothing to do: send this reply.
+    /// Send this reply without accessing the store.
     Answer(Reply),
-    /// A new token.
+    /// Create a token.
     New {
         /// The number of members.
         size: u64,
@@ -79,9 +74,9 @@ pub enum ServiceRequest {
         /// The operation.
         what: TokenOp,
     },
-    /// Whether the service is healthy.
+    /// Report the health of the service.
     Health,
-    /// The metrics.
+    /// Report the metrics.
     Metrics,
 }
 
@@ -98,58 +93,47 @@ pub enum TokenOp {
     Page,
 }
 
-/// Reads a request. `body` has at most one byte more than [`BODY_LIMIT`], which shows that it is
-/// too long.
+/// Parses a request. The caller reads at most one byte beyond [`BODY_LIMIT`] into `body`.
 pub fn parse(head: &RequestHead, body: &[u8]) -> ServiceRequest {
-    // Decode first, so that an escape hides nothing.
-    let Ok(decoded) = path::decode(head.path.as_bytes()) else {
-        return ServiceRequest::Answer(bad_request("path"));
-    };
-    let Ok(path) = str::from_utf8(&decoded) else {
-        return ServiceRequest::Answer(bad_request("path"));
-    };
-    let path = path.strip_suffix('/').unwrap_or(path);
-    let parts: alloc::vec::Vec<&str> = path.split('/').skip(1).collect();
-    let is_get = head.method == Method::Get;
-    match (&parts[..], is_get) {
-        (["new"], true) => match size(head) {
-            Some(size) => ServiceRequest::New { size },
-            None => ServiceRequest::Answer(bad_request("size")),
-        },
-        (["health"], true) => ServiceRequest::Health,
-        (["metrics"], true) => ServiceRequest::Metrics,
-        ([token], true) if is_token(token) => token_request(token, directory_op(head, token)),
-        ([token, "_config", "size"], true) if is_token(token) => {
-            token_request(token, get(&format!("{token}/_config/size")))
-        }
-        ([token, id], true) if is_token(token) && is_id(id) => {
-            token_request(token, member_op(head, token, id))
-        }
-        ([token, id], false) if head.method == Method::Put && is_token(token) && is_id(id) => {
-            match register(head, body, token, id) {
-                Ok(request) => token_request(token, TokenOp::Register(request)),
-                Err(refusal) => ServiceRequest::Answer(refusal),
-            }
-        }
-        (_, true) => ServiceRequest::Answer(reply::not_found()),
-        (_, false) => {
-            ServiceRequest::Answer(reply::method_not_allowed(&[Method::Get, Method::Put]))
-        }
-    }
+    try_parse(head, body).unwrap_or_else(ServiceRequest::Answer)
 }
 
-/// A token made of random bytes.
+fn try_parse(head: &RequestHead, body: &[u8]) -> Result<ServiceRequest, Reply> {
+    // Decode first, so that percent-encoding cannot bypass the checks.
+    let decoded = path::decode(head.path.as_bytes()).map_err(|_| bad_request("path"))?;
+    let path = str::from_utf8(&decoded).map_err(|_| bad_request("path"))?;
+    let path = path.strip_suffix('/').unwrap_or(path);
+    let segments: alloc::vec::Vec<&str> = path.split('/').skip(1).collect();
+    let what = match (head.method, &segments[..]) {
+        (Method::Get, ["new"]) => return Ok(ServiceRequest::New { size: size(head)? }),
+        (Method::Get, ["health"]) => return Ok(ServiceRequest::Health),
+        (Method::Get, ["metrics"]) => return Ok(ServiceRequest::Metrics),
+        (Method::Get, [token]) if is_token(token) => directory_op(head, token),
+        (Method::Get, [token, "_config", "size"]) if is_token(token) => {
+            TokenOp::Read(registry_read(&format!("{token}/_config/size")))
+        }
+        (Method::Get, [token, id]) if is_token(token) && is_id(id) => member_op(head, token, id),
+        (Method::Put, [token, id]) if is_token(token) && is_id(id) => {
+            TokenOp::Register(register(head, body, token, id)?)
+        }
+        (Method::Get, _) => return Err(reply::not_found()),
+        _ => return Err(reply::method_not_allowed(&[Method::Get, Method::Put])),
+    };
+    Ok(ServiceRequest::Token { token: segments[0].into(), what })
+}
+
+/// Generates a token from random bytes.
 pub fn token(entropy: &[u8; 32]) -> String {
     entropy[..TOKEN_BYTES].iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// The writes that make a token, in their order.
+/// Returns the writes that create a token, in order.
 pub fn create_commands(token: &str, size: u64, config: &ServiceConfig) -> [Command; 2] {
     let size = Bytes::from(size.to_string());
     [touch(token, config), put(&format!("{REGISTRY_DIR}/{token}/_config/size"), size)]
 }
 
-/// The write that keeps a token alive.
+/// Returns the write that restarts a token's TTL.
 pub fn touch(token: &str, config: &ServiceConfig) -> Command {
     let expiry = Expiry::After(config.token_ttl.as_secs().max(1));
     let value = Bytes::from_static(b"1");
@@ -166,23 +150,15 @@ pub fn rate_limited() -> Reply {
     reply::text(429, "too many requests from this address\n")
 }
 
-/// Ends a poll of a token that has expired. The client then asks for the token again, and learns
-/// that it is gone. It would take an event for a registration.
+/// The reply that ends a long poll on an expired token. The client then reads the token again and
+/// finds it gone. A deletion event would be mistaken for a registration.
 pub fn token_expired(index: u64) -> Reply {
-    let cause = String::new();
-    V2Error::from(&store::StoreError {
-        code: store::StoreErrorCode::EventIndexCleared,
-        cause,
-        index,
-    })
-    .reply(None)
+    V2Error { code: V2Code::EventIndexCleared, cause: String::new(), index }.reply(None)
 }
 
-/// Whether the service is healthy, by the answer of the cluster that keeps the tokens. It may have
-/// none yet.
+/// Renders `/health` from the store's response. A store without tokens (error 100) is healthy.
 pub fn health(response: &CallResponse) -> Reply {
-    let read = ServiceResponse::parse(response);
-    match read {
+    match ServiceResponse::parse(response) {
         Ok(ServiceResponse::Node { .. } | ServiceResponse::Error { code: 100, .. }) => {
             health::healthy()
         }
@@ -190,33 +166,32 @@ pub fn health(response: &CallResponse) -> Reply {
     }
 }
 
-fn token_request(token: &str, what: TokenOp) -> ServiceRequest {
-    ServiceRequest::Token { token: token.into(), what }
+fn read(path: &str) -> LocalRead {
+    LocalRead { path: format!("{KEYS_DIR}/{path}"), recursive: false }
 }
 
-fn get(rest: &str) -> TokenOp {
-    TokenOp::Read(LocalRead { path: format!("{KEYS}/{REGISTRY_DIR}/{rest}"), recursive: false })
+fn registry_read(key: &str) -> LocalRead {
+    read(&format!("{REGISTRY_DIR}/{key}"))
 }
 
 fn directory_op(head: &RequestHead, token: &str) -> TokenOp {
-    if let Some(since) = wait_index(head) {
-        let path = format!("{KEYS}/{REGISTRY_DIR}/{token}");
-        return TokenOp::Wait(Watch { path, recursive: true, stream: false, since });
+    let read = registry_read(token);
+    match wait_index(head) {
+        Some(since) => {
+            TokenOp::Wait(Watch { path: read.path, recursive: true, stream: false, since })
+        }
+        None if is_for_browser(head) => TokenOp::Page,
+        None => TokenOp::Read(read),
     }
-    if is_for_browser(head) { TokenOp::Page } else { get(token) }
 }
 
 fn member_op(head: &RequestHead, token: &str, id: &str) -> TokenOp {
-    match wait_index(head) {
-        Some(since) => {
-            let path = format!("{KEYS}/{REGISTRY_DIR}/{token}/{id}");
-            TokenOp::Wait(Watch { path, recursive: false, stream: false, since })
-        }
-        None => get(&format!("{token}/{id}")),
-    }
+    let read = registry_read(&format!("{token}/{id}"));
+    let Some(since) = wait_index(head) else { return TokenOp::Read(read) };
+    TokenOp::Wait(Watch { path: read.path, recursive: false, stream: false, since })
 }
 
-/// The index from which the request waits for a change, if it waits.
+/// Returns the start index of a long poll, or `None` for a plain read.
 fn wait_index(head: &RequestHead) -> Option<u64> {
     let wait = parameter(head, "wait").is_some_and(|wait| wait == "true");
     let since = parameter(head, "waitIndex").and_then(|index| index.parse().ok());
@@ -228,10 +203,10 @@ fn parameter(head: &RequestHead, name: &str) -> Option<String> {
     pairs.find(|(key, _)| key == name).map(|(_, value)| value.into_owned())
 }
 
-fn size(head: &RequestHead) -> Option<u64> {
-    let Some(text) = parameter(head, "size") else { return Some(DEFAULT_SIZE) };
-    let digits = text.bytes().all(|byte| byte.is_ascii_digit());
-    text.parse().ok().filter(|size| digits && (1..=MAX_SIZE).contains(size))
+fn size(head: &RequestHead) -> Result<u64, Reply> {
+    let Some(text) = parameter(head, "size") else { return Ok(DEFAULT_SIZE) };
+    let size = parse_uint(text.as_bytes()).filter(|size| (1..=MAX_SIZE).contains(size));
+    size.ok_or_else(|| bad_request("size"))
 }
 
 fn register(head: &RequestHead, body: &[u8], token: &str, id: &str) -> Result<Command, Reply> {
@@ -247,13 +222,12 @@ fn register(head: &RequestHead, body: &[u8], token: &str, id: &str) -> Result<Co
     if !is_single || value.len() > VALUE_LIMIT || value.chars().any(char::is_control) {
         return Err(bad_request("value"));
     }
-    let path = format!("{REGISTRY_DIR}/{token}/{id}");
-    Ok(put(&path, Bytes::copy_from_slice(value.as_bytes())))
+    Ok(put(&format!("{REGISTRY_DIR}/{token}/{id}"), Bytes::copy_from_slice(value.as_bytes())))
 }
 
-/// The write of a key that must not exist yet.
+/// Returns a write that fails if the key exists.
 fn put(path: &str, value: Bytes) -> Command {
-    let path = format!("{KEYS}/{path}");
+    let path = format!("{KEYS_DIR}/{path}");
     Command { value, prev_exist: Some(false), ..Command::new(Verb::Put, path) }
 }
 

@@ -1,23 +1,20 @@
-//! Applies the settings that close parts of the client port, and says what is left open.
+//! Applies the flags that disable parts of the client API, and reports unprotected access.
 
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::Route;
+use super::v2::KEYS_DIR;
 use super::v2::error::{V2Code, V2Error};
-use crate::base::http::Reply;
-use crate::base::http::reply;
+use crate::base::http::{Reply, reply};
 use crate::config::{Exposure, V2Keys};
 use crate::interface::View;
 use crate::interface::condition::OpenAccess;
 use crate::state::v2::auth::Access;
 
-/// The directory of the store that has the keys of the v2 API.
-const V2_KEYS_DIR: &str = "/1";
-
 impl Exposure {
-    /// The route itself, or a refusal if a flag turns it off. The status is etcd's.
+    /// Returns `route`, or a 404 as in etcd if a flag disables it.
     pub fn filter(&self, route: Route) -> Route {
         let cause = match route {
             Route::Keys(_) if self.v2_keys == V2Keys::Off => {
@@ -31,20 +28,20 @@ impl Exposure {
         Route::Reply(reply::text(404, format!("404 page not found\nhint: {cause}\n")))
     }
 
-    /// The permission that a request for v2 keys needs. An operator who protects the v3 API of a cluster
-    /// without v2 keys does not expect a second, open API. So only root may begin to use it.
+    /// Returns the permission that a v2 key request needs. If v3 auth is on and no v2 keys exist,
+    /// only root may start using v2: the operator does not expect a second, unprotected API.
     pub fn needed<'a>(&self, view: &View, access: Access<'a>) -> Access<'a> {
-        let is_closed = self.is_v2_unprotected(view) && !view.store.has_children(V2_KEYS_DIR);
+        let is_closed = self.is_v2_unprotected(view) && !view.store.has_children(KEYS_DIR);
         if is_closed { Access::Root } else { access }
     }
 
-    /// What lets in more clients than the operator may think.
+    /// Lists the settings that admit more clients than the operator may expect.
     pub fn openings(&self, view: &View) -> Vec<OpenAccess> {
         let certificates = self.optional_certificates.iter().map(|prefix| OpenAccess {
             what: format!("has -{prefix}trusted-ca-file, but demands no certificate"),
             remedy: format!("set -{prefix}client-cert-auth, or remove -{prefix}trusted-ca-file"),
         });
-        let is_open = self.is_v2_unprotected(view) && view.store.has_children(V2_KEYS_DIR);
+        let is_open = self.is_v2_unprotected(view) && view.store.has_children(KEYS_DIR);
         let v2 = is_open.then(|| OpenAccess {
             what: String::from("serves the v2 keys without a login, although v3 has auth on"),
             remedy: String::from(
@@ -59,7 +56,7 @@ impl Exposure {
     }
 }
 
-/// The reply to a request for v2 keys that [needed](Exposure::needed) root, and lacks it.
+/// The reply to a v2 key request for which [`Exposure::needed`] demanded root in vain.
 pub fn v2_keys_closed(view: &View) -> Reply {
     let cause = "Insufficient credentials: the v3 API has auth on, and this cluster has no v2 \
                  keys; start the members with -enable-v2 to serve them without a login";

@@ -1,14 +1,14 @@
-//! The health of a member: `/health`, and the probes `/livez` and `/readyz` for Kubernetes.
+//! A member's health: `/health`, and the Kubernetes probes `/livez` and `/readyz`.
 //!
-//! Names and texts are those of etcd's current releases. etcd reads a key to find out whether it can
-//! serve. Here the view says so: a leader without a quorum steps down, so it is enough to know one.
+//! Names and messages match current etcd releases. etcd reads a key to test whether it can serve.
+//! Here it is enough that the view names a leader, because a leader without a quorum steps down.
 
 use alloc::format;
 use alloc::string::String;
 
+use super::is_learner;
 use crate::api::v3::RpcError;
-use crate::base::http::Reply;
-use crate::base::http::reply;
+use crate::base::http::{Reply, reply};
 use crate::base::json::JsonWriter;
 pub use crate::compat::api::health::*;
 use crate::interface::View;
@@ -17,11 +17,9 @@ use crate::proto::maintenance::AlarmType;
 /// A request to `/health`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct HealthQuery {
-    /// Whether the member may be without a leader.
+    /// Whether a member without a leader counts as healthy.
     serializable: bool,
-    /// Whether alarms about full disks do not count.
     ignores_nospace: bool,
-    /// Whether alarms about damaged data do not count.
     ignores_corrupt: bool,
 }
 
@@ -36,30 +34,27 @@ impl HealthQuery {
         }
     }
 
-    /// The reply. A member is healthy if it knows a leader, and no alarm is raised.
+    /// Renders the reply. A member is healthy if it knows a leader and no alarm is active.
     pub fn reply(self, view: &View) -> Reply {
         let ignored = |alarm| match alarm {
             AlarmType::Nospace => self.ignores_nospace,
             AlarmType::Corrupt => self.ignores_corrupt,
             AlarmType::None => false,
         };
-        let raised = view.alarms.iter().map(|raised| raised.alarm());
-        let alarm = raised.into_iter().find(|alarm| !ignored(*alarm));
-        let lacks_leader = !self.serializable && view.leader.is_none();
-        let alarm = alarm.map(|alarm| format!("ALARM {}", name(alarm)));
-        match alarm.or_else(|| lacks_leader.then(|| "RAFT NO LEADER".into())) {
+        let mut alarms = view.alarms.iter().map(|raised| raised.alarm());
+        match alarms.find(|alarm| !ignored(*alarm)) {
+            Some(alarm) => unhealthy(&format!("ALARM {}", name(alarm))),
+            None if !self.serializable && view.leader.is_none() => unhealthy("RAFT NO LEADER"),
             None => healthy(),
-            Some(reason) => unhealthy(&reason),
         }
     }
 }
 
-/// The reply of a healthy server.
 pub(crate) fn healthy() -> Reply {
     reply::text(200, r#"{"health":"true"}"#)
 }
 
-/// The reply of a server that cannot do its work. The reason may be empty.
+/// The reply of an unhealthy server. An empty `reason` is omitted.
 pub(crate) fn unhealthy(reason: &str) -> Reply {
     let mut body = JsonWriter::default();
     body.object(|fields| {
@@ -71,7 +66,6 @@ pub(crate) fn unhealthy(reason: &str) -> Reply {
     reply::text_error(503, body.finish_line())
 }
 
-/// What a probe checks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum ProbeCheck {
     DataCorruption,
@@ -80,11 +74,9 @@ enum ProbeCheck {
     NonLearner,
 }
 
-/// The checks of `/livez`.
 const LIVEZ_CHECKS: [Option<ProbeCheck>; 4] =
     [Some(ProbeCheck::SerializableRead), None, None, None];
 
-/// The checks of `/readyz`.
 const READYZ_CHECKS: [Option<ProbeCheck>; 4] = [
     Some(ProbeCheck::DataCorruption),
     Some(ProbeCheck::SerializableRead),
@@ -102,19 +94,15 @@ impl ProbeCheck {
         }
     }
 
-    /// Why a member is not ready; `None` if it is.
+    /// Returns why the check fails, if it does.
     fn failure(self, view: &View) -> Option<&'static str> {
-        let learner = || {
-            let local = view.member.and_then(|id| view.cluster.members.get(&id));
-            local.is_some_and(|local| local.learner)
-        };
         let (fails, reason) = match self {
             Self::DataCorruption => {
                 (view.alarms.has(AlarmType::Corrupt), "alarm activated: CORRUPT")
             }
             Self::SerializableRead => (!view.ready, "the member is still starting"),
             Self::LinearizableRead => (view.leader.is_none(), RpcError::NoLeader.text()),
-            Self::NonLearner => (learner(), "not supported for learner"),
+            Self::NonLearner => (is_learner(view), "not supported for learner"),
         };
         fails.then_some(reason)
     }
@@ -123,15 +111,15 @@ impl ProbeCheck {
 /// A request to `/livez` or `/readyz`, or to one of their checks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Probe {
-    /// Whether the question is if clients can be served, and not only if the process works.
+    /// True for `/readyz`, false for `/livez`.
     readiness: bool,
     checks: [Option<ProbeCheck>; 4],
-    /// Whether the reply lists the checks.
+    /// Whether a successful reply lists the checks.
     verbose: bool,
 }
 
 impl Probe {
-    /// The probe at this path.
+    /// Returns the probe at `path`, if there is one.
     pub(crate) fn find(path: &[u8], query: &str) -> Option<Self> {
         let path = core::str::from_utf8(path).ok()?.strip_prefix('/')?;
         let (probe, check) =
@@ -151,11 +139,12 @@ impl Probe {
         exists.then_some(Self { readiness, checks, verbose })
     }
 
-    /// The reply. It lists the checks if one has failed.
+    /// Renders the reply, which lists the checks if any has failed.
     pub(crate) fn reply(self, view: &View) -> Reply {
-        let (mut checks, mut failed) = (String::new(), false);
+        let mut checks = String::new();
+        let mut failed = false;
         for check in self.checks.into_iter().flatten() {
-            // A process that waits for its cluster works. To restart it would not help.
+            // A process that is waiting for its cluster is live: a restart would not help.
             let failure = check.failure(view).filter(|_| self.readiness);
             failed |= failure.is_some();
             checks.push_str(&match failure {
@@ -169,19 +158,17 @@ impl Probe {
         if !self.verbose {
             checks.clear();
         }
-        let mut reply = reply::text_error(200, checks + "ok\n");
-        reply.status = 200;
-        reply
+        reply::text_error(200, checks + "ok\n")
     }
 }
 
-/// The values of a parameter in a query. Those that count here need no escapes.
+/// Returns the values of a query parameter, undecoded: no recognized value needs escaping.
 fn query_values<'a>(query: &'a str, name: &'a str) -> impl Iterator<Item = &'a str> {
     let pairs = query.split('&').map(|pair| pair.split_once('=').unwrap_or((pair, "")));
     pairs.filter(move |(other, _)| *other == name).map(|(_, value)| value)
 }
 
-/// The name of an alarm, as the v3 API has it.
+/// Returns an alarm's name in the v3 API.
 const fn name(alarm: AlarmType) -> &'static str {
     match alarm {
         AlarmType::None => "NONE",
@@ -201,16 +188,16 @@ mod tests {
 
     fn view_with_alarm(alarm: AlarmType) -> View {
         let mut alarms = Alarms::default();
-        let (action, alarm) = (AlarmAction::Activate.into(), alarm.into());
-        alarms.apply(&AlarmRequest { action, member_id: 7, alarm });
+        let action = AlarmAction::Activate.into();
+        alarms.apply(&AlarmRequest { action, member_id: 7, alarm: alarm.into() });
         View { alarms: alarms.into(), ..view() }
     }
 
     #[test]
     fn health_requires_a_leader_and_no_alarm() {
         let leaderless = View { leader: None, ..view() };
-        let (full, damaged) =
-            (view_with_alarm(AlarmType::Nospace), view_with_alarm(AlarmType::Corrupt));
+        let full = view_with_alarm(AlarmType::Nospace);
+        let damaged = view_with_alarm(AlarmType::Corrupt);
         for (view, query, reason) in [
             (&view(), "", None),
             (&leaderless, "", Some("RAFT NO LEADER")),
@@ -261,7 +248,9 @@ mod tests {
         let failed = "[-]data_corruption failed: alarm activated: CORRUPT\n\n";
         assert_eq!(probe(&damaged, "/readyz/data_corruption", ""), expect(503, failed));
         let learner = with_cluster(&healthy_view, |cluster| {
-            cluster.members.values_mut().for_each(|member| member.learner = true);
+            for member in cluster.members.values_mut() {
+                member.learner = true;
+            }
         });
         assert_eq!(probe(&learner, "/readyz/non_learner", "").0, 503);
 

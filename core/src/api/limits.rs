@@ -1,27 +1,23 @@
-//! Replies to requests that are malformed, too large or too slow.
-//!
-//! Each gives the cause, and the flag that sets the limit if there is one.
+//! Replies to malformed, oversized or slow requests. Each names the cause and any flag to raise.
 
-use alloc::borrow::ToOwned as _;
 use alloc::format;
 use alloc::string::String;
 
-use crate::base::http::Reply;
 use crate::base::http::malformed::HeadError;
-use crate::base::http::reply;
+use crate::base::http::{Reply, reply};
 pub use crate::compat::api::limits::*;
 use crate::config::ClientLimits;
 
-/// Bytes that a request head may have in addition to the longest URL.
+/// The allowance for headers in addition to the longest URL.
 const HEAD_OVERHEAD_BYTES: usize = 8192;
 
-/// Bytes that a request head may have. The longest URL always fits.
+/// Returns the maximum size of a request head. The longest allowed URL always fits.
 pub const fn head_bytes(limits: &ClientLimits) -> usize {
     let with_url = limits.url_bytes.saturating_add(HEAD_OVERHEAD_BYTES);
     if limits.head_bytes > with_url { limits.head_bytes } else { with_url }
 }
 
-/// The head of a request is malformed. The connection is closed, and the rest is not read.
+/// The reply to a malformed request head. The connection is closed without reading further.
 pub fn malformed(cause: &HeadError) -> Reply {
     let status = cause.status();
     let name = match status {
@@ -35,54 +31,50 @@ pub fn malformed(cause: &HeadError) -> Reply {
     with_close(reply::text(status, format!("{status} {name}: {cause}\n{hint}")))
 }
 
-/// The head of a request has more bytes than `limit`.
+/// The reply to a request head of more than `limit` bytes.
 pub fn head_too_long(limit: usize) -> Reply {
-    let hint = "hint: shorten it, or raise -max-header-bytes; -max-url-bytes limits the URL";
-    with_close(reply::text(
-        431,
-        format!("the request header has more than {limit} bytes\n{hint}\n"),
-    ))
+    let hint = "shorten it, or raise -max-header-bytes; -max-url-bytes limits the URL";
+    with_close(hinted(431, &format!("the request header has more than {limit} bytes"), hint))
 }
 
-/// The head of a request has begun, but did not end in time.
+/// The reply to a request head that was not completed in time.
 pub fn head_timeout() -> Reply {
-    let hint = "hint: send it faster, or raise -header-timeout";
-    with_close(reply::text(408, format!("the request header did not arrive in time\n{hint}\n")))
+    let hint = "send it faster, or raise -header-timeout";
+    with_close(hinted(408, "the request header did not arrive in time", hint))
 }
 
-/// The path and query of a request have more bytes than `limit`.
+/// The reply to a path and query of more than `limit` bytes.
 pub fn url_too_long(limit: usize) -> Reply {
-    let hint = "hint: send parameters in the body, or raise -max-url-bytes";
-    reply::text(414, format!("the path and query have more than {limit} bytes\n{hint}\n"))
+    let hint = "send parameters in the body, or raise -max-url-bytes";
+    hinted(414, &format!("the path and query have more than {limit} bytes"), hint)
 }
 
-/// The path and query of a request are too long to be forwarded.
+/// A proxy's reply to a path and query that are too long to forward.
 pub fn url_too_long_to_forward(limit: usize) -> Reply {
-    let hint = "hint: send parameters in the body, or connect to a member";
-    reply::text(414, format!("a proxy does not forward URLs of more than {limit} bytes\n{hint}\n"))
+    let hint = "send parameters in the body, or connect to a member";
+    hinted(414, &format!("a proxy does not forward URLs of more than {limit} bytes"), hint)
 }
 
-/// The body of a request has more bytes than `limit`. The rest of it is not read.
+/// The reply to a body of more than `limit` bytes. The rest of the body is not read.
 pub fn body_too_long(limit: usize) -> Reply {
     with_close(reply::text(413, format!("the body has more than {limit} bytes\n")))
 }
 
-/// The body of a request did not arrive in time.
+/// The reply to a body that did not arrive in time.
 pub fn body_timeout() -> Reply {
-    let hint = "hint: send it faster, or raise -body-timeout";
-    with_close(reply::text(408, format!("the body did not arrive in time\n{hint}\n")))
+    let hint = "send it faster, or raise -body-timeout";
+    with_close(hinted(408, "the body did not arrive in time", hint))
 }
 
-/// The body of a request is shorter than its head says: the client has closed the connection, or
-/// its chunks are malformed. The words are etcd's.
+/// etcd's reply to a body that ends early, due to a closed connection or malformed chunks.
 pub fn body_truncated() -> Reply {
     with_close(reply::message(400, UNEXPECTED_EOF))
 }
 
-/// Go's words for a body that ends early.
+/// Go's message for a body that ends early.
 pub(super) const UNEXPECTED_EOF: &str = "unexpected EOF";
 
-/// The cause of the error when `limit` watches are open already.
+/// The error message when `limit` watches are already open.
 pub fn too_many_watches(limit: usize) -> String {
     format!(
         "etcdserver: too many requests: {limit} watches are open at this member, and -max-watchers \
@@ -90,37 +82,37 @@ pub fn too_many_watches(limit: usize) -> String {
     )
 }
 
-/// `limit` clients are connected already, and no more are served.
+/// The reply to a new client connection when `limit` are already open.
 pub fn too_many_connections(limit: usize) -> Reply {
-    connections_exhausted(
-        limit,
-        "close idle connections, or raise -max-client-connections and the limit of open files \
-         (LimitNOFILE=)",
-    )
+    let hint = "close idle connections, or raise -max-client-connections and the limit of open \
+                files (LimitNOFILE=)";
+    connections_exhausted(limit, hint)
 }
 
-/// `limit` connections to the peer port are open already. No flag sets this limit.
+/// The reply to a new peer connection when `limit` are already open. No flag sets this limit.
 pub fn too_many_peer_connections(limit: usize) -> Reply {
-    connections_exhausted(
-        limit,
-        "only members should connect to this port; if they need more connections, raise the limit \
-         of open files (LimitNOFILE=)",
-    )
+    let hint = "only members should connect to this port; if they need more connections, raise the \
+                limit of open files (LimitNOFILE=)";
+    connections_exhausted(limit, hint)
 }
 
-/// The memory for clients is used up, so no more connections are served.
+/// The reply to a new connection when the client memory budget is exhausted.
 pub fn no_memory_for_connections() -> Reply {
-    let hint = "hint: close idle connections, or raise -max-client-memory-bytes";
-    with_close(reply::text(503, format!("the memory for clients is in use\n{hint}\n")))
+    let hint = "close idle connections, or raise -max-client-memory-bytes";
+    with_close(hinted(503, "the memory for clients is in use", hint))
 }
 
-fn connections_exhausted(limit: usize, remedy: &str) -> Reply {
+fn connections_exhausted(limit: usize, hint: &str) -> Reply {
     let cause = format!("all {limit} connections are in use, and no more are accepted");
-    with_close(reply::text(503, format!("{cause}\nhint: {remedy}\n")))
+    with_close(hinted(503, &cause, hint))
 }
 
-fn with_close(mut reply: Reply) -> Reply {
-    reply.headers.push(("Connection", "close".to_owned()));
+fn hinted(status: u16, cause: &str, hint: &str) -> Reply {
+    reply::text(status, format!("{cause}\nhint: {hint}\n"))
+}
+
+pub(super) fn with_close(mut reply: Reply) -> Reply {
+    reply.headers.push(("Connection", "close".into()));
     reply
 }
 

@@ -1,4 +1,4 @@
-//! `/config/local/log` sets the log level of this member.
+//! `PUT /config/local/log`, which sets this member's log level.
 
 use alloc::format;
 use alloc::string::String;
@@ -6,13 +6,12 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use crate::base::http::Reply;
-use crate::base::http::reply;
+use crate::base::http::{Reply, reply};
 use crate::base::json::go::read::{self, FieldMut, GoObject};
 pub use crate::compat::api::log_level::*;
 use crate::config::logging;
 
-/// The longest body that is read, in bytes.
+/// The maximum body size, in bytes.
 pub const BODY_LIMIT: usize = 64 << 10;
 
 #[derive(Default)]
@@ -26,13 +25,13 @@ impl GoObject for LogLevelBody {
     }
 }
 
-/// Reads `{"Level":"DEBUG"}`. The Content-Type does not matter.
+/// Parses a body like `{"Level":"DEBUG"}`, whatever its Content-Type.
 ///
 /// # Errors
 /// The reply to a body without a valid level.
 pub fn parse(body: &[u8]) -> Result<logging::Level, Reply> {
-    let invalid = || reply::message(400, "Invalid json body");
-    let LogLevelBody { level } = read::unmarshal(body).map_err(|_| invalid())?;
+    let LogLevelBody { level } =
+        read::unmarshal(body).map_err(|_| reply::message(400, "Invalid json body"))?;
     logging::Level::parse(&level)
         .ok_or_else(|| reply::message(400, &format!("Invalid log level {level}")))
 }

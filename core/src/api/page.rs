@@ -1,8 +1,7 @@
-//! The status page: what `quorate ctl status` reports, drawn for browsers.
+//! The status page, which shows the report of `quorate ctl status` in a browser.
 //!
-//! `/` has the page, and [`REPORT_PATH`] the data that it draws. The page loads nothing else. It can be
-//! read without a quorum, because the member that serves it asks the others by itself. Several
-//! pages share one survey.
+//! `/` serves the page and [`REPORT_PATH`] its data; the page loads nothing else. It works without
+//! a quorum, because the serving member queries the others directly. Open pages share one survey.
 
 mod html;
 
@@ -13,67 +12,63 @@ use serde::Serialize;
 
 use super::v2::auth;
 use crate::api::diagnosis::ClusterReport;
-use crate::base::http::reply;
-use crate::base::http::{Method, Reply, RequestHead};
+use crate::base::http::{Method, Reply, RequestHead, reply};
 use crate::base::id::MemberId;
 use crate::base::json::JsonWriter;
-use crate::base::time::Duration;
-use crate::base::time::WallTime;
 use crate::base::time::rfc3339::Rfc3339;
+use crate::base::time::{Duration, WallTime};
 pub use crate::compat::api::page::*;
 use crate::interface::View;
 use crate::interface::condition::RecentSeries;
 
 pub(super) use html::{Page, escape};
 
-/// The path of the data.
+/// The path of the JSON report that the page draws.
 pub const REPORT_PATH: &str = "/quorate/status";
-/// How long a report is shown before the members are asked again.
+/// How long a report is cached before the members are surveyed again.
 pub const REPORT_TTL: Duration = Duration::from_secs(3);
-/// How long a member may take to answer. Then it counts as silent.
+/// The time after which a surveyed member counts as unreachable.
 pub const SURVEY_TIMEOUT: Duration = Duration::from_secs(3);
-/// How many URLs a survey asks.
+/// The maximum number of URLs that a survey queries.
 pub const MAX_SURVEY_URLS: usize = 64;
 
-/// A part of the status page.
+/// A resource of the status page.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PageResource {
-    /// The page itself.
+    /// The HTML page.
     Page,
-    /// The report that it draws.
+    /// The JSON report.
     Report,
 }
 
-/// Whether a request is from a browser that opens a page. Other programs do not ask for HTML.
+/// Returns whether a request comes from a browser, judging by `Accept: text/html`.
 pub fn is_for_browser(head: &RequestHead) -> bool {
     let html = |accept: &str| {
-        let kinds = accept.split(',').map(|kind| kind.split(';').next().unwrap_or_default());
-        kinds.into_iter().any(|kind| kind.trim().eq_ignore_ascii_case("text/html"))
+        let mut types = accept.split(',').map(|kind| kind.split(';').next().unwrap_or_default());
+        types.any(|kind| kind.trim().eq_ignore_ascii_case("text/html"))
     };
     matches!(head.method, Method::Get | Method::Head) && head.header("accept").is_some_and(html)
 }
 
-/// Whether only root may see the page. The v2 API shows its statistics to everybody, and so does
-/// the page. The users of the v3 API protect it.
+/// Returns whether only root may see the page. Only v3 auth restricts it, because the v2 API
+/// shows its statistics to all clients too.
 pub fn needs_root(view: &View) -> bool {
     view.users.enabled()
 }
 
-/// The reply if there is no status page.
+/// The reply if the status page is disabled.
 pub fn disabled() -> Reply {
     reply::not_found()
 }
 
-/// The reply to a client without the rights. It makes browsers ask for a name and a password.
+/// The reply to an unauthorized client. It makes browsers prompt for a name and a password.
 pub fn unauthorized() -> Reply {
-    let mut unauthorized = auth::unauthorized();
-    unauthorized
-        .headers
-        .push(("WWW-Authenticate", "Basic realm=\"quorate\", charset=\"UTF-8\"".into()));
-    unauthorized
+    let mut reply = auth::unauthorized();
+    reply.headers.push(("WWW-Authenticate", "Basic realm=\"quorate\", charset=\"UTF-8\"".into()));
+    reply
 }
 
-/// The page.
+/// Renders the HTML page.
 pub fn page() -> Reply {
     Page {
         title: "Quorate",
@@ -90,20 +85,19 @@ pub fn page() -> Reply {
     .reply()
 }
 
-/// The data of the page.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct PageData<'a> {
-    /// When the members were asked.
+    /// The time of the survey.
     at: String,
-    /// The ID of the member that has asked them.
+    /// The ID of the member that ran the survey.
     asked: String,
     report: &'a ClusterReport,
-    /// The last minutes of each member, by its ID.
+    /// The chart data, by member ID.
     recent: BTreeMap<&'a str, &'a RecentSeries>,
 }
 
-/// The report of the member `asked` at the time `now`, as the page reads it.
+/// Renders the page's JSON for a survey that member `asked` ran at `now`.
 pub fn report(report: &ClusterReport, asked: Option<MemberId>, now: WallTime) -> Reply {
     let recent = report.members.iter();
     let recent = recent.filter_map(|member| Some((member.id.as_str(), member.recent.as_ref()?)));

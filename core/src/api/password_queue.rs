@@ -1,9 +1,8 @@
-//! Decides which password is hashed next.
+//! Fair scheduling of password hashing.
 //!
-//! A hash takes tens of milliseconds of processor time, so only a few are computed at a time and
-//! the others wait. Clients that send the same password share one hash. Addresses take turns, and
-//! so do the users behind one address. So a client that guesses passwords waits for its own
-//! guesses, and a client with the right password waits only for those before it in the round.
+//! A hash takes tens of milliseconds of CPU time, so only a few run at once. Clients that send the
+//! same password share one job. Jobs are served round-robin by address, then by user. A client that
+//! guesses passwords therefore waits behind its own guesses, and barely delays other clients.
 
 use alloc::collections::BTreeMap;
 use alloc::string::String;
@@ -13,33 +12,29 @@ use core::net::{IpAddr, Ipv6Addr};
 pub use crate::compat::api::password_queue::*;
 use crate::interface::Task;
 
-/// Hashes that are computed at the same time.
 const MAX_RUNNING: usize = 2;
-/// Hashes that may wait for a worker.
 const MAX_WAITING: usize = 1024;
-/// Passwords that may wait for one user at one address. The clients of a user send the same
-/// password, or two while it is being changed. More are guesses, and would only delay the right
-/// one.
+/// The most distinct passwords that may be queued for one user at one address. Real clients send
+/// one, or two during a password change. More are guesses that would delay the correct one.
 const MAX_GUESSES: usize = 8;
 
-/// The hashes that are being computed, and those that wait. `W` is a client that waits for a hash.
+/// The running and queued hash jobs. `W` is the handle of a client that waits for a result.
 #[derive(Debug)]
 pub struct PasswordQueue<W> {
     /// In order of arrival.
     waiting: Vec<HashJob<W>>,
     running: Vec<HashJob<W>>,
-    /// Returns true for a client that has given up.
     is_abandoned: fn(&W) -> bool,
-    /// The number of the last hash that was begun. It identifies that hash.
+    /// The number of jobs started so far. Each job is identified by the turn in which it started.
     turn: u64,
     addresses: BTreeMap<Option<IpAddr>, Backlog>,
     users: BTreeMap<Requester, Backlog>,
 }
 
-/// The hashes that wait for one address, or for one user at an address.
+/// The queued jobs of one address, or of one user at an address.
 #[derive(Clone, Copy, Debug)]
 struct Backlog {
-    /// The turn in which one of them was last begun, or else in which the first one arrived.
+    /// The turn in which a job of this backlog last started, or else in which the first arrived.
     since: u64,
     waiting: usize,
 }
@@ -53,7 +48,7 @@ pub struct Requester {
 
 #[derive(Debug)]
 struct HashJob<W> {
-    /// The turn in which it was begun; 0 while it waits.
+    /// The turn in which the job started; 0 while it is queued.
     turn: u64,
     source: Requester,
     task: Task,
@@ -61,8 +56,8 @@ struct HashJob<W> {
 }
 
 impl Requester {
-    /// A client at `address` that claims to be `user`. Of an IPv6 address only the first 64 bits
-    /// count, because one client mostly has all addresses that begin with them.
+    /// Identifies a client at `address` that claims to be `user`. IPv6 addresses are truncated to
+    /// their /64 prefix, because one client usually controls all of it.
     pub fn new(address: Option<IpAddr>, user: String) -> Self {
         let network = |address| match address {
             IpAddr::V6(ip) if ip.to_ipv4_mapped().is_none() => {
@@ -75,16 +70,22 @@ impl Requester {
 }
 
 impl<W> PasswordQueue<W> {
-    /// An empty queue. `is_abandoned` returns true for a client that has given up.
+    /// Creates an empty queue. `is_abandoned` returns true for a client that has stopped waiting.
     pub fn new(is_abandoned: fn(&W) -> bool) -> Self {
-        let (waiting, running) = (Vec::new(), Vec::new());
-        let (addresses, users) = (BTreeMap::new(), BTreeMap::new());
-        Self { waiting, running, is_abandoned, turn: 0, addresses, users }
+        Self {
+            waiting: Vec::new(),
+            running: Vec::new(),
+            is_abandoned,
+            turn: 0,
+            addresses: BTreeMap::new(),
+            users: BTreeMap::new(),
+        }
     }
 
-    /// Adds a client that waits for a hash. Returns the clients for which there is no room. That is
-    /// this client if too many passwords of its user wait. If the queue is full, it is those of the
-    /// newest hash of the user with the most waiting hashes, at the address with the most.
+    /// Queues `task` for `client`, and returns the clients that are rejected as a result.
+    ///
+    /// `client` itself is rejected if its user has too many queued passwords. A full queue evicts
+    /// the newest job of the busiest user at the busiest address.
     pub fn add(&mut self, source: Requester, task: Task, client: W) -> Vec<W> {
         let mut jobs = self.running.iter_mut().chain(&mut self.waiting);
         if let Some(job) = jobs.find(|job| can_share(&job.task, &task)) {
@@ -109,7 +110,7 @@ impl<W> PasswordQueue<W> {
         victim.map_or_else(Vec::new, |at| self.remove(at).clients)
     }
 
-    /// Begins the next hash, if one waits and a worker is free. Returns its number and the task.
+    /// Starts the next job if a worker is free, and returns its turn and task.
     pub fn begin(&mut self) -> Option<(u64, Task)> {
         if self.running.len() >= MAX_RUNNING {
             return None;
@@ -120,30 +121,30 @@ impl<W> PasswordQueue<W> {
             self.remove(at);
         }
         let since = |job: &HashJob<W>| self.backlogs(&job.source).map(|backlog| backlog.since);
-        // Of equals, `min_by_key` returns the first, which has waited longest.
+        // On a tie, `min_by_key` returns the first job, which has waited longest.
         let (at, _) = self.waiting.iter().enumerate().min_by_key(|(_, job)| since(job))?;
         self.turn += 1;
         let job = HashJob { turn: self.turn, ..self.remove(at) };
         let address = self.addresses.get_mut(&job.source.address);
-        let backlogs = address.into_iter().chain(self.users.get_mut(&job.source));
-        backlogs.for_each(|backlog| backlog.since = self.turn);
+        for backlog in address.into_iter().chain(self.users.get_mut(&job.source)) {
+            backlog.since = self.turn;
+        }
         let task = job.task.clone();
         self.running.push(job);
         Some((self.turn, task))
     }
 
-    /// Ends a hash. Returns the clients that wait for it.
+    /// Finishes the job that started in `turn`, and returns its waiting clients.
     pub fn end(&mut self, turn: u64) -> Vec<W> {
         let at = self.running.iter().position(|job| job.turn == turn);
         at.map_or_else(Vec::new, |at| self.running.swap_remove(at).clients)
     }
 
-    /// The lines of the address and of the user.
+    /// Returns the backlogs of the requester's address and user.
     fn backlogs(&self, source: &Requester) -> [Backlog; 2] {
         [self.addresses[&source.address], self.users[source]]
     }
 
-    /// Removes a waiting hash.
     fn remove(&mut self, at: usize) -> HashJob<W> {
         let job = self.waiting.remove(at);
         let decrement = |backlog: &mut Backlog| {
@@ -160,7 +161,6 @@ impl<W> PasswordQueue<W> {
     }
 }
 
-/// Whether both tasks can share one result.
 fn can_share(one: &Task, other: &Task) -> bool {
     match (one, other) {
         (
@@ -195,7 +195,7 @@ mod tests {
 
     /// Computes the next hash. Returns its clients.
     fn run_next(queue: &mut PasswordQueue<Client>) -> Vec<Client> {
-        let (turn, _) = queue.begin().expect("one waits");
+        let (turn, _) = queue.begin().expect("a job is queued");
         queue.end(turn)
     }
 
@@ -208,7 +208,7 @@ mod tests {
         let (turn, task) = queue.begin().unwrap();
         assert!(matches!(task, Task::VerifyPassword { password, .. } if password == "pw"));
         queue.add(source(2, "app"), verify("pw"), "c");
-        assert!(queue.begin().is_none(), "it is under way");
+        assert!(queue.begin().is_none(), "the client joins the running job");
         assert_eq!(queue.end(turn), ["a", "b", "c"]);
         assert!(queue.end(turn).is_empty() && queue.begin().is_none());
         let hash = || Task::HashPassword { password: "pw".to_string(), salt: [1; 16] };
@@ -273,7 +273,7 @@ mod tests {
         }
         assert_eq!(run_next(&mut queue), ["", "there"]);
         assert!(queue.begin().is_none());
-        assert!(queue.addresses.is_empty() && queue.users.is_empty(), "nothing is kept of them");
+        assert!(queue.addresses.is_empty() && queue.users.is_empty(), "backlogs are removed");
     }
 
     #[test]

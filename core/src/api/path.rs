@@ -1,4 +1,4 @@
-//! Paths of requests, decoded and cleaned by the rules of Go's `ServeMux`.
+//! Decodes and normalizes request paths by the rules of Go's `ServeMux`.
 
 use alloc::borrow::Cow;
 use alloc::string::{String, ToString as _};
@@ -25,7 +25,7 @@ pub const ESCAPED: AsciiSet = NON_ALPHANUMERIC
 /// A percent sign that is not followed by two hexadecimal digits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct BadEscape {
-    /// Its offset in bytes.
+    /// The byte offset of the percent sign.
     pub(crate) at: usize,
 }
 
@@ -36,10 +36,10 @@ impl BadEscape {
     }
 }
 
-/// Decodes percent escapes, and nothing else.
+/// Decodes percent escapes. A `+` is left as it is.
 ///
 /// # Errors
-/// The first escape that is malformed.
+/// The first malformed escape.
 pub(crate) fn decode(text: &[u8]) -> Result<Cow<'_, [u8]>, BadEscape> {
     if !text.contains(&b'%') {
         return Ok(Cow::Borrowed(text));
@@ -48,9 +48,9 @@ pub(crate) fn decode(text: &[u8]) -> Result<Cow<'_, [u8]>, BadEscape> {
     let mut at = 0;
     while let Some(&byte) = text.get(at) {
         if byte == b'%' {
-            let digits = (hex_digit(text.get(at + 1)), hex_digit(text.get(at + 2)));
-            let (Some(high), Some(low)) = digits else { return Err(BadEscape { at }) };
-            decoded.push(high << 4 | low);
+            let digit = |offset: usize| char::from(*text.get(at + offset)?).to_digit(16);
+            let (high, low) = digit(1).zip(digit(2)).ok_or(BadEscape { at })?;
+            decoded.push((high << 4 | low) as u8);
             at += 3;
         } else {
             decoded.push(byte);
@@ -60,23 +60,13 @@ pub(crate) fn decode(text: &[u8]) -> Result<Cow<'_, [u8]>, BadEscape> {
     Ok(Cow::Owned(decoded))
 }
 
-fn hex_digit(byte: Option<&u8>) -> Option<u8> {
-    match byte? {
-        byte @ b'0'..=b'9' => Some(byte - b'0'),
-        byte @ b'a'..=b'f' => Some(byte - b'a' + 10),
-        byte @ b'A'..=b'F' => Some(byte - b'A' + 10),
-        _ => None,
-    }
-}
-
 /// Percent-encodes a path as Go prints it.
 pub(crate) fn encode(path: &[u8]) -> String {
     percent_encode(path, &ESCAPED).to_string()
 }
 
-/// Removes empty components, `.` and `..` from a path. `..` never leads above the root. The result
-/// begins with a slash, and ends with one if the path did. Returns `None` if the path is clean
-/// already.
+/// Resolves empty, `.` and `..` components; `..` stops at the root. The result is absolute and
+/// keeps a trailing slash. Returns `None` if the path is already clean.
 pub(crate) fn clean(path: &[u8]) -> Option<Vec<u8>> {
     if is_clean(path) {
         return None;
@@ -85,9 +75,7 @@ pub(crate) fn clean(path: &[u8]) -> Option<Vec<u8>> {
     for component in path.split(|byte| *byte == b'/') {
         match component {
             b"" | b"." => {}
-            b".." => {
-                components.pop();
-            }
+            b".." => drop(components.pop()),
             _ => components.push(component),
         }
     }

@@ -1,5 +1,4 @@
-//! What the peer port answers from the view: what members ask each other before they exchange Raft
-//! messages.
+//! The peer port's HTTP resources, which members query outside of Raft. Most need only the view.
 
 pub mod leases;
 mod transfer;
@@ -8,8 +7,7 @@ use alloc::format;
 use alloc::string::ToString as _;
 
 use super::{status, v3};
-use crate::base::http::reply;
-use crate::base::http::{Method, Reply, RequestHead};
+use crate::base::http::{Method, Reply, RequestHead, reply};
 use crate::base::json::JsonWriter;
 use crate::base::member::Member;
 use crate::base::time::WallTime;
@@ -20,15 +18,14 @@ use crate::interface::{Confirmation, Response, TaskResult, View};
 use crate::peer::members as headers;
 use crate::peer::transfer::{FILE_PREFIX, STATUS_PATH};
 
-/// Whether [`confirmation_reply`] must answer a request, once the node has answered
-/// [`RpcRequest::Confirm`](crate::interface::RpcRequest::Confirm). Without a cluster there is no quorum
-/// that could confirm anything.
+/// Returns whether a request asks for a quorum-confirmed member list, which needs a formed cluster.
+/// If so, the driver has the node confirm the quorum, then sends [`confirmation_reply`].
 pub fn wants_confirmation(head: &RequestHead, view: &View) -> bool {
     let is_requested = head.path == "/members" && head.query == headers::CONFIRM_QUERY;
     is_requested && head.method == Method::Get && view.formed && view.member.is_some()
 }
 
-/// The reply to `GET /members?quorum=true`. `view` is read after the node has answered.
+/// The reply to `GET /members?quorum=true`. `view` must be read after the node has responded.
 pub fn confirmation_reply(view: &View, response: &Response) -> Reply {
     let status = match response {
         Response::Confirmed(Confirmation::Quorum) => headers::CONFIRMED_BY_QUORUM,
@@ -41,11 +38,11 @@ pub fn confirmation_reply(view: &View, response: &Response) -> Reply {
     reply
 }
 
-/// Answers a request to the peer port at the time `now`. Returns `None` unless the resource is
-/// `/members`, `/version`, `/raft/probing`, or part of a checkpoint [transfer](crate::peer::transfer).
+/// Serves `/members`, `/version`, `/raft/probing` and checkpoint
+/// [transfers](crate::peer::transfer). Returns `None` for any other path.
 ///
-/// For a path below [`FILE_PREFIX`], a driver that demands certificates must first check the caller's
-/// against the member that [`check_download`](crate::peer::headers::Local::check_download) returns.
+/// For a path below [`FILE_PREFIX`], a driver that requires certificates must first check the
+/// caller's certificate against the member that `check_download` in [`crate::peer::headers`] names.
 pub fn handle(head: &RequestHead, view: &View, now: WallTime) -> Option<Reply> {
     if let Some(name) = head.path.strip_prefix(FILE_PREFIX) {
         let (Ok(reply) | Err(reply)) = transfer::chunk(head, name, view);
@@ -67,7 +64,7 @@ pub fn handle(head: &RequestHead, view: &View, now: WallTime) -> Option<Reply> {
 /// The path of the checksum of the v3 keyspace, by which members compare their keys.
 pub const HASH_PATH: &str = "/members/hashkv";
 
-/// Reads a request for the checksum, whose body names the last revision that counts.
+/// Parses a checksum request, and returns the revision up to which to hash.
 ///
 /// # Errors
 /// The reply to a malformed request.
@@ -101,20 +98,18 @@ pub fn hash_reply(view: &View, hashed: &TaskResult) -> Reply {
     reply::with_cluster(reply::json(200, body.finish()), view.cluster_id)
 }
 
-/// `GET /members`: all members, by ID. Unlike in the client API, the ID is a decimal number.
+/// `GET /members`: all members, sorted by ID. Unlike in the client API, IDs are decimal numbers.
 ///
-/// Other Quorate members ask this before they form a cluster. More headers tell them:
-/// - `X-Quorate-State`: whether the cluster is formed
-/// - `X-Quorate-Member`: the ID of this member
-/// - `X-Quorate-Incarnation`: its data directory
-/// - `X-Quorate-Known`: the data directories by which it knows its peers
-/// - `X-Quorate-Unlisted`: the members that contact it and are not on its list
+/// Quorate members request this before they form a cluster, and also read these headers:
+/// - `X-Quorate-State`: whether the cluster has formed
+/// - `X-Quorate-Member`: this member's ID
+/// - `X-Quorate-Incarnation`: the incarnation of its data directory
+/// - `X-Quorate-Known`: the incarnations that it has recorded for its peers
+/// - `X-Quorate-Unlisted`: the members that contact it but are not in its member list
 pub fn members(view: &View) -> Reply {
     if view.member.is_none() {
-        return reply::text_error(
-            503,
-            "this member is still starting and cannot list members yet\n",
-        );
+        let message = "this member is still starting and cannot list members yet\n";
+        return reply::text_error(503, message);
     }
     let mut body = JsonWriter::default();
     body.array(view.cluster.members.values(), write_member);
@@ -126,10 +121,8 @@ pub fn members(view: &View) -> Reply {
         reply.headers.push(("X-Quorate-Unlisted", headers::encode_unlisted(&view.unlisted)));
     }
     if view.formed {
-        reply.headers.push((
-            "X-Quorate-Known",
-            headers::encode_known(view.peers.iter().map(|(id, known)| (*id, known.incarnation))),
-        ));
+        let known = view.peers.iter().map(|(id, known)| (*id, known.incarnation));
+        reply.headers.push(("X-Quorate-Known", headers::encode_known(known)));
     }
     reply.headers.extend(view.said.headers());
     reply
@@ -140,7 +133,7 @@ pub fn version(view: &View) -> Reply {
     status::version(view)
 }
 
-/// `/raft/probing`: shows that this member is alive, and what its clock says.
+/// `/raft/probing`: reports that this member is alive, and its wall-clock time.
 pub fn probing(now: WallTime) -> Reply {
     let mut body = JsonWriter::default();
     body.object(|fields| {

@@ -1,25 +1,24 @@
-//! `/quorate/members`: the members of the cluster, how far each has come, and what a learner waits
-//! for. `/v2/members` keeps etcd's shape, which has no place for this.
+//! `/quorate/members`: each member's replication progress, and what blocks a learner's promotion.
+//! `/v2/members` keeps etcd's format, which has no fields for this.
 
 use alloc::format;
 
-use crate::base::http::Reply;
-use crate::base::http::reply;
+use crate::base::http::{Reply, reply};
 use crate::base::json::{JsonWriter, ObjectWriter};
+use crate::base::member::Member;
 use crate::base::time::rfc3339::Rfc3339;
 use crate::base::transfer::TransferStatus;
 pub use crate::compat::api::progress::*;
-use crate::interface::progress;
 use crate::interface::response::failure_message;
 use crate::interface::stats::MemberStats;
-use crate::interface::{Response, View};
+use crate::interface::{Response, View, progress};
 use crate::raft::ReplicationMode;
 use crate::state::cluster::learner::is_manual;
 
 /// The path of this resource.
 pub const PATH: &str = "/quorate/members";
 
-/// The reply. Only the leader has the data; other members name the leader.
+/// Renders the progress. Only the leader has it; other members refuse and name the leader.
 pub fn reply(response: &Response, view: &View, stats: &MemberStats) -> Reply {
     let progress = match response {
         Response::Progress(Some(progress)) => progress,
@@ -57,14 +56,12 @@ fn write_member(
     if let Some(followed) = &member.followed {
         fields.uint("match", followed.matched);
         fields.uint("behind", followed.behind);
-        fields.plain_string(
-            "fed",
-            match followed.feed {
-                ReplicationMode::Log => "log",
-                ReplicationMode::Probe => "probe",
-                ReplicationMode::Snapshot => "snapshot",
-            },
-        );
+        let mode = match followed.feed {
+            ReplicationMode::Log => "log",
+            ReplicationMode::Probe => "probe",
+            ReplicationMode::Snapshot => "snapshot",
+        };
+        fields.plain_string("fed", mode);
     }
     let is_local = view.member == Some(member.id);
     let mut followers = stats.followers();
@@ -98,13 +95,10 @@ fn write_transfer(fields: &mut ObjectWriter<'_>, transfer: &TransferStatus) {
 
 fn not_leader(view: &View) -> Reply {
     let leader = view.leader.filter(|id| view.member != Some(*id));
-    let record = leader.and_then(|id| view.cluster.members.get(&id));
-    let message = match record {
-        Some(record) => format!(
-            "not current leader: the leader is {} at {}",
-            record.name,
-            record.client_urls.join(",")
-        ),
+    let message = match leader.and_then(|id| view.cluster.members.get(&id)) {
+        Some(Member { name, client_urls, .. }) => {
+            format!("not current leader: the leader is {name} at {}", client_urls.join(","))
+        }
         None => "not current leader".into(),
     };
     reply::with_cluster(reply::message(403, &message), view.cluster_id)
@@ -118,7 +112,6 @@ mod tests {
     use super::*;
     use crate::api::v2::fixture::{MEMBER, text, view, with_cluster};
     use crate::base::id::MemberId;
-    use crate::base::member::Member;
     use crate::base::time::Now;
     use crate::base::transfer::Transfers;
     use crate::interface::RequestFailure;

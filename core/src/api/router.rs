@@ -1,60 +1,60 @@
-//! The router of the client port.
+//! Maps requests on the client port to their resources.
 
 use alloc::format;
-use alloc::string::String;
 
 use super::health::{HealthQuery, Probe};
+use super::page::{self, PageResource};
 use super::path::{self, BadEscape};
 use super::v2::members::{self, change};
-use super::v2::{auth, form, stats};
+use super::v2::stats::StatsResource;
+use super::v2::{auth, form};
 use super::v3::{self, gateway};
-use super::{KeyTarget, page, progress, status};
-use crate::base::http::reply;
-use crate::base::http::{Method, Reply, RequestHead};
+use super::{KeyTarget, progress, status};
+use crate::base::http::{Method, Reply, RequestHead, reply};
 use crate::interface::View;
 
-/// The path of a member's backup.
+/// The path at which a member serves a backup.
 pub const BACKUP_PATH: &str = "/quorate/backup";
 
-/// What to do with a request.
+/// The action that the driver takes for a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Route {
     /// Send this reply.
     Reply(Reply),
-    /// Read the body if the target says so, then [`route_keys::parse`](super::v2::route_keys::parse).
+    /// Read the body if the target needs it, then call [`keys::parse`](super::v2::keys::parse).
     Keys(KeyTarget),
-    /// Read the body if the target says so, then [`change::parse`].
+    /// Read the body if the target needs it, then call [`change::parse`].
     Members(change::MemberTarget),
-    /// Send [`Resource::reply`]; the body does not matter.
+    /// Send [`ViewResource::reply`], ignoring the body.
     Resource(ViewResource),
-    /// Read the body if the target says so, then [`auth::parse`].
+    /// Read the body if the target needs it, then call [`auth::parse`].
     Auth(auth::AuthTarget),
-    /// Send [`stats::Resource::reply`].
-    Stats(stats::StatsResource),
-    /// Read the body, then [`log_level::parse`](super::log_level::parse).
+    /// Send [`StatsResource::reply`].
+    Stats(StatsResource),
+    /// Read the body, then call [`log_level::parse`](super::log_level::parse).
     LogLevel,
     /// Send [`status::variables`].
     Variables,
-    /// Send the metrics, as text for Prometheus.
+    /// Send the metrics in the Prometheus text format.
     Metrics,
     /// Send [`progress::reply`].
     Progress,
     /// Send a [backup](crate::tools::backup), to root only.
     Backup,
-    /// Send this part of the [status page](page), if there is one.
-    Page(page::PageResource),
+    /// Send this resource of the [status page](page), unless the page is disabled.
+    Page(PageResource),
     /// Call this method of the v3 API, as the [gateway] describes.
     V3(v3::RpcMethod),
 }
 
-/// A resource that is answered from the view alone.
+/// A resource that is served from the view alone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ViewResource {
     /// `GET /v2/members`
     Members,
     /// `GET /v2/members/leader`
     Leader,
-    /// `GET /v2/members/` and anything else
+    /// `GET` of any other path below `/v2/members/`
     UnknownMember,
     /// `PUT` and `DELETE /v2/members`, which lack an ID
     NoMember,
@@ -64,12 +64,12 @@ pub enum ViewResource {
     Version,
     /// `/health`
     Health(HealthQuery),
-    /// `/livez` and `/readyz`, and what is below
+    /// `/livez`, `/readyz` and their individual checks
     Probe(Probe),
 }
 
 impl ViewResource {
-    /// The answer.
+    /// Renders the resource.
     pub fn reply(self, view: &View) -> Reply {
         match self {
             Self::Members => members::list(view),
@@ -84,9 +84,7 @@ impl ViewResource {
     }
 }
 
-/// Finds the resource of a request to the client port by its method and path.
-///
-/// Paths are decoded first. A path that is not clean is redirected to the clean one.
+/// Routes a request on the client port. A path that is not normalized is redirected, as in Go.
 pub fn route(head: &RequestHead) -> Route {
     let path = match path::decode(head.path.as_bytes()) {
         Ok(path) => path,
@@ -119,43 +117,28 @@ pub fn route(head: &RequestHead) -> Route {
             Err(refused) => Route::Reply(refused),
         };
     }
+    let get = |route| allow(head.method, &[Method::Get], route);
+    let get_or_head = |route| allow(head.method, &[Method::Get, Method::Head], route);
     match &*path {
-        b"/v2/machines" => allow(
-            head.method,
-            &[Method::Get, Method::Head],
-            Route::Resource(ViewResource::Machines),
-        ),
-        b"/version" => allow(head.method, &[Method::Get], Route::Resource(ViewResource::Version)),
-        b"/v2/stats/self" => {
-            allow(head.method, &[Method::Get], Route::Stats(stats::StatsResource::Own))
-        }
-        b"/v2/stats/leader" => {
-            allow(head.method, &[Method::Get], Route::Stats(stats::StatsResource::Leader))
-        }
-        b"/v2/stats/store" => {
-            allow(head.method, &[Method::Get], Route::Stats(stats::StatsResource::Store))
-        }
+        b"/v2/machines" => get_or_head(Route::Resource(ViewResource::Machines)),
+        b"/version" => get(Route::Resource(ViewResource::Version)),
+        b"/v2/stats/self" => get(Route::Stats(StatsResource::Own)),
+        b"/v2/stats/leader" => get(Route::Stats(StatsResource::Leader)),
+        b"/v2/stats/store" => get(Route::Stats(StatsResource::Store)),
         b"/config/local/log" => allow(head.method, &[Method::Put], Route::LogLevel),
-        b"/debug/vars" => allow(head.method, &[Method::Get], Route::Variables),
-        b"/metrics" => allow(head.method, &[Method::Get, Method::Head], Route::Metrics),
-        b"/health" => {
-            let health = ViewResource::Health(HealthQuery::new(&head.query));
-            allow(head.method, &[Method::Get], Route::Resource(health))
+        b"/debug/vars" => get(Route::Variables),
+        b"/metrics" => get_or_head(Route::Metrics),
+        b"/health" => get(Route::Resource(ViewResource::Health(HealthQuery::new(&head.query)))),
+        path if path == progress::PATH.as_bytes() => get(Route::Progress),
+        path if path == BACKUP_PATH.as_bytes() => get(Route::Backup),
+        path if path == page::REPORT_PATH.as_bytes() => {
+            get_or_head(Route::Page(PageResource::Report))
         }
-        path if path == progress::PATH.as_bytes() => {
-            allow(head.method, &[Method::Get], Route::Progress)
-        }
-        path if path == BACKUP_PATH.as_bytes() => allow(head.method, &[Method::Get], Route::Backup),
-        path if path == page::REPORT_PATH.as_bytes() => allow(
-            head.method,
-            &[Method::Get, Method::Head],
-            Route::Page(page::PageResource::Report),
-        ),
-        b"/" if page::is_for_browser(head) => Route::Page(page::PageResource::Page),
-        path => Probe::find(path, &head.query).map_or_else(
-            || Route::Reply(reply::not_found()),
-            |probe| allow(head.method, &[Method::Get], Route::Resource(ViewResource::Probe(probe))),
-        ),
+        b"/" if page::is_for_browser(head) => Route::Page(PageResource::Page),
+        path => match Probe::find(path, &head.query) {
+            Some(probe) => get(Route::Resource(ViewResource::Probe(probe))),
+            None => Route::Reply(reply::not_found()),
+        },
     }
 }
 
@@ -179,7 +162,7 @@ pub fn admit_on_metrics_port(head: &RequestHead) -> Result<(), Reply> {
 }
 
 fn redirect(head: &RequestHead, clean: &[u8]) -> Reply {
-    let mut location: String = path::encode(clean);
+    let mut location = path::encode(clean);
     if !head.query.is_empty() {
         location.push('?');
         location.push_str(&head.query);
@@ -190,27 +173,20 @@ fn redirect(head: &RequestHead, clean: &[u8]) -> Reply {
 fn route_keys(head: &RequestHead, key: &[u8]) -> Route {
     const ALLOWED: [Method; 5] =
         [Method::Head, Method::Get, Method::Put, Method::Post, Method::Delete];
-    if !ALLOWED.contains(&head.method) {
-        return Route::Reply(reply::method_not_allowed(&ALLOWED));
-    }
-    Route::Keys(KeyTarget::new(key, form::has_body(head)))
+    allow(head.method, &ALLOWED, Route::Keys(KeyTarget::new(key, form::has_body(head))))
 }
 
 fn route_members(method: Method, id: &[u8]) -> Route {
     const ALLOWED: [Method; 4] = [Method::Get, Method::Post, Method::Delete, Method::Put];
-    if !ALLOWED.contains(&method) {
-        return Route::Reply(reply::method_not_allowed(&ALLOWED));
-    }
     match (method, id) {
         (Method::Get, b"" | b"/") => Route::Resource(ViewResource::Members),
         (Method::Get, b"/leader") => Route::Resource(ViewResource::Leader),
         (Method::Get, _) => Route::Resource(ViewResource::UnknownMember),
         (Method::Put | Method::Delete, b"" | b"/") => Route::Resource(ViewResource::NoMember),
-        _ => {
-            let id = id.strip_prefix(b"/").unwrap_or(id);
-            change::MemberTarget::new(method, id)
-                .map_or_else(|| Route::Reply(reply::not_found()), Route::Members)
-        }
+        _ => match change::MemberTarget::new(method, id.strip_prefix(b"/").unwrap_or(id)) {
+            Some(target) => Route::Members(target),
+            None => Route::Reply(reply::method_not_allowed(&ALLOWED)),
+        },
     }
 }
 
@@ -218,7 +194,7 @@ fn allow(method: Method, allowed: &[Method], route: Route) -> Route {
     if allowed.contains(&method) { route } else { Route::Reply(reply::method_not_allowed(allowed)) }
 }
 
-/// The part of a path below `root`: empty, or beginning with a slash.
+/// Returns the part of `path` below `root`, which is empty or begins with a slash.
 fn subpath<'a>(path: &'a [u8], root: &[u8]) -> Option<&'a [u8]> {
     path.strip_prefix(root).filter(|rest| rest.is_empty() || rest.starts_with(b"/"))
 }

@@ -1,17 +1,16 @@
-//! `/version` and `/debug/vars`.
+//! The status resources `/version` and `/debug/vars`.
 
-use alloc::string::{String, ToString as _};
+use alloc::string::String;
 
-use crate::base::http::Reply;
-use crate::base::http::reply;
+use crate::base::http::{Reply, reply};
 use crate::base::json::JsonWriter;
 pub use crate::compat::api::status::*;
 use crate::interface::View;
 use crate::interface::condition::{MemberCondition, OpenAccess};
 use crate::state::cluster::version::NOT_DECIDED;
 
-/// `/version`, on both ports: the release of etcd that this server behaves like, and the version of
-/// the cluster. Peers and clients infer from it what the server can do.
+/// `/version`, on both ports: the etcd release that this server emulates, and the cluster version.
+/// Peers and clients infer the server's capabilities from them.
 pub(crate) fn version(view: &View) -> Reply {
     let cluster = view.cluster.version.as_deref().unwrap_or(NOT_DECIDED);
     let mut body = JsonWriter::default();
@@ -22,23 +21,23 @@ pub(crate) fn version(view: &View) -> Reply {
     reply::json(200, body.finish())
 }
 
-/// Facts about the process.
+/// Process details for `/debug/vars`.
 #[derive(Clone, Copy, Debug)]
 pub struct ProcessInfo<'a> {
     /// The command line, without secrets.
     pub command_line: &'a [String],
-    /// Bytes of memory that the system has given to it.
+    /// The memory obtained from the operating system, in bytes.
     pub memory: u64,
-    /// How many file descriptors it may have open.
+    /// The limit on open file descriptors.
     pub descriptors: u64,
 }
 
-/// `/debug/vars`: the process and the state of Raft, in the form of Go's `expvar`.
+/// Renders `/debug/vars`: the process and the Raft status, in the format of Go's `expvar`.
 pub fn variables(view: &View, process: ProcessInfo<'_>) -> Reply {
     all_variables(view, process, None)
 }
 
-/// The same with the condition of this member, in the variable `quorate`.
+/// Like [`variables`], with this member's condition in the variable `quorate`.
 pub fn all_variables(
     view: &View,
     process: ProcessInfo<'_>,
@@ -47,7 +46,7 @@ pub fn all_variables(
     variables_with_openings(view, process, condition, &[])
 }
 
-/// The same with the [openings](crate::config::Exposure::openings) of this member, if it has any.
+/// Like [`all_variables`], with any [unprotected access](crate::config::Exposure::openings).
 pub fn variables_with_openings(
     view: &View,
     process: ProcessInfo<'_>,
@@ -68,30 +67,33 @@ pub fn variables_with_openings(
         }
         lines.value("raft.status", |w| write_raft_status(w, view));
     });
-    let mut response = reply::json(200, body.finish_line());
-    for (name, value) in &mut response.headers {
-        if *name == "Content-Type" {
-            value.push_str("; charset=utf-8");
-        }
-    }
-    response
+    let headers = alloc::vec![(reply::CONTENT_TYPE, "application/json; charset=utf-8".into())];
+    Reply { status: 200, headers, body: body.finish_line() }
 }
 
 fn write_raft_status(writer: &mut JsonWriter, view: &View) {
-    let id = |id: Option<crate::base::id::MemberId>| id.unwrap_or_default().to_string();
-    let is_leader = view.leader.is_some() && view.leader == view.member;
     writer.object(|fields| {
-        fields.plain_string("id", id(view.member));
+        fields.plain_string("id", view.member.unwrap_or_default());
         fields.uint("term", view.term);
         fields.uint("commit", view.stamp.raft_index);
-        fields.plain_string("lead", id(view.leader));
-        fields.plain_string("raftState", if is_leader { "StateLeader" } else { "StateFollower" });
+        fields.plain_string("lead", view.leader.unwrap_or_default());
+        fields.plain_string("raftState", raft_state(view));
         fields.uint("applied", view.applied);
     });
 }
 
+/// Returns etcd's name for this member's Raft role.
+pub(super) fn raft_state(view: &View) -> &'static str {
+    if view.leader.is_some() && view.leader == view.member {
+        "StateLeader"
+    } else {
+        "StateFollower"
+    }
+}
+
 #[cfg(test)]
 mod tests {
+    use alloc::string::ToString as _;
     use alloc::vec;
 
     use super::*;

@@ -1,4 +1,4 @@
-//! etcd's v2 API: turns HTTP requests into typed ones, and responses into etcd's bytes.
+//! etcd's v2 API: parses HTTP requests, and renders responses byte for byte as etcd does.
 
 pub mod auth;
 pub mod error;
@@ -12,4 +12,7 @@ pub mod read;
 pub mod render;
 pub mod stats;
 #[cfg(test)]
-mod transcripts;
+mod tests;
+
+/// The store directory that holds all client keys.
+pub(crate) const KEYS_DIR: &str = "/1";

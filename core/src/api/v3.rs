@@ -1,14 +1,12 @@
-//! etcd's v3 API: turns the bytes of clients into typed messages, and messages into etcd's bytes.
+//! etcd's v3 API, over gRPC and the JSON gateway.
 //!
-//! A [`RpcMethod`] is found by the path of a request, be it of gRPC or of the JSON gateway. [`frame`]
-//! cuts the body of a gRPC request into messages, and [`json::Splitter`] that of a stream at the
-//! gateway. Each message becomes a [`RpcRequest`]. [`call::begin`] decides what a request with one
-//! answer needs; the driver carries that out step by step. [`observe`] and
-//! [`keyspace::watch`](crate::state::v3::keyspace::watch) have the streams. The results are an [`RpcResponse`] or a
-//! [`Status`], which [`frame`] and [`gateway`] write.
+//! A request's path selects an [`RpcMethod`]. [`frame`] (gRPC) or [`json::Splitter`] (gateway)
+//! splits the body into messages, and each is decoded into an [`RpcRequest`]. [`admission`] rejects
+//! requests that this member cannot serve now, and [`check`] those that are invalid in any state.
 //!
-//! Before, [`admission`] refuses what this member cannot serve now, and [`check`] what can be
-//! refused without the state.
+//! [`call::begin`] turns a unary call into steps for the driver; [`observe`] and the keyspace's
+//! [`watch`](crate::state::v3::keyspace::watch) serve streams. [`frame`] or [`gateway`] encodes the
+//! resulting [`RpcResponse`] or [`Status`].
 
 pub mod admission;
 mod batches;

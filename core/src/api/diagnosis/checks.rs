@@ -1,71 +1,40 @@
-//! Finds what is wrong, and what to do about it.
+//! Checks a cluster report for problems, and suggests a remedy for each.
 
 mod member;
-mod quorum;
 
+use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 
-use serde::Serialize;
+use super::report::{ClusterReport, Finding, MemberReport, MemberRole, Severity, UnavailableUrl};
+use super::responses::{EndpointResult, Responses};
+use crate::base::time::{WallTime, rfc3339};
 
-use super::report::{ClusterReport, MemberReport};
-use super::responses::Responses;
-use super::survey::EndpointResult;
-use crate::base::time::WallTime;
-use crate::base::time::rfc3339;
-
-/// Elections within an hour from which on something must be wrong.
+/// This many elections within an hour indicate a problem.
 const ELECTIONS_PER_HOUR_WARN: usize = 4;
 
-/// How bad a finding is.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Severity {
-    /// The cluster does not serve writes.
-    Error,
-    /// The cluster serves, but something has to be done.
-    Warning,
-    /// All is well, but something could be better.
-    Advice,
-}
-
-impl Severity {
-    /// The severity in a word.
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Error => "error",
-            Self::Warning => "warning",
-            Self::Advice => "advice",
-        }
-    }
-}
-
-/// Something that is wrong, or could be better.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct Finding {
-    /// How bad it is.
-    pub severity: Severity,
-    /// What it is, and why.
-    pub what: String,
-    /// What to do.
-    pub remedy: String,
-}
-
-/// Collects findings.
 struct FindingList(Vec<Finding>);
 
 impl FindingList {
     fn add(&mut self, severity: Severity, what: impl Into<String>, remedy: impl Into<String>) {
         self.0.push(Finding { severity, what: what.into(), remedy: remedy.into() });
     }
+
+    fn warn(&mut self, what: impl Into<String>, remedy: impl Into<String>) {
+        self.add(Severity::Warning, what, remedy);
+    }
+
+    fn advise(&mut self, what: impl Into<String>, remedy: impl Into<String>) {
+        self.add(Severity::Advice, what, remedy);
+    }
 }
 
-/// All findings, the worst first.
+/// Runs all checks and returns the findings, the most severe first.
 pub(super) fn findings(
     report: &ClusterReport,
     leader: Option<&Responses>,
-    visits: &[EndpointResult],
+    results: &[EndpointResult],
     now: WallTime,
 ) -> Vec<Finding> {
     let now_s = now.unix_nanos() / 1_000_000_000;
@@ -74,21 +43,20 @@ pub(super) fn findings(
         check_no_members(report, &mut found);
         return found.0;
     }
-    quorum::check(report, &mut found);
+    check_quorum(report, &mut found);
     for member in &report.members {
-        let followed = leader.and_then(|leader| leader.follower(&member.id));
-        if let Some(transfer) = followed.and_then(|followed| followed.transfer.as_ref()) {
+        let follower = leader.and_then(|leader| leader.follower(&member.id));
+        if let Some(transfer) = follower.and_then(|follower| follower.transfer.as_ref()) {
             member::check_transfer(member, transfer, &mut found);
         }
         member::check(member, &mut found);
         if let Some(condition) = &member.condition {
             member::check_condition(member.label(), condition, now_s, &mut found);
         }
-        let visit = visits.iter().find(|visit| visit.url == member.url);
-        let responses = visit.and_then(|visit| visit.outcome.as_ref().ok());
+        let result = results.iter().find(|result| result.url == member.url);
+        let responses = result.and_then(|result| result.outcome.as_ref().ok());
         for opening in responses.iter().flat_map(|responses| &responses.vars.openings) {
-            let what = format!("{} {}", member.label(), opening.what);
-            found.add(Severity::Warning, what, &opening.remedy);
+            found.warn(format!("{} {}", member.label(), opening.what), &opening.remedy);
         }
     }
     check_elections(report, now_s, &mut found);
@@ -123,56 +91,105 @@ fn check_elections(report: &ClusterReport, now_s: i64, found: &mut FindingList) 
     };
     let most = report.members.iter().map(recent).max().unwrap_or_default();
     if most >= ELECTIONS_PER_HOUR_WARN {
-        found.add(
-            Severity::Advice,
+        found.advise(
             format!("there were at least {most} elections within an hour"),
             "look for slow disks, an overloaded machine or a lossy network",
         );
     }
 }
 
-/// What is wrong with the members as a group.
+/// Checks cluster IDs, the number of voters, releases and advertised URLs.
 fn check_topology(report: &ClusterReport, found: &mut FindingList) {
     if let [one, other, ..] = report.clusters.as_slice() {
-        found.add(
-            Severity::Warning,
+        found.warn(
             format!("the endpoints belong to different clusters: {one} and {other}"),
             "name only members of one cluster with --endpoints",
         );
     }
     let voters = report.members.iter().filter(|member| member.votes).count();
     if voters.is_multiple_of(2) && voters > 0 {
-        found.add(
-            Severity::Advice,
+        found.advise(
             format!("{voters} voters bear no more failures than {} would", voters - 1),
             "add a member, or remove one",
         );
     }
-    let mut releases: Vec<&str> =
-        report.members.iter().map(|member| member.release.as_str()).collect();
-    releases.retain(|release| !release.is_empty());
-    releases.sort_unstable();
-    releases.dedup();
+    let releases = report.members.iter().map(|member| member.release.as_str());
+    let releases: BTreeSet<&str> = releases.filter(|release| !release.is_empty()).collect();
     if releases.len() > 1 {
-        found.add(
-            Severity::Advice,
-            format!("the members run different releases: {}", releases.join(", ")),
+        found.advise(
+            format!("the members run different releases: {}", Vec::from_iter(releases).join(", ")),
             "finish the upgrade, one member after the other",
         );
     }
     for member in report.members.iter().filter(|member| member.answers()) {
         let silent = report.silent.iter().find(|silent| member.client_urls.contains(&silent.url));
-        if let Some(silent) = silent {
-            found.add(
-                Severity::Advice,
-                format!(
-                    "{} advertises {}, which does not answer here: {}",
-                    member.label(),
-                    silent.url,
-                    silent.cause
-                ),
-                "correct its -advertise-client-urls. Until then, use --no-sync",
-            );
+        let Some(UnavailableUrl { url, cause }) = silent else { continue };
+        found.advise(
+            format!("{} advertises {url}, which does not answer here: {cause}", member.label()),
+            "correct its -advertise-client-urls. Until then, use --no-sync",
+        );
+    }
+}
+
+/// Checks whether a quorum is reachable, and how many more failures the cluster tolerates.
+fn check_quorum(report: &ClusterReport, found: &mut FindingList) {
+    let voters: Vec<&MemberReport> = report.members.iter().filter(|member| member.votes).collect();
+    let present = voters.iter().filter(|member| member.is_there()).count();
+    let majority = voters.len() / 2 + 1;
+    let (what, is_lost) = match report.leader.is_empty() {
+        _ if !report.formed => ("the cluster has not formed yet", true),
+        true => ("there is no leader, so writes fail", true),
+        false => ("there is no quorum, so writes fail", present < majority),
+    };
+    if is_lost {
+        let mut what = format!("{what}: {present} of {} voters are there", voters.len());
+        for member in &report.members {
+            let waits_for = member.condition.iter().flat_map(|condition| &condition.waits_for);
+            let waits_for: Vec<&str> = waits_for.map(String::as_str).collect();
+            if !waits_for.is_empty() {
+                what.push_str(&format!(". {} waits for {}", member.label(), waits_for.join("; ")));
+            }
         }
+        let missing = voters.iter().filter(|member| !member.is_there());
+        let missing: Vec<&str> = missing.map(|member| member.label()).collect();
+        found.add(Severity::Error, what, quorum_remedy(report, &missing, present < majority));
+    }
+    for member in report.members.iter().filter(|member| member.role == MemberRole::Silent) {
+        let silent = report.silent.iter().find(|silent| silent.url == member.url);
+        let Some(UnavailableUrl { cause, .. }) = silent else { continue };
+        let what = format!("{} does not answer at {}: {cause}", member.label(), member.url);
+        if member.heard {
+            found.advise(
+                format!("{what}. The leader hears from it"),
+                "look for a firewall between this machine and its client port",
+            );
+            continue;
+        }
+        let impact = match present.saturating_sub(majority) {
+            _ if is_lost || !member.votes => String::new(),
+            0 => ". If one more voter fails, writes stop".to_string(),
+            spare => format!(". {spare} more voters may fail before writes stop"),
+        };
+        found.warn(
+            what + &impact,
+            "start it, or look into its log. If its data is lost, run quorate join -replace on its \
+             machine",
+        );
+    }
+}
+
+fn quorum_remedy(report: &ClusterReport, missing: &[&str], too_few: bool) -> String {
+    let missing = missing.join(" and ");
+    match (report.formed, too_few) {
+        (false, _) if !missing.is_empty() => {
+            format!("start {missing}. All members need the same -initial-cluster")
+        }
+        (true, true) => format!(
+            "start {missing}. If a majority has lost its data for good, one member can go on \
+             alone: quorate -force-new-cluster"
+        ),
+        _ => "the members cannot reach each other: check their peer URLs (quorate ctl member \
+              list), and firewalls between them"
+            .to_string(),
     }
 }

@@ -1,49 +1,44 @@
-//! Reads the metrics of a member, in the text format of Prometheus.
+//! Parses a member's metrics from the Prometheus text format.
 
 use alloc::collections::BTreeMap;
 use alloc::string::String;
 
-/// The metrics of a member, by name and labels as the text has them.
+/// Sample values, keyed by the metric name with its labels as written in the text.
 #[derive(Clone, Debug, Default)]
 pub(super) struct ScrapedMetrics(BTreeMap<String, f64>);
 
-/// How long something took.
+/// The summary of a latency histogram, in milliseconds.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) struct Timing {
-    /// The mean, in milliseconds.
     pub(super) mean: f64,
-    /// Of 100 measurements, 99 took at most so many milliseconds.
     pub(super) p99: f64,
 }
 
 impl ScrapedMetrics {
-    /// Reads the text. Lines that are no metrics are ignored.
+    /// Parses the text, ignoring comments and malformed lines.
     pub(super) fn parse(text: &str) -> Self {
-        let metric = |line: &str| {
-            let (name, value) = line.trim().rsplit_once(' ')?;
-            (!name.starts_with('#')).then_some(())?;
-            Some((String::from(name), value.parse().ok()?))
-        };
-        Self(text.lines().filter_map(metric).collect())
+        let samples = text.lines().map(str::trim).filter(|line| !line.starts_with('#'));
+        let samples = samples.filter_map(|line| line.rsplit_once(' '));
+        Self(samples.filter_map(|(name, value)| Some((name.into(), value.parse().ok()?))).collect())
     }
 
     pub(super) fn get(&self, name: &str) -> Option<f64> {
         self.0.get(name).copied()
     }
 
-    /// A number that cannot be negative.
+    /// Returns a counter or gauge, unless it is negative.
     pub(super) fn count(&self, name: &str) -> Option<u64> {
-        // The cast keeps the range of the number.
         self.get(name).filter(|value| *value >= 0.0).map(|value| value as u64)
     }
 
-    /// What a histogram of seconds says. `labels` is empty, or like `To="8211f1d0f64f3269"`.
+    /// Summarizes a histogram of seconds. `labels` is empty, or like `To="8211f1d0f64f3269"`.
     pub(super) fn timing(&self, name: &str, labels: &str) -> Option<Timing> {
         let series = |suffix: &str| match labels {
             "" => alloc::format!("{name}_{suffix}"),
             labels => alloc::format!("{name}_{suffix}{{{labels}}}"),
         };
-        let (sum, count) = (self.get(&series("sum"))?, self.get(&series("count"))?);
+        let sum = self.get(&series("sum"))?;
+        let count = self.get(&series("count"))?;
         if count <= 0.0 {
             return None;
         }

@@ -1,27 +1,19 @@
-//! The facts about a cluster, put together from all answers.
+//! The result of a survey: the status of a cluster and of its members.
 
 use alloc::string::String;
 use alloc::vec::Vec;
 
 use serde::Serialize;
 
-use super::checks::{self, Finding, Severity};
-use super::member::member_report;
-use super::responses::Responses;
-use super::survey::EndpointResult;
-use crate::base::time::WallTime;
 use crate::interface::condition::{Election, MemberCondition, RecentSeries};
 
-/// The ID that stands for no member.
-pub(super) const NO_MEMBER: &str = "0";
-
-/// The condition of a cluster.
+/// The status of a cluster.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ClusterReport {
-    /// Whether nothing has to be done.
+    /// Whether the cluster is healthy: no finding is a warning or an error.
     pub well: bool,
-    /// The ID of the cluster; empty if no member has answered.
+    /// The cluster ID; empty if no member responded.
     pub cluster_id: String,
     /// The version that the members have agreed on.
     pub cluster_version: String,
@@ -29,51 +21,85 @@ pub struct ClusterReport {
     pub leader: String,
     /// The term of the leader.
     pub term: u64,
-    /// Whether the cluster has formed. Before, its members wait for each other.
+    /// Whether the cluster has formed. Until then, its members wait for each other.
     pub formed: bool,
-    /// The last election that a member has seen.
+    /// The most recent election that any member has seen.
     pub election: Option<Election>,
-    /// The members, in the order of their names.
+    /// The members, sorted by name.
     pub members: Vec<MemberReport>,
-    /// URLs that did not answer, and why.
+    /// The URLs that did not respond.
     pub silent: Vec<UnavailableUrl>,
-    /// URLs of processes that know no cluster yet, and what each waits for.
+    /// The URLs of processes that have no cluster yet. The cause is what each is waiting for.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub waiting: Vec<UnavailableUrl>,
-    /// What is wrong or could be better, the worst first.
+    /// Problems and advice, the most severe first.
     pub findings: Vec<Finding>,
-    /// The IDs of all clusters that have answered.
+    /// The distinct cluster IDs in the responses.
     pub clusters: Vec<String>,
 }
 
-/// A URL that did not answer.
+/// The severity of a [`Finding`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Severity {
+    /// The cluster does not serve writes.
+    Error,
+    /// The cluster serves requests, but an operator must act.
+    Warning,
+    /// The cluster is healthy, but could be improved.
+    Advice,
+}
+
+impl Severity {
+    /// The lower-case name, as in JSON.
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Error => "error",
+            Self::Warning => "warning",
+            Self::Advice => "advice",
+        }
+    }
+}
+
+/// A problem or a possible improvement.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Finding {
+    /// The severity.
+    pub severity: Severity,
+    /// The problem and its cause.
+    pub what: String,
+    /// The suggested fix.
+    pub remedy: String,
+}
+
+/// A client URL at which no running member responded.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct UnavailableUrl {
     /// The URL.
     pub url: String,
-    /// Why.
+    /// The reason.
     pub cause: String,
 }
 
-/// What a member does in its cluster.
+/// The role of a member in its cluster.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum MemberRole {
-    /// It leads.
+    /// The Raft leader.
     Leader,
-    /// It follows the leader, and votes.
+    /// A voting follower.
     Follower,
-    /// It follows the leader without a vote, until it has caught up.
+    /// A follower that has no vote until it has caught up.
     Learner,
-    /// It was added, but has never run.
+    /// A member that was added, but has never run.
     Unstarted,
-    /// It does not answer.
+    /// A member that does not respond.
     #[default]
     Silent,
 }
 
 impl MemberRole {
-    /// The role in a word.
+    /// The lower-case name, as in JSON.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Leader => "leader",
@@ -85,62 +111,63 @@ impl MemberRole {
     }
 }
 
-/// The condition of a member. Numbers that it does not report are `None`.
+/// The status of a member. Metrics that the member does not report are `None`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct MemberReport {
-    /// Its ID.
+    /// The member ID, in hex.
     pub id: String,
-    /// Its name; empty before its first start.
+    /// The name; empty before the member's first start.
     pub name: String,
-    /// What it does.
+    /// The role.
     pub role: MemberRole,
-    /// Whether it has a vote.
+    /// Whether the member is a voter.
     pub votes: bool,
-    /// Whether the leader hears from it, if there is one.
+    /// Whether a leader exists and is in contact with the member.
     pub heard: bool,
-    /// The client URL that has answered, or its first one.
+    /// The client URL that responded, or else the first advertised one.
     pub url: String,
-    /// The client URLs that it advertises.
+    /// The advertised client URLs.
     pub client_urls: Vec<String>,
     /// The peer URLs.
     pub peer_urls: Vec<String>,
-    /// Its release, such as `0.1.0` or `etcd 3.4.23`.
+    /// The release, such as `0.1.0` or `etcd 3.4.23`.
     pub release: String,
-    /// Entries of the log that the leader has and the member lacks.
+    /// The replication lag behind the leader, in log entries.
     pub behind: Option<u64>,
-    /// How long a write to its disk takes, in milliseconds: the mean.
+    /// The mean WAL fsync latency, in milliseconds.
     pub disk_ms: Option<f64>,
-    /// The same for the slowest in a hundred.
+    /// The p99 WAL fsync latency, in milliseconds.
     pub slow_disk_ms: Option<f64>,
-    /// How long a heartbeat of the leader and its answer take, in milliseconds: the mean.
+    /// The mean round-trip time of the leader's heartbeats, in milliseconds.
     pub network_ms: Option<f64>,
-    /// Its memory, in bytes.
+    /// Resident memory, in bytes.
     pub memory: Option<u64>,
-    /// Its open files.
+    /// The number of open file descriptors.
     pub open_files: Option<u64>,
-    /// How many files it may open.
+    /// The limit on open file descriptors.
     pub open_files_limit: Option<u64>,
-    /// Why it says that it is not healthy.
+    /// The reason that `/health` gives; empty if the member is healthy.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub illness: String,
-    /// What a learner waits for, as the leader sees it.
+    /// The leader's reason for not promoting this learner yet.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub hurdle: String,
-    /// What it says about itself. Members of etcd say nothing.
+    /// The member's self-reported condition. etcd members have none.
     pub condition: Option<MemberCondition>,
-    /// Its last minutes. They are for drawings, and no part of the report as JSON.
+    /// The metrics of the last minutes, for the charts of the status page.
     #[serde(skip)]
     pub recent: Option<RecentSeries>,
 }
 
 impl MemberReport {
-    /// Whether it has answered. A new member that fetches a snapshot answers only the leader.
+    /// Returns whether the member responded. While it fetches its first snapshot, a new member
+    /// responds only to the leader.
     pub fn answers(&self) -> bool {
         !matches!(self.role, MemberRole::Silent | MemberRole::Unstarted)
     }
 
-    /// Whether it takes part in the cluster, as far as anyone knows.
+    /// Returns whether the member responded to the survey or is in contact with the leader.
     pub fn is_there(&self) -> bool {
         self.answers() || self.heard
     }
@@ -149,76 +176,4 @@ impl MemberReport {
     pub fn label(&self) -> &str {
         if self.name.is_empty() { &self.id } else { &self.name }
     }
-}
-
-pub(super) fn build(visits: &[EndpointResult], now: WallTime) -> ClusterReport {
-    let responded =
-        || visits.iter().filter_map(|visit| Some((visit, visit.outcome.as_ref().ok()?)));
-    let knows_leader = |state: &Responses| !matches!(state.vars.raft.lead.as_str(), "" | NO_MEMBER);
-    // A member without a leader may know an old list of the members.
-    let listing = responded().filter(|(_, state)| !state.members.is_empty());
-    let best = listing.max_by_key(|(_, state)| (knows_leader(state), state.vars.raft.term));
-    let newest = responded()
-        .filter(|(_, state)| knows_leader(state))
-        .max_by_key(|(_, state)| state.vars.raft.term);
-    let mut clusters: Vec<String> = Vec::new();
-    for (_, state) in responded().filter(|(_, state)| !state.cluster_id.is_empty()) {
-        if !clusters.contains(&state.cluster_id) {
-            clusters.push(state.cluster_id.clone());
-        }
-    }
-    let mut report = ClusterReport {
-        cluster_id: best.map(|(_, state)| state.cluster_id.clone()).unwrap_or_default(),
-        cluster_version: best
-            .map(|(_, state)| state.version.etcdcluster.clone())
-            .unwrap_or_default(),
-        leader: newest.map(|(_, state)| state.vars.raft.lead.clone()).unwrap_or_default(),
-        term: newest.map_or(0, |(_, state)| state.vars.raft.term),
-        formed: responded().any(|(_, state)| state.vars.raft.term > 0),
-        clusters,
-        ..ClusterReport::default()
-    };
-    let leader = responded()
-        .find(|(_, state)| !report.leader.is_empty() && state.vars.raft.id == report.leader);
-    let leader = leader.map(|(_, state)| state);
-    let listed = best.map_or(&[][..], |(_, state)| &state.members);
-    let mut members: Vec<MemberReport> =
-        listed.iter().map(|listed| member_report(listed, visits, leader)).collect();
-    members.sort_by(|one, other| (&one.name, &one.id).cmp(&(&other.name, &other.id)));
-    report.members = members;
-    report.election = last_election(&report);
-    report.silent = visits
-        .iter()
-        .filter_map(|visit| {
-            Some(UnavailableUrl {
-                url: visit.url.clone(),
-                cause: visit.outcome.as_ref().err()?.clone(),
-            })
-        })
-        .collect();
-    if report.members.is_empty() {
-        report.waiting = responded().filter_map(|(visit, state)| waiting(visit, state)).collect();
-    }
-    report.findings = checks::findings(&report, leader, visits, now);
-    report.well = report.findings.iter().all(|finding| finding.severity == Severity::Advice);
-    report
-}
-
-/// What a process waits for before it knows its cluster.
-fn waiting(visit: &EndpointResult, state: &Responses) -> Option<UnavailableUrl> {
-    let waits_for = &state.vars.quorate.as_ref()?.waits_for;
-    let cause = waits_for.join("; ");
-    (!waits_for.is_empty()).then(|| UnavailableUrl { url: visit.url.clone(), cause })
-}
-
-/// The election with the highest term. The member that won it knows best why there was one.
-fn last_election(report: &ClusterReport) -> Option<Election> {
-    let seen = report.members.iter().flat_map(|member| {
-        let elections = member.condition.iter().flat_map(|condition| &condition.elections);
-        elections.map(move |election| (election, election.leader == member.id))
-    });
-    let best = seen.max_by_key(|(election, is_winner)| {
-        (election.term, !election.reason.is_empty(), *is_winner)
-    });
-    best.map(|(election, _)| election.clone())
 }

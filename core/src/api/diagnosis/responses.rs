@@ -1,4 +1,4 @@
-//! What one URL has answered.
+//! The parsed responses of one surveyed endpoint.
 
 use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
@@ -10,7 +10,14 @@ use crate::base::http::CallResponse;
 use crate::base::transfer::TransferStatus;
 use crate::interface::condition::{MemberCondition, OpenAccess};
 
-/// The answers of one URL. What a member does not serve is empty.
+/// The outcome of querying one URL.
+#[derive(Clone, Debug)]
+pub(super) struct EndpointResult {
+    pub(super) url: String,
+    pub(super) outcome: Result<Responses, String>,
+}
+
+/// The responses of one URL. Resources that the member does not serve keep their default.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Responses {
     pub(super) cluster_id: String,
@@ -19,7 +26,7 @@ pub(super) struct Responses {
     pub(super) metrics: ScrapedMetrics,
     pub(super) health: HealthBody,
     pub(super) version: VersionBody,
-    /// Only the leader has it.
+    /// Served only by the leader.
     pub(super) progress: Option<ProgressBody>,
 }
 
@@ -41,7 +48,7 @@ pub(super) struct ListedMember {
 pub(super) struct DebugVars {
     #[serde(rename = "raft.status")]
     pub(super) raft: RaftStatus,
-    /// Members of etcd and of earlier releases do not have it.
+    /// Absent on etcd and on earlier Quorate releases.
     pub(super) quorate: Option<MemberCondition>,
     #[serde(rename = "quorate.openings")]
     pub(super) openings: Vec<OpenAccess>,
@@ -92,28 +99,23 @@ pub(super) struct FollowerStatus {
 }
 
 impl Responses {
-    /// A member as this one sees it, if this one leads.
+    /// Returns the leader's view of member `id`, if these are the leader's responses.
     pub(super) fn follower(&self, id: &str) -> Option<&FollowerStatus> {
         self.progress.as_ref()?.members.iter().find(|member| member.id == id)
     }
 
-    /// Takes the answer for `path` into account.
+    /// Parses and stores the response for `path`.
     pub(super) fn record(&mut self, path: &str, response: &CallResponse) {
         if let Some(id) = response.header("x-etcd-cluster-id") {
             self.cluster_id = id.to_string();
         }
-        if path == "/health" {
-            self.health = parse_or_default(response);
-            return;
-        }
-        if response.status != 200 {
-            return;
-        }
         match path {
+            "/health" => self.health = parse_or_default(response),
+            _ if response.status != 200 => {}
             "/v2/members" => self.members = parse_or_default::<MemberListBody>(response).members,
             "/debug/vars" => self.vars = parse_or_default(response),
             "/metrics" => {
-                self.metrics = ScrapedMetrics::parse(&String::from_utf8_lossy(&response.body))
+                self.metrics = ScrapedMetrics::parse(&String::from_utf8_lossy(&response.body));
             }
             "/version" => self.version = parse_or_default(response),
             _ => self.progress = Some(parse_or_default(response)),
@@ -127,7 +129,7 @@ struct MemberListBody {
     members: Vec<ListedMember>,
 }
 
-/// What another program answers is as good as nothing.
+/// A body that does not parse, such as that of an unrelated server, counts as empty.
 fn parse_or_default<'a, T: Deserialize<'a> + Default>(response: &'a CallResponse) -> T {
     serde_json::from_slice(&response.body).unwrap_or_default()
 }

@@ -1,41 +1,41 @@
-//! Decides whom to ask.
+//! Discovers the members of a cluster, and assembles their responses into a report.
 
 use alloc::borrow::ToOwned as _;
 use alloc::collections::BTreeSet;
+use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::report::{self, ClusterReport};
-use super::responses::Responses;
+use super::checks;
+use super::report::{ClusterReport, MemberReport, MemberRole, Severity, UnavailableUrl};
+use super::responses::{EndpointResult, ListedMember, Responses};
 use crate::base::http::CallResponse;
 use crate::base::time::WallTime;
+use crate::interface::condition::Election;
 
-/// The paths to ask at each URL, in this order.
+/// How `/debug/vars` prints an absent member ID.
+const NO_MEMBER: &str = "0";
+
+/// The paths to request from each URL, in this order.
 pub const SURVEY_PATHS: [&str; 6] =
     ["/v2/members", "/debug/vars", "/metrics", "/health", "/version", "/quorate/members"];
 
-/// Asks the given endpoints, and then the members that those name.
+/// A crawl of a cluster: first the given endpoints, then the members that they list.
 #[derive(Clone, Debug)]
 pub struct Survey {
-    /// URLs that were handed out, or will be next.
+    /// The URLs that are queued or were already handed out.
     known: BTreeSet<String>,
     next: Vec<String>,
     results: Vec<EndpointResult>,
 }
 
-/// What became of one URL.
-#[derive(Clone, Debug)]
-pub(super) struct EndpointResult {
-    pub(super) url: String,
-    /// What it said, or why it did not answer.
-    pub(super) outcome: Result<Responses, String>,
-}
-
 impl Survey {
-    /// A survey that begins at these client URLs.
+    /// Starts a survey at these client URLs.
     pub fn new(endpoints: &[String]) -> Self {
         let mut survey = Self { known: BTreeSet::new(), next: Vec::new(), results: Vec::new() };
-        endpoints.iter().for_each(|url| survey.add(url));
+        for url in endpoints {
+            survey.add(url);
+        }
         survey
     }
 
@@ -46,37 +46,163 @@ impl Survey {
         }
     }
 
-    /// The URLs to ask now, all at once. Once there are none, the [report](Self::report) is
-    /// complete.
+    /// Takes the URLs to query concurrently. The survey is complete once none are left.
     pub fn next_urls(&mut self) -> Vec<String> {
         core::mem::take(&mut self.next)
     }
 
-    /// Takes the answers of a URL to [`SURVEY_PATHS`], or why there is none. A member that has answered any
-    /// of them is there.
+    /// Records a URL's results for [`SURVEY_PATHS`]. One response is enough to count as reachable.
     pub fn answered(&mut self, url: &str, replies: Vec<Result<CallResponse, String>>) {
-        let mut outcome = Err("no answer".to_owned());
-        for (path, response) in SURVEY_PATHS.iter().zip(replies) {
-            match (response, &mut outcome) {
-                (Ok(response), Ok(responses)) => Responses::record(responses, path, &response),
-                (Ok(response), Err(_)) => {
-                    let mut responses = Responses::default();
-                    responses.record(path, &response);
-                    outcome = Ok(responses);
-                }
-                (Err(cause), Err(first)) if first == "no answer" => *first = cause,
-                (Err(_), _) => {}
+        let mut responses: Option<Responses> = None;
+        let mut cause = "no answer".to_owned();
+        for (path, reply) in SURVEY_PATHS.iter().zip(replies) {
+            match reply {
+                Ok(response) => responses.get_or_insert_default().record(path, &response),
+                Err(error) if cause == "no answer" => cause = error,
+                Err(_) => {}
             }
         }
-        if let Ok(responses) = &outcome {
-            let urls = responses.members.iter().flat_map(|member| &member.client_urls);
-            urls.for_each(|url| self.add(url));
+        let members = responses.iter().flat_map(|responses| &responses.members);
+        for url in members.flat_map(|member| &member.client_urls) {
+            self.add(url);
         }
-        self.results.push(EndpointResult { url: url.to_owned(), outcome });
+        self.results.push(EndpointResult { url: url.to_owned(), outcome: responses.ok_or(cause) });
     }
 
-    /// The condition of the cluster at the time `now`.
+    /// Builds the report as of `now`.
     pub fn report(&self, now: WallTime) -> ClusterReport {
-        report::build(&self.results, now)
+        let responded = || successes(&self.results).map(|(_, state)| state);
+        let knows_leader =
+            |state: &Responses| !matches!(state.vars.raft.lead.as_str(), "" | NO_MEMBER);
+        // A member without a leader may have a stale member list.
+        let listing = responded().filter(|state| !state.members.is_empty());
+        let best = listing.max_by_key(|state| (knows_leader(state), state.vars.raft.term));
+        let newest = responded().filter(|state| knows_leader(state)).map(|state| &state.vars.raft);
+        let newest = newest.max_by_key(|raft| raft.term);
+        let leader =
+            newest.and_then(|raft| responded().find(|state| state.vars.raft.id == raft.lead));
+        let mut report = ClusterReport {
+            leader: newest.map(|raft| raft.lead.clone()).unwrap_or_default(),
+            term: newest.map_or(0, |raft| raft.term),
+            formed: responded().any(|state| state.vars.raft.term > 0),
+            ..ClusterReport::default()
+        };
+        if let Some(best) = best {
+            report.cluster_id.clone_from(&best.cluster_id);
+            report.cluster_version.clone_from(&best.version.etcdcluster);
+            let describe = |listed| member_report(listed, &self.results, leader);
+            report.members = best.members.iter().map(describe).collect();
+            report.members.sort_by(|a, b| (&a.name, &a.id).cmp(&(&b.name, &b.id)));
+        } else {
+            report.waiting =
+                successes(&self.results).filter_map(|(url, state)| waiting(url, state)).collect();
+        }
+        for EndpointResult { url, outcome } in &self.results {
+            match outcome {
+                Ok(Responses { cluster_id, .. }) => {
+                    if !cluster_id.is_empty() && !report.clusters.contains(cluster_id) {
+                        report.clusters.push(cluster_id.clone());
+                    }
+                }
+                Err(cause) => {
+                    report.silent.push(UnavailableUrl { url: url.clone(), cause: cause.clone() });
+                }
+            }
+        }
+        report.election = last_election(&report);
+        report.findings = checks::findings(&report, leader, &self.results, now);
+        report.well = report.findings.iter().all(|finding| finding.severity == Severity::Advice);
+        report
     }
+}
+
+fn successes(results: &[EndpointResult]) -> impl Iterator<Item = (&String, &Responses)> {
+    results.iter().filter_map(|result| Some((&result.url, result.outcome.as_ref().ok()?)))
+}
+
+/// Describes what a process without a cluster is waiting for.
+fn waiting(url: &str, state: &Responses) -> Option<UnavailableUrl> {
+    let waits_for = &state.vars.quorate.as_ref()?.waits_for;
+    (!waits_for.is_empty()).then(|| UnavailableUrl { url: url.into(), cause: waits_for.join("; ") })
+}
+
+/// Returns the election with the highest term, preferring the winner's account of its reason.
+fn last_election(report: &ClusterReport) -> Option<Election> {
+    let seen = report.members.iter().flat_map(|member| {
+        let elections = member.condition.iter().flat_map(|condition| &condition.elections);
+        elections.map(move |election| (election, election.leader == member.id))
+    });
+    let best = seen.max_by_key(|(election, is_winner)| {
+        (election.term, !election.reason.is_empty(), *is_winner)
+    });
+    best.map(|(election, _)| election.clone())
+}
+
+/// Describes one member, from its own responses and the leader's.
+fn member_report(
+    listed: &ListedMember,
+    results: &[EndpointResult],
+    leader: Option<&Responses>,
+) -> MemberReport {
+    let responded =
+        successes(results).find(|(url, responses)| match responses.vars.raft.id.as_str() {
+            "" | NO_MEMBER => listed.client_urls.contains(url),
+            id => id == listed.id,
+        });
+    let follower = leader.and_then(|leader| leader.follower(&listed.id));
+    let learner = follower.is_some_and(|follower| follower.role == "learner");
+    let mut report = MemberReport {
+        id: listed.id.clone(),
+        name: listed.name.clone(),
+        url: listed.client_urls.first().cloned().unwrap_or_default(),
+        client_urls: listed.client_urls.clone(),
+        peer_urls: listed.peer_urls.clone(),
+        votes: !learner,
+        heard: follower.is_some_and(|follower| follower.healthy),
+        behind: follower.and_then(|follower| follower.behind),
+        hurdle: follower.map(|follower| follower.waits_for.clone()).unwrap_or_default(),
+        ..MemberReport::default()
+    };
+    let Some((url, responses)) = responded else {
+        if listed.name.is_empty() && listed.client_urls.is_empty() {
+            // A new member publishes its name and URLs only after it has installed its snapshot.
+            report.role = match follower.and_then(|follower| follower.transfer.as_ref()) {
+                None => MemberRole::Unstarted,
+                Some(_) if !report.heard => MemberRole::Silent,
+                Some(_) if learner => MemberRole::Learner,
+                Some(_) => MemberRole::Follower,
+            };
+        }
+        return report;
+    };
+    let metrics = &responses.metrics;
+    let learner = learner || metrics.count("etcd_server_is_learner") == Some(1);
+    report.votes = !learner;
+    report.role = match responses.vars.raft.lead == listed.id {
+        _ if learner => MemberRole::Learner,
+        true => MemberRole::Leader,
+        false => MemberRole::Follower,
+    };
+    report.url.clone_from(url);
+    report.release = match &responses.vars.quorate {
+        Some(condition) => condition.version.clone(),
+        None => format!("etcd {}", responses.version.etcdserver),
+    };
+    let commit = leader.map(|leader| leader.vars.raft.commit);
+    let reported_lag = commit.map(|commit| commit.saturating_sub(responses.vars.raft.applied));
+    report.behind = report.behind.or(reported_lag);
+    let disk = metrics.timing("etcd_disk_wal_fsync_duration_seconds", "");
+    report.disk_ms = disk.map(|timing| timing.mean);
+    report.slow_disk_ms = disk.map(|timing| timing.p99).filter(|p99| p99.is_finite());
+    let to = format!("To=\"{}\"", listed.id);
+    let network = leader
+        .and_then(|leader| leader.metrics.timing("etcd_network_peer_round_trip_time_seconds", &to));
+    report.network_ms = network.map(|timing| timing.mean);
+    report.memory = metrics.count("process_resident_memory_bytes");
+    report.open_files = metrics.count("process_open_fds");
+    report.open_files_limit = metrics.count("process_max_fds");
+    report.illness.clone_from(&responses.health.reason);
+    report.condition.clone_from(&responses.vars.quorate);
+    report.recent = report.condition.as_mut().and_then(|condition| condition.recent.take());
+    report
 }

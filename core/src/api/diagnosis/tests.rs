@@ -6,8 +6,7 @@ use serde_json::{Value, json};
 
 use super::*;
 use crate::base::http::CallResponse;
-use crate::base::time::WallTime;
-use crate::base::time::rfc3339;
+use crate::base::time::{WallTime, rfc3339};
 
 const NOW: &str = "2026-01-31T12:00:00Z";
 
@@ -20,7 +19,7 @@ fn response(status: u16, body: &str) -> CallResponse {
     CallResponse { status, headers, body: body.to_string().into() }
 }
 
-/// The answers of a member of three, whose IDs are their numbers. `leader` is 0 if there is none.
+/// The responses of one of three members with the IDs 1 to 3. `leader` is 0 if there is none.
 fn responses(member: usize, leader: usize, condition: &Value) -> Vec<CallResponse> {
     let listed = |id: usize| {
         json!({"id": id.to_string(), "name": format!("infra{id}"), "clientURLs": [url(id)],
@@ -48,7 +47,7 @@ fn responses(member: usize, leader: usize, condition: &Value) -> Vec<CallRespons
     ]
 }
 
-/// Asks member 1 first. `up` says what becomes of each member.
+/// Runs a survey that starts at member 1. `up` returns each member's responses or error.
 fn survey(up: impl Fn(usize) -> Result<Vec<CallResponse>, String>) -> ClusterReport {
     let mut survey = Survey::new(&[url(1) + "/"]);
     let mut queried = Vec::new();
@@ -88,7 +87,7 @@ fn healthy_cluster_has_no_findings() {
     assert_eq!(roles, [MemberRole::Leader, MemberRole::Follower, MemberRole::Follower]);
     let second = &report.members[1];
     assert_eq!((second.behind, second.disk_ms, second.network_ms), (Some(4), Some(2.0), Some(3.0)));
-    assert_eq!(report.members[2].behind, Some(1), "by its own word");
+    assert_eq!(report.members[2].behind, Some(1), "derived from its own applied index");
     assert_eq!(second.release, "0.1.0");
 }
 

@@ -1,5 +1,4 @@
-//! A separate cluster that keeps the tokens: the requests to its v2 API, and the parts of its
-//! answers that clients get.
+//! Stores discovery tokens in a separate cluster, through its v2 API.
 
 use alloc::format;
 use alloc::string::{String, ToString as _};
@@ -7,67 +6,61 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use super::REGISTRY_DIR;
+use super::{REGISTRY_DIR, read};
 use crate::api::LocalRead;
-use crate::api::v2::keys::ROOT as KEYS;
-use crate::base::http::reply;
-use crate::base::http::{Call, CallResponse, Method, Reply};
+use crate::api::v2::KEYS_DIR;
+use crate::base::http::{Call, CallResponse, Method, Reply, reply};
 use crate::base::server_url::ServerUrl;
 use crate::base::time::Duration;
 use crate::base::tls::TlsRole;
 use crate::state::v2::store::{Command, Verb, Watch};
 
-/// How long an answer may take when there is nothing to wait for. This is longer than a member of
-/// etcd waits for its quorum.
+/// The timeout of all requests but long polls. It exceeds etcd's own wait for a quorum.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The headers that describe the store. Clients get no others.
+/// The only backend headers that are passed on to clients.
 const FORWARDED_HEADERS: [&str; 5] =
     ["Content-Type", "X-Etcd-Cluster-ID", "X-Etcd-Index", "X-Raft-Index", "X-Raft-Term"];
 
-/// The members of the cluster.
+/// The cluster that stores the tokens. Its methods build the requests to send to a member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Backend {
     members: Vec<ServerUrl>,
 }
 
 impl Backend {
-    /// Reads the client URLs of the members, separated by commas. Each may have a name and a
-    /// password.
+    /// Parses a comma-separated list of client URLs, each with optional credentials.
     ///
     /// # Errors
-    /// The cause in words.
+    /// A message that describes the invalid URL.
     pub fn parse(text: &str) -> Result<Self, String> {
-        let members = ServerUrl::parse_all(text)?;
-        Ok(Self { members })
+        Ok(Self { members: ServerUrl::parse_all(text)? })
     }
 
-    /// How many members there are: at least one.
+    /// The number of members, at least one.
     pub const fn members(&self) -> usize {
         self.members.len()
     }
 
-    /// Reads a key through the quorum, because clients that list a token and clients that register
-    /// may be served by different members.
+    /// Builds a quorum read, because reads and registrations may go to different members.
     pub fn read(&self, member: usize, read: &LocalRead) -> Call {
-        let recursive = read.recursive;
-        let query = format!("?quorum=true&sorted=true&recursive={recursive}");
+        let query = format!("?quorum=true&sorted=true&recursive={}", read.recursive);
         self.get(member, &read.path, &query, TIMEOUT)
     }
 
-    /// Waits at a member for the first event from an index on.
+    /// Builds a long poll for the first event at or after the watch's index.
     pub fn wait(&self, member: usize, wait: &Watch, timeout: Duration) -> Call {
         let Watch { path, recursive, since, .. } = wait;
         let query = format!("?wait=true&recursive={recursive}&waitIndex={since}");
         self.get(member, path, &query, timeout)
     }
 
-    /// Checks that a member can read through the quorum.
+    /// Builds a quorum read that checks a member's health.
     pub fn health(&self, member: usize) -> Call {
-        self.read(member, &LocalRead { path: format!("{KEYS}/{REGISTRY_DIR}"), recursive: false })
+        self.read(member, &read(REGISTRY_DIR))
     }
 
-    /// Sends a write or a deletion to a member.
+    /// Builds a write or a deletion.
     pub fn write(&self, member: usize, request: &Command) -> Call {
         let mut query = form_urlencoded::Serializer::new(String::new());
         if let Some(exist) = request.prev_exist {
@@ -95,7 +88,7 @@ impl Backend {
 
     fn get(&self, member: usize, path: &str, query: &str, timeout: Duration) -> Call {
         let address = &self.members[member % self.members.len()];
-        let path = path.strip_prefix(KEYS).unwrap_or(path);
+        let path = path.strip_prefix(KEYS_DIR).unwrap_or(path);
         let mut call =
             Call::get(format!("{address}/v2/keys{path}{query}"), TlsRole::Public, timeout);
         let credentials = address.credentials.iter();
@@ -105,7 +98,7 @@ impl Backend {
 }
 
 impl core::fmt::Display for Backend {
-    /// The URLs without the credentials.
+    /// Prints the URLs without their credentials.
     fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
         for (at, address) in self.members.iter().enumerate() {
             let comma = if at > 0 { "," } else { "" };
@@ -115,8 +108,8 @@ impl core::fmt::Display for Backend {
     }
 }
 
-/// Turns an answer of the store into the reply to a client. If the store refuses this service's
-/// credentials, the client cannot help it, and gets a 503.
+/// Converts a store response into the reply to a client. If the store rejects the service's
+/// credentials, the client is not at fault and gets a 503.
 pub fn forward_response(response: CallResponse) -> Reply {
     if matches!(response.status, 401 | 403) {
         return unavailable("the cluster with the tokens rejects this service's credentials");
@@ -129,12 +122,12 @@ pub fn forward_response(response: CallResponse) -> Reply {
     Reply { status: response.status, headers, body: response.body }
 }
 
-/// The reply while the tokens cannot be reached. Members retry after it.
+/// The reply while the token store is unreachable. Discovery clients retry after it.
 pub fn unavailable(message: &str) -> Reply {
     reply::message(503, message)
 }
 
-/// Turns a reply of the service's own store into the form of an answer from a cluster.
+/// Converts a reply of the local store into the form of a backend response.
 pub fn to_response(reply: Reply) -> CallResponse {
     let Reply { status, headers, body } = reply;
     let headers = headers.into_iter().map(|(name, value)| (name.to_ascii_lowercase(), value));

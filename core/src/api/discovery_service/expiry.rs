@@ -1,52 +1,44 @@
-//! Expiry of tokens that have had no registration for a long time.
+//! Expires discovery tokens that have had no registration for a long time.
 //!
-//! Each token has a second key, its activity. The time to live of that key starts anew with each
-//! registration. Once it has expired, the service answers as if the token had never existed. The
-//! token's directory is removed later, when no poll can be waiting for it any more. Otherwise
-//! members would take the removal for a registration.
+//! Each token has an activity key, whose TTL restarts with each registration. Once that key has
+//! expired, the service treats the token as unknown. The token's directory is removed later, when
+//! no long poll can still be open, because members would mistake the removal for a registration.
 
 use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::{ACTIVITY_DIR, REGISTRY_DIR, put};
+use super::{ACTIVITY_DIR, REGISTRY_DIR, put, read};
 use crate::api::LocalRead;
-use crate::api::v2::keys::ROOT as KEYS;
 use crate::base::http::CallResponse;
 use crate::discovery::response::ServiceResponse;
 use crate::state::v2::store::{Command, Verb};
 
-/// The read that shows whether a token is alive: it is if this key exists.
+/// Returns the read of a token's activity key, which exists until the token expires.
 pub fn activity(token: &str) -> LocalRead {
-    LocalRead { path: format!("{KEYS}/{ACTIVITY_DIR}/{token}"), recursive: false }
+    read(&format!("{ACTIVITY_DIR}/{token}"))
 }
 
-/// Finds the tokens to remove: those without activity in two sweeps in a row. Between the two,
-/// every poll of such a token has ended.
+/// Removes tokens that are idle in two consecutive sweeps. All their polls end between the two.
 #[derive(Debug, Default)]
 pub struct TokenSweeper {
     idle: BTreeSet<String>,
 }
 
 impl TokenSweeper {
-    /// What a sweep reads, in this order. Activity is written before its token, so no new token
-    /// looks idle.
+    /// Returns a sweep's reads, in order. Activity is written first, so no new token looks idle.
     pub fn reads() -> [LocalRead; 2] {
-        [REGISTRY_DIR, ACTIVITY_DIR]
-            .map(|path| LocalRead { path: format!("{KEYS}/{path}"), recursive: false })
+        [REGISTRY_DIR, ACTIVITY_DIR].map(read)
     }
 
-    /// Sweeps once, with the answers to [`TokenSweeper::reads`]. If one of them failed, nothing is
-    /// removed.
+    /// Returns the deletions, given the responses to [`Self::reads`]; none if either read failed.
     pub fn sweep(&mut self, [registry, activity]: &[CallResponse; 2]) -> Vec<Command> {
         let (Some(registry), Some(active)) = (children(registry), children(activity)) else {
             return Vec::new();
         };
-        let idle: BTreeSet<String> =
-            registry.into_iter().filter(|token| !active.contains(token)).collect();
-        let before = core::mem::replace(&mut self.idle, idle);
-        let expired = self.idle.iter().filter(|token| before.contains(*token));
+        let before = core::mem::replace(&mut self.idle, &registry - &active);
+        let expired = self.idle.intersection(&before);
         expired.map(|token| remove(&format!("{REGISTRY_DIR}/{token}"))).collect()
     }
 }
@@ -56,7 +48,7 @@ fn remove(path: &str) -> Command {
     Command { verb: Verb::Delete, prev_exist: None, dir: true, recursive: true, ..base }
 }
 
-/// The names in a directory. A directory that was never made has none.
+/// Returns the names in a directory listing. A missing directory (error 100) is empty.
 fn children(response: &CallResponse) -> Option<BTreeSet<String>> {
     match ServiceResponse::parse(response) {
         Ok(ServiceResponse::Node { children, .. }) => {
@@ -94,7 +86,7 @@ mod tests {
         let path = |token: &str| format!("/1/_etcd/registry/{token}");
         assert_eq!(swept(&["a", "b", "c"], listing(&["a"])), [""; 0]);
         assert_eq!(swept(&["a", "b", "c"], listing(&["b"])), [path("c")]);
-        // An answer that failed does not show that no token is active.
+        // A failed read does not prove that no token is active.
         assert_eq!(swept(&["a", "b"], failure(503, "")), [""; 0]);
         let none = r#"{"errorCode":100,"message":"Key not found","cause":"/_etcd/activity"}"#;
         assert_eq!(swept(&["a", "b"], failure(404, none)), [path("a")]);

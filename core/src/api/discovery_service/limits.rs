@@ -1,4 +1,4 @@
-//! Limits on what one address may request.
+//! Per-address rate limits of the discovery service.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use core::net::IpAddr;
@@ -7,26 +7,25 @@ use crate::base::time::{Duration, Instant};
 
 /// New tokens that one address may request within [`WINDOW`].
 const MAX_TOKENS: u32 = 100;
-/// Polls that one address may have open.
+/// Long polls that one address may have open.
 const MAX_POLLS: u32 = 200;
 const WINDOW: Duration = Duration::from_secs(3600);
-/// Addresses whose tokens are counted.
+/// The most addresses whose tokens are counted.
 const MAX_ADDRESSES: usize = 100_000;
 
-/// What each address has requested.
+/// Counts the new tokens and open long polls of each client address.
 #[derive(Debug, Default)]
 pub struct RateLimiter {
     tokens: TokenCounts,
     polls: BTreeMap<IpAddr, u32>,
 }
 
-/// The new tokens of each address in the present window. All windows begin together, so they are
-/// forgotten together.
+/// The new tokens of each address in the current window, which all addresses share.
 #[derive(Debug, Default)]
 struct TokenCounts {
     since: Instant,
     counts: BTreeMap<IpAddr, u32>,
-    /// The same counts in their order.
+    /// An index of `counts` for eviction.
     by_count: BTreeSet<(u32, IpAddr)>,
 }
 
@@ -36,8 +35,7 @@ impl RateLimiter {
         address.is_none_or(|address| self.tokens.count(address, now))
     }
 
-    /// Counts a poll that begins. Returns false, and does not count it, if the address has too
-    /// many.
+    /// Counts a new long poll. Returns false, without counting, if the address has too many.
     pub fn poll(&mut self, address: Option<IpAddr>) -> bool {
         let Some(address) = address else { return true };
         let open = self.polls.entry(address).or_default();
@@ -46,7 +44,7 @@ impl RateLimiter {
         is_allowed
     }
 
-    /// A poll has ended.
+    /// Records the end of a long poll.
     pub fn polled(&mut self, address: Option<IpAddr>) {
         let Some(address) = address else { return };
         if let Some(open) = self.polls.get_mut(&address) {
@@ -67,21 +65,17 @@ impl TokenCounts {
         if before >= MAX_TOKENS {
             return false;
         }
-        if before == 0 && self.counts.len() >= MAX_ADDRESSES {
-            self.evict_lowest();
+        // Evict the lowest count, so that a flood of new addresses does not unblock a limited one.
+        if before == 0
+            && self.counts.len() >= MAX_ADDRESSES
+            && let Some((_, lowest)) = self.by_count.pop_first()
+        {
+            self.counts.remove(&lowest);
         }
         self.by_count.remove(&(before, address));
         self.by_count.insert((before + 1, address));
         self.counts.insert(address, before + 1);
         true
-    }
-
-    /// Makes room for another address. An address that has reached its limit stays refused, however
-    /// many others come.
-    fn evict_lowest(&mut self) {
-        if let Some((_, lowest)) = self.by_count.pop_first() {
-            self.counts.remove(&lowest);
-        }
     }
 }
 
@@ -92,7 +86,8 @@ mod tests {
     #[test]
     fn limit_of_one_address_does_not_affect_others() {
         let mut limiter = RateLimiter::default();
-        let (one, other) = (Some(IpAddr::from([10, 0, 0, 1])), Some(IpAddr::from([10, 0, 0, 2])));
+        let one = Some(IpAddr::from([10, 0, 0, 1]));
+        let other = Some(IpAddr::from([10, 0, 0, 2]));
         let now = Instant::default();
         assert!((0..MAX_TOKENS).all(|_| limiter.token(one, now)));
         assert!(!limiter.token(one, now));
@@ -113,7 +108,7 @@ mod tests {
         let many = u32::try_from(MAX_ADDRESSES).unwrap() + 1000;
         let mut others = (0..many).map(|number| IpAddr::from((0x0b00_0000 + number).to_be_bytes()));
         assert!(others.all(|other| limiter.token(Some(other), now)));
-        assert!(!limiter.token(busy, now), "it cannot make the service forget it");
+        assert!(!limiter.token(busy, now), "a limited address must not be evicted");
         let TokenCounts { counts, by_count, .. } = &limiter.tokens;
         assert_eq!((counts.len(), by_count.len()), (MAX_ADDRESSES, MAX_ADDRESSES));
     }

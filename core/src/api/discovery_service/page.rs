@@ -1,34 +1,29 @@
-//! The page of a token, for people who wait for its members.
+//! The HTML page of a discovery token, for operators who are waiting for its members.
 
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::{REGISTRY_DIR, ServiceConfig};
+use super::{ServiceConfig, registry_read};
 use crate::api::LocalRead;
 use crate::api::page::{Page, escape};
-use crate::api::v2::keys::ROOT as KEYS;
 use crate::base::http::{CallResponse, Reply};
 use crate::discovery::TokenListing;
 use crate::discovery::response::ServiceResponse;
 
-/// The largest cluster for which each member has its place in a picture.
+/// The largest cluster for which the page draws one slot per member.
 const MAX_SLOTS: usize = 15;
 
-/// What is read for the page: the size and the members.
+/// Returns the reads that the page needs: the token's size and its members.
 pub fn page_reads(token: &str) -> [LocalRead; 2] {
-    ["/_config/size", ""].map(|rest| LocalRead {
-        path: format!("{KEYS}/{REGISTRY_DIR}/{token}{rest}"),
-        recursive: false,
-    })
+    [registry_read(&format!("{token}/_config/size")), registry_read(token)]
 }
 
-/// Shows the size, the registered members, and how many are missing, from the answers to
-/// [`page_reads`]. All text is escaped.
+/// Renders the page from the responses to [`page_reads`]. All text is escaped.
 pub fn page(token: &str, config: &ServiceConfig, [size, members]: &[CallResponse; 2]) -> Reply {
     let size = match ServiceResponse::parse(size) {
-        Ok(ServiceResponse::Node { entry, .. }) => entry.value,
-        _ => String::new(),
+        Ok(ServiceResponse::Node { entry, .. }) => entry.value.parse().unwrap_or_default(),
+        _ => 0_usize,
     };
     let members = match ServiceResponse::parse(members) {
         Ok(ServiceResponse::Node { children, index, .. }) => {
@@ -36,7 +31,6 @@ pub fn page(token: &str, config: &ServiceConfig, [size, members]: &[CallResponse
         }
         _ => Vec::new(),
     };
-    let size = size.parse::<usize>().unwrap_or_default();
     let missing = size.saturating_sub(members.len());
     let rows: String =
         members.iter().map(|entry| format!("<li>{}</li>\n", row(&entry.value))).collect();
@@ -46,7 +40,6 @@ pub fn page(token: &str, config: &ServiceConfig, [size, members]: &[CallResponse
         1 => ("warning", 1, "member is missing"),
         _ => ("warning", missing, "members are missing"),
     };
-    // A cluster with more members than this has no use for a picture.
     let slots = if size <= MAX_SLOTS {
         "<i class=\"taken\"></i>".repeat(size - missing) + &"<i></i>".repeat(missing)
     } else {
@@ -65,16 +58,14 @@ pub fn page(token: &str, config: &ServiceConfig, [size, members]: &[CallResponse
     );
     let title = format!("{missing} missing – Cluster discovery");
     let style = include_str!("page.css");
-    let refresh = Some(5).filter(|_| missing > 0);
+    let refresh = (missing > 0).then_some(5);
     Page { title: &title, refresh, style, script: "", body: &body }.reply()
 }
 
-/// A registration, which is `NAME=URL`, in HTML.
+/// Renders a registration, `NAME=URL`, as HTML.
 fn row(registration: &str) -> String {
     match registration.split_once('=') {
-        Some((name, url)) => {
-            format!("<b>{}</b> <code>{}</code>", escape(name), escape(url))
-        }
+        Some((name, url)) => format!("<b>{}</b> <code>{}</code>", escape(name), escape(url)),
         None => format!("<code>{}</code>", escape(registration)),
     }
 }

@@ -15,7 +15,7 @@ fn parse_url(method: Method, url: &str, body: &str) -> ServiceRequest {
 fn status(request: ServiceRequest) -> u16 {
     match request {
         ServiceRequest::Answer(reply) => reply.status,
-        other => panic!("it is done: {other:?}"),
+        other => panic!("expected a refusal, got {other:?}"),
     }
 }
 

@@ -1,50 +1,49 @@
-// Makes elements, and puts numbers into words.
+// DOM and formatting helpers for the status page.
 //
-// Names, URLs and causes are written by others. They only ever become text: nothing here parses
-// HTML.
+// Names, URLs and error messages are untrusted. They only become text nodes; no HTML is parsed.
 
-// Characters that are invisible, or turn the text around them.
-const ODD = /[\u0000-\u001f\u007f-\u009f\u061c\u200b-\u200f\u2028-\u202e\u2060-\u206f\ufeff]/g;
+// Control, invisible and bidirectional override characters.
+const UNSAFE_CHARACTERS = /[\u0000-\u001f\u007f-\u009f\u061c\u200b-\u200f\u2028-\u202e\u2060-\u206f\ufeff]/g;
 
-const plain = (text) => String(text).replace(ODD, "\ufffd");
+const plain = (text) => String(text).replace(UNSAFE_CHARACTERS, "\ufffd");
 
-function filled(made, attributes, children) {
-  for (const [name, value] of Object.entries(attributes)) made.setAttribute(name, value);
-  made.append(...children.map((child) => (child instanceof Node ? child : plain(child))));
-  return made;
+function populate(node, attributes, children) {
+  for (const [name, value] of Object.entries(attributes)) node.setAttribute(name, value);
+  node.append(...children.map((child) => (child instanceof Node ? child : plain(child))));
+  return node;
 }
 
-// An element of HTML. Children that are no elements become text.
+// Creates an HTML element. Children that are not DOM nodes become text.
 const element = (name, attributes, ...children) =>
-  filled(document.createElement(name), attributes, children);
+  populate(document.createElement(name), attributes, children);
 
-// An element of SVG.
+// Creates an SVG element.
 const shape = (name, attributes, ...children) =>
-  filled(document.createElementNS("http://www.w3.org/2000/svg", name), attributes, children);
+  populate(document.createElementNS("http://www.w3.org/2000/svg", name), attributes, children);
 
-// Replaces what is in an element. If it stays the same, a selection in it stays too.
-function place(id, ...children) {
+// Replaces an element's children only if they differ, so that a text selection survives.
+function update(id, ...children) {
   const old = document.getElementById(id);
   const fresh = old.cloneNode(false);
   fresh.append(...children);
   if (!fresh.isEqualNode(old)) old.replaceChildren(...fresh.childNodes);
 }
 
-// A link to the page of another member. Other URLs than those of the web stay text.
+// Links to another member's page. URLs other than HTTP and HTTPS stay text.
 function link(url) {
   const parsed = URL.canParse(url) ? new URL(url) : { protocol: "" };
   if (!["http:", "https:"].includes(parsed.protocol)) return element("span", {}, url);
   return element("a", { href: parsed.href, rel: "noreferrer" }, url);
 }
 
-const count = (number, word) => `${number} ${word}${number === 1 ? "" : "s"}`;
+const plural = (number, word) => `${number} ${word}${number === 1 ? "" : "s"}`;
 
 function duration(ms) {
   const seconds = Math.max(0, Math.round(ms / 1000));
-  if (seconds < 120) return count(seconds, "second");
-  if (seconds < 7200) return count(Math.floor(seconds / 60), "minute");
-  if (seconds < 172800) return count(Math.floor(seconds / 3600), "hour");
-  return count(Math.floor(seconds / 86400), "day");
+  if (seconds < 120) return plural(seconds, "second");
+  if (seconds < 7200) return plural(Math.floor(seconds / 60), "minute");
+  if (seconds < 172800) return plural(Math.floor(seconds / 3600), "hour");
+  return plural(Math.floor(seconds / 86400), "day");
 }
 
 function milliseconds(ms) {
@@ -61,13 +60,13 @@ function bytes(number) {
   return `${number.toFixed(number < 10 && unit > 0 ? 1 : 0)} ${units[unit]}`;
 }
 
-// The number of an error in the system says nothing that its words do not say.
-const clear = (text) => text.replace(/ \(os error \d+\)/g, "");
+// The errno adds nothing to the message before it.
+const withoutErrno = (text) => text.replace(/ \(os error \d+\)/g, "");
 
 const label = (member) => member.name || member.id;
 
-// The name of the member with this ID.
-function named(report, id) {
+// Returns the name of the member with this ID.
+function memberName(report, id) {
   const member = report.members.find((member) => member.id === id);
   return member ? label(member) : id;
 }

@@ -1,6 +1,6 @@
-// Draws what was: the last minutes, the elections and the starts.
+// Draws the history on the status page: recent metrics, elections and member starts.
 
-// What each chart shows of a step. Where members differ, the highest value counts.
+// The value that each chart plots for a time step. Bars show the maximum over all members.
 const CHARTS = [
   {
     title: "Writes per second",
@@ -13,7 +13,7 @@ const CHARTS = [
 const STEPS = 120;
 
 function chart({ title, of, text }, { report, recent, at }) {
-  // All lists end now, and those of a member that was just started are shorter.
+  // All series end at the present; those of a recently started member are shorter.
   const steps = Array.from({ length: STEPS }, (_, step) =>
     Object.entries(recent).flatMap(([id, recent]) => {
       const value = of(recent, recent.committed.length - STEPS + step);
@@ -26,12 +26,12 @@ function chart({ title, of, text }, { report, recent, at }) {
   const bars = steps.flatMap((values, step) => {
     const height = highest[step] ? Math.max(2, (72 * highest[step]) / top) : 0;
     const time = new Date(new Date(at) - (STEPS - step) * seconds * 1000).toLocaleTimeString();
-    const each = values.map(({ id, value }) => `\n${plain(named(report, id))}: ${text(value)}`);
-    const words = shape("title", {});
-    words.textContent = time + each.join("");
+    const each = values.map(({ id, value }) => `\n${plain(memberName(report, id))}: ${text(value)}`);
+    const tooltip = shape("title", {});
+    tooltip.textContent = time + each.join("");
     return [
       shape("rect", { x: step * 3, y: 80 - height, width: 2.2, height }),
-      shape("rect", { class: "reach", x: step * 3, y: 0, width: 3, height: 80 }, words),
+      shape("rect", { class: "reach", x: step * 3, y: 0, width: 3, height: 80 }, tooltip),
     ];
   });
   // The last value, if it is not older than a minute.
@@ -44,11 +44,11 @@ function chart({ title, of, text }, { report, recent, at }) {
     {},
     element("figcaption", {}, element("span", { class: "quiet" }, title), element("b", {}, now)),
     shape("svg", size, ...bars),
-    element("div", { class: "axis quiet" }, ...axis.map((words) => element("span", {}, words))),
+    element("div", { class: "axis quiet" }, ...axis.map((tick) => element("span", {}, tick))),
   );
 }
 
-// Each election once, the last one first. The member that won it knows best why there was one.
+// Lists each election once, newest first, preferring the winner's account of its reason.
 function elections({ report, at }) {
   const terms = new Map();
   for (const member of report.members) {
@@ -59,15 +59,15 @@ function elections({ report, at }) {
     }
   }
   const all = [...terms.values()].sort((one, other) => other.term - one.term).slice(0, 8);
-  const items = all.map((election, place) => {
-    const until = place ? new Date(all[place - 1].at) : new Date(at);
+  const items = all.map((election, index) => {
+    const until = index ? new Date(all[index - 1].at) : new Date(at);
     const led = duration(until - new Date(election.at));
-    const leads = !place && election.leader === report.leader;
+    const leads = !index && election.leader === report.leader;
     return element(
       "li",
       { class: leads ? "now" : "" },
-      element("b", {}, named(report, election.leader)),
-      leads ? ` has led for ${led}` : place ? ` led for ${led}` : ` was elected ${led} ago`,
+      element("b", {}, memberName(report, election.leader)),
+      leads ? ` has led for ${led}` : index ? ` led for ${led}` : ` was elected ${led} ago`,
       element(
         "div",
         { class: "quiet" },
@@ -80,21 +80,21 @@ function elections({ report, at }) {
   return items;
 }
 
-// How the members have started, and why so. Those that did the same share an entry.
+// Lists how and why the members started. Members with the same start share an entry.
 function starts({ report, at }) {
-  const alike = new Map();
+  const groups = new Map();
   for (const member of report.members) {
     const { start, started } = member.condition ?? {};
     if (!start?.decision) continue;
     const ago = duration(new Date(at) - new Date(started));
-    const words = `${start.decision}, ${ago} ago`;
-    const key = JSON.stringify([words, start.reasons]);
-    if (!alike.has(key)) alike.set(key, { words, reasons: start.reasons, names: [] });
-    alike.get(key).names.push(label(member));
+    const summary = `${start.decision}, ${ago} ago`;
+    const key = JSON.stringify([summary, start.reasons]);
+    if (!groups.has(key)) groups.set(key, { summary, reasons: start.reasons, names: [] });
+    groups.get(key).names.push(label(member));
   }
-  return [...alike.values()].map(({ words, reasons, names }) => {
+  return [...groups.values()].map(({ summary, reasons, names }) => {
     const each = names.flatMap((name, at) => [at ? ", " : "", element("b", {}, name)]);
-    const lines = reasons.map((reason) => element("div", { class: "quiet" }, clear(reason)));
-    return element("li", {}, ...each, `: ${words}`, ...lines);
+    const lines = reasons.map((reason) => element("div", { class: "quiet" }, withoutErrno(reason)));
+    return element("li", {}, ...each, `: ${summary}`, ...lines);
   });
 }

@@ -1,8 +1,7 @@
-//! Pages in HTML with the look that all pages of this server share.
+//! The HTML template that the status page and the discovery page share.
 //!
-//! A page has its style and its script in itself. The policy in its headers allows these two, and
-//! requests to the server that sent it. So the browser loads nothing from elsewhere, and text that
-//! somebody has written into a name or URL cannot run.
+//! Style and script are inline. The Content Security Policy allows only those two, and requests to
+//! the same origin. The browser thus loads nothing external, and markup in a name cannot run.
 
 use alloc::format;
 use alloc::string::{String, ToString as _};
@@ -14,22 +13,21 @@ use sha2::{Digest as _, Sha256};
 
 use crate::base::http::Reply;
 
-/// The colours and fonts of all pages.
 const BASE_STYLE: &str = include_str!("look.css");
-/// A ring of three members.
+/// The favicon: three connected members.
 const ICON: &str = "data:image/svg+xml,%3Csvg xmlns='http://www.w3.org/2000/svg' viewBox='0 0 16 \
                     16'%3E%3Cpath d='M8 3 3 12h10z' fill='none' stroke='%236b7a8f'/%3E%3Cg \
                     fill='%231f9d63'%3E%3Ccircle cx='8' cy='3' r='3'/%3E%3Ccircle cx='3' cy='12' \
                     r='3'/%3E%3Ccircle cx='13' cy='12' r='3'/%3E%3C/g%3E%3C/svg%3E";
 
-/// A page. Text from outside must be [escaped](escape) in its title and body.
+/// An HTML page. Untrusted text in the title and body must be [escaped](escape).
 pub(crate) struct Page<'a> {
     pub(crate) title: &'a str,
-    /// After how many seconds the browser loads it again.
+    /// The reload interval, in seconds.
     pub(crate) refresh: Option<u32>,
-    /// What it adds to the look.
+    /// CSS to append to the base style.
     pub(crate) style: &'a str,
-    /// Empty if it needs none.
+    /// JavaScript; may be empty.
     pub(crate) script: &'a str,
     pub(crate) body: &'a str,
 }
@@ -75,12 +73,12 @@ impl Page<'_> {
     }
 }
 
-/// The source that allows exactly this text in a policy.
+/// Returns the CSP hash source that allows exactly this inline text.
 pub(super) fn csp_hash(text: &str) -> String {
     format!("'sha256-{}'", STANDARD.encode(Sha256::digest(text)))
 }
 
-/// Makes text safe in HTML, also as the value of an attribute.
+/// Escapes text for HTML content and attribute values.
 pub(crate) fn escape(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
     for c in text.chars() {

@@ -1,30 +1,30 @@
-// Draws the members, and the links over which the leader feeds them.
+// Draws the cluster map and the member table of the status page.
 
-const answers = (member) => !["silent", "unstarted"].includes(member.role);
+const responds = (member) => !["silent", "unstarted"].includes(member.role);
 
 const shortened = (name) => (name.length > 16 ? `${name.slice(0, 15)}…` : name);
 
 const MARKS = { leader: "M-7 1l5 5 9-11", silent: "M-5-5L5 5M5-5L-5 5" };
 
-// The leader is at the top, and the others are around the same ring, in the order of their names.
+// Places the members on a ring, sorted by name, with the leader at the top.
 function map(report) {
   const leader = report.members.find((member) => member.role === "leader");
   const first = leader ?? report.members[0];
   const others = report.members.filter((member) => member !== first).reverse();
   const members = first ? [first, ...others] : [];
-  // Many members need a higher ring.
-  const high = members.length > 1 ? 60 + 15 * Math.min(members.length, 8) : 0;
-  const middle = high + 50;
-  const wide = high && 105;
-  const places = members.map((member, at) => {
+  // The ring grows taller with the number of members.
+  const radiusY = members.length > 1 ? 60 + 15 * Math.min(members.length, 8) : 0;
+  const middle = radiusY + 50;
+  const radiusX = radiusY && 105;
+  const positions = members.map((member, at) => {
     const angle = (2 * Math.PI * at) / members.length - Math.PI / 2;
-    return { member, x: 160 + wide * Math.cos(angle), y: middle + high * Math.sin(angle) };
+    return { member, x: 160 + radiusX * Math.cos(angle), y: middle + radiusY * Math.sin(angle) };
   });
-  const bottom = Math.max(middle, ...places.map(({ y }) => y)) + 55;
+  const bottom = Math.max(middle, ...positions.map(({ y }) => y)) + 55;
   document.getElementById("map").setAttribute("viewBox", `0 0 320 ${bottom.toFixed()}`);
-  const links = places.slice(1).map(({ member, x, y }) => {
-    const [from] = places;
-    const time = answers(member) && member.networkMs != null ? milliseconds(member.networkMs) : "";
+  const links = positions.slice(1).map(({ member, x, y }) => {
+    const [from] = positions;
+    const time = responds(member) && member.networkMs != null ? milliseconds(member.networkMs) : "";
     return shape(
       "g",
       { class: `link ${member.role}` },
@@ -32,7 +32,7 @@ function map(report) {
       shape("text", { x: (from.x + x) / 2, y: (from.y + y) / 2 + 4 }, time),
     );
   });
-  const nodes = places.map(({ member, x, y }, at) => {
+  const nodes = positions.map(({ member, x, y }, at) => {
     const above = at === 0;
     const silent = member.heard ? "no answer here" : "no answer";
     const known = report.formed ? member.role : "waits";
@@ -51,7 +51,7 @@ function map(report) {
   return [...(leader ? links : [none]), ...nodes];
 }
 
-// The columns of the table, and what each says of a member.
+// The table's columns, each with the function that formats its cell.
 const COLUMNS = {
   "Entries behind": (member) => (member.behind == null ? "–" : member.behind.toLocaleString("en")),
   Disk: (member) => milliseconds(member.diskMs),
@@ -65,14 +65,14 @@ const COLUMNS = {
 
 function table(report) {
   const titles = ["", ...Object.keys(COLUMNS)].map((name) => element("th", { class: "quiet" }, name));
-  // Before a member has told where clients reach it, only its peer URL is known.
-  const place = ({ url, clientUrls, peerUrls }) =>
+  // Until a member has published its client URLs, only its peer URL is known.
+  const address = ({ url, clientUrls, peerUrls }) =>
     clientUrls.includes(url) ? link(url) : element("span", {}, peerUrls[0] ?? "");
   const rows = report.members.map((member) =>
     element(
       "tr",
       { class: member.role },
-      element("td", {}, element("b", {}, label(member)), place(member)),
+      element("td", {}, element("b", {}, label(member)), address(member)),
       ...Object.entries(COLUMNS).map(([name, of]) => element("td", { "data-name": name }, of(member))),
     ),
   );

@@ -38,14 +38,14 @@ fn only_browsers_get_a_page() {
         }
     }
     let Route::Reply(refused) = route_accepting(Method::Put, REPORT_PATH, "") else {
-        panic!("it is no page")
+        panic!("expected a refusal")
     };
     assert_eq!((refused.status, header(&refused, "Allow")), (405, Some("GET,HEAD")));
 }
 
-/// The part of a text between two others.
+/// Returns the text between two markers.
 fn between<'a>(text: &'a str, begin: &str, end: &str) -> &'a str {
-    text.split_once(begin).and_then(|(_, rest)| rest.split_once(end)).expect("both are there").0
+    text.split_once(begin).and_then(|(_, rest)| rest.split_once(end)).expect("both markers").0
 }
 
 #[test]

@@ -1,5 +1,4 @@
-//! `POST /leases` and `POST /leases/internal`: the leader answers for leases, for the clients of other
-//! members.
+//! `POST /leases` and `POST /leases/internal`: lease requests that followers forward to the leader.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -7,8 +6,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use prost::Message as _;
 
-use crate::base::http::reply;
-use crate::base::http::{Method, Reply, RequestHead};
+use crate::base::http::{Method, Reply, RequestHead, reply};
 pub use crate::compat::api::peer::leases::*;
 use crate::interface::Response;
 use crate::interface::v3::{NodeRequest, NodeResponse};
@@ -17,22 +15,22 @@ use crate::peer::leases::{
 };
 use crate::proto::lease::{LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseTimeToLiveResponse};
 
-/// What a member wants to know of a lease.
+/// A lease request that another member has forwarded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LeaseQuery {
-    /// Whether it begins again.
+    /// Renew the lease with this ID.
     KeepAlive(i64),
-    /// How long it still lives.
+    /// Return the remaining TTL of the lease with this ID.
     TimeToLive(i64),
 }
 
-/// Whether a path is one of these two.
+/// Returns whether `path` is one of the two lease resources.
 pub fn is_lease_path(path: &str) -> bool {
     path == KEEP_ALIVE_PATH || path == TIME_TO_LIVE_PATH
 }
 
 impl LeaseQuery {
-    /// Reads a question.
+    /// Parses a forwarded request.
     ///
     /// # Errors
     /// The reply to a malformed request.
@@ -50,7 +48,7 @@ impl LeaseQuery {
         read.ok_or_else(|| reply::text_error(400, "error unmarshalling request\n"))
     }
 
-    /// What to ask the node.
+    /// Returns the request for the node.
     pub fn ask(self) -> NodeRequest {
         NodeRequest::Forwarded(Box::new(match self {
             Self::KeepAlive(id) => NodeRequest::KeepAlive(id),
@@ -58,7 +56,7 @@ impl LeaseQuery {
         }))
     }
 
-    /// The reply, after the answer of the node.
+    /// Renders the node's response.
     pub fn reply(self, response: &Response) -> Reply {
         let body = match (self, response) {
             (_, Response::V3(NodeResponse::Lease(None))) => {

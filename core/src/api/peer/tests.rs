@@ -21,8 +21,8 @@ fn members_have_decimal_ids() {
     let view = with_cluster(&view(), |cluster| {
         let id = MemberId(u64::MAX);
         let peer_urls = vec![Url::parse("http://10.0.0.2:2380").unwrap()];
-        let (name, client_urls) = ("".to_string(), vec![]);
-        cluster.members.insert(id, Member { id, name, peer_urls, client_urls, learner: true });
+        let member = Member { id, name: "".into(), peer_urls, client_urls: vec![], learner: true };
+        cluster.members.insert(id, member);
     });
     let reply = send(Method::Get, "/members", &view).unwrap();
     let body = concat!(

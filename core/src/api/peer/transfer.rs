@@ -3,12 +3,11 @@
 use alloc::string::ToString as _;
 use alloc::vec;
 
-use crate::base::http::reply;
-use crate::base::http::{Reply, RequestHead};
+use crate::base::http::{Reply, RequestHead, reply};
 use crate::interface::View;
 use crate::peer::transfer::{APPLIED_BYTES_HEADER, TransferReport, requested_range};
 
-/// How far this member is with fetching a checkpoint.
+/// Reports this member's progress in fetching a checkpoint.
 pub(super) fn status(view: &View) -> Reply {
     let report = TransferReport {
         member: view.member.unwrap_or_default(),
@@ -18,7 +17,7 @@ pub(super) fn status(view: &View) -> Reply {
     reply::json(200, serde_json::to_vec(&report).unwrap_or_default().into())
 }
 
-/// A chunk of the file `name`. Only a follower to which the file is offered gets it.
+/// Serves a chunk of the file `name`, but only to a follower to which the file was offered.
 pub(super) fn chunk(head: &RequestHead, name: &str, view: &View) -> Result<Reply, Reply> {
     let not_offered = || reply::text(404, "this file is not offered\n");
     let from = view.local().ok_or_else(not_offered)?.check_download(head)?;
@@ -57,16 +56,20 @@ mod tests {
         let call =
             chunk_request("", name, 0..0, (requester, Incarnation::new(&[1; 32])), Duration::ZERO);
         let headers = call.headers.into_iter().map(|(name, value)| (name.to_lowercase(), value));
-        let (method, path) = (Method::Get, call.url);
-        let head = RequestHead { method, path, query: query.into(), headers: headers.collect() };
+        let head = RequestHead {
+            method: Method::Get,
+            path: call.url,
+            query: query.into(),
+            headers: headers.collect(),
+        };
         let (Ok(reply) | Err(reply)) = chunk(&head, name, &view);
         reply
     }
 
     #[test]
     fn chunk_is_served_only_to_the_offered_follower() {
-        let (requester, query) =
-            (LogOwner { member: MEMBER, cluster: CLUSTER }, "offset=1&length=4");
+        let requester = LogOwner { member: MEMBER, cluster: CLUSTER };
+        let query = "offset=1&length=4";
         assert_eq!(reply(MEMBER, requester, "a", query).body, "onte");
         assert_eq!(reply(MEMBER, requester, "b", query).status, 404);
         assert_eq!(reply(MemberId(7), requester, "a", query).status, 404);

@@ -125,7 +125,7 @@ fn body_is_read_only_for_forms() {
     ] {
         let mut head = head(method, "/v2/keys/a");
         head.headers.push(("content-type".into(), content_type.into()));
-        let Route::Keys(target) = route(&head) else { panic!("a key is a key") };
+        let Route::Keys(target) = route(&head) else { panic!("expected a key route") };
         assert_eq!(target.reads_body, reads_body);
     }
 }

@@ -1,22 +1,22 @@
-//! `/v2/auth`: users, roles, and the switch that turns their checks on.
+//! `/v2/auth`: reads and changes v2 users and roles, and enables or disables authentication.
 
 pub mod change;
 
 use alloc::boxed::Box;
+use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use crate::base::http::reply;
-use crate::base::http::{Method, Reply, RequestHead};
+use crate::base::http::{Method, Reply, RequestHead, reply};
 use crate::base::json::JsonWriter;
 pub use crate::compat::api::v2::auth::*;
 use crate::interface::View;
 use crate::state::v2::auth::{Access, Auth, ROOT_NAME, V2Role, V2User};
 
-/// The longest body that is read, in bytes.
+/// The maximum body size, in bytes.
 pub const BODY_LIMIT: usize = 1 << 20;
 
-/// The resource of a request.
+/// A resource below `/v2/auth`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AuthTarget {
     /// `/v2/auth/enable`
@@ -31,20 +31,20 @@ pub enum AuthTarget {
     Role(String),
 }
 
-/// What to do with a request.
+/// The action that the driver takes for a parsed request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AuthAction {
     /// Send this reply.
     Read(Reply),
-    /// Carry this out, step by step.
+    /// Run this change step by step.
     Change(Box<change::AuthChange>),
 }
 
 impl AuthTarget {
-    /// Finds the resource for the part of a path below `/v2/auth`, and its methods.
+    /// Returns the resource and its allowed methods for the part of a path below `/v2/auth`.
     ///
     /// # Errors
-    /// The reply to a path without a resource.
+    /// The reply to an unknown path.
     pub(crate) fn find(path: &[u8]) -> Result<(Self, &'static [Method]), Reply> {
         const READ: &[Method] = &[Method::Get];
         const ALL: &[Method] = &[Method::Get, Method::Put, Method::Delete];
@@ -63,7 +63,7 @@ impl AuthTarget {
         }
     }
 
-    /// The permission that the client needs; none if everyone may ask.
+    /// Returns the permission that the client needs, or `None` if the resource is public.
     pub fn access(&self, method: Method) -> Option<Access<'static>> {
         (*self != Self::Enable || method != Method::Get).then_some(Access::Root)
     }
@@ -84,7 +84,7 @@ pub fn busy() -> Reply {
     reply::message(503, "too many passwords are waiting to be verified")
 }
 
-/// Reads a request. `salt` is random bytes from the platform's entropy.
+/// Parses a request. `salt` must come from the platform's entropy source.
 pub fn parse(
     head: &RequestHead,
     target: &AuthTarget,
@@ -109,14 +109,10 @@ fn read(target: &AuthTarget, auth: &Auth) -> Reply {
     let mut body = JsonWriter::default();
     match target {
         AuthTarget::Enable => body.object(|fields| fields.bool("enabled", auth.enabled)),
+        AuthTarget::Users if auth.users.is_empty() => body.object(|fields| fields.null("users")),
         AuthTarget::Users => body.object(|fields| {
             let users = auth.users.values().map(|stored| &stored.value);
-            match auth.users.is_empty() {
-                true => fields.null("users"),
-                false => {
-                    fields.value("users", |w| w.array(users, |w, user| write_user(w, user, auth)))
-                }
-            }
+            fields.value("users", |w| w.array(users, |w, user| write_user(w, user, auth)));
         }),
         AuthTarget::User(name) => {
             let Some(user) = auth.user(name) else { return user_not_found(name) };
@@ -155,15 +151,15 @@ fn write_user(writer: &mut JsonWriter, user: &V2User, auth: &Auth) {
     });
 }
 
-/// An error in the words of etcd's store of users.
+/// An error reply with the prefix that etcd's auth store uses.
 fn failure(status: u16, message: &str) -> Reply {
-    reply::message(status, &alloc::format!("auth: {message}"))
+    reply::message(status, &format!("auth: {message}"))
 }
 
 fn user_not_found(name: &str) -> Reply {
-    failure(404, &alloc::format!("User {name} does not exist."))
+    failure(404, &format!("User {name} does not exist."))
 }
 
 fn role_not_found(name: &str) -> Reply {
-    failure(404, &alloc::format!("Role {name} does not exist."))
+    failure(404, &format!("Role {name} does not exist."))
 }

@@ -1,13 +1,13 @@
-//! The errors of the v2 API.
+//! The error codes of the v2 API, and their JSON replies.
 
 use alloc::string::{String, ToString as _};
 
-use crate::base::http::Reply;
-use crate::base::http::reply;
+use super::KEYS_DIR;
+use crate::base::http::{Reply, reply};
 use crate::base::id::ClusterId;
 use crate::base::json::JsonWriter;
 pub use crate::compat::api::v2::error::*;
-use crate::state::v2::store;
+use crate::state::v2::store::{StoreError, StoreErrorCode};
 
 /// The error codes that clients see. etcd lists a few more, which no release ever sends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -48,17 +48,10 @@ pub enum V2Code {
     EventIndexCleared,
 }
 
-/// What the API replies for a code.
-struct CodeInfo {
-    number: u64,
-    status: u16,
-    message: &'static str,
-}
-
 impl V2Code {
-    /// The table: number, HTTP status and message.
-    const fn info(self) -> CodeInfo {
-        let (number, status, message) = match self {
+    /// Returns the error number, the HTTP status and the message.
+    const fn info(self) -> (u64, u16, &'static str) {
+        match self {
             Self::KeyNotFound => (100, 404, "Key not found"),
             Self::CompareFailed => (101, 412, "Compare failed"),
             Self::NotAFile => (102, 403, "Not a file"),
@@ -78,22 +71,21 @@ impl V2Code {
             Self::EventIndexCleared => {
                 (401, 400, "The event in requested index is outdated and cleared")
             }
-        };
-        CodeInfo { number, status, message }
+        }
     }
 }
 
-impl From<store::StoreErrorCode> for V2Code {
-    fn from(code: store::StoreErrorCode) -> Self {
+impl From<StoreErrorCode> for V2Code {
+    fn from(code: StoreErrorCode) -> Self {
         match code {
-            store::StoreErrorCode::KeyNotFound => Self::KeyNotFound,
-            store::StoreErrorCode::CompareFailed => Self::CompareFailed,
-            store::StoreErrorCode::NotAFile => Self::NotAFile,
-            store::StoreErrorCode::NotADirectory => Self::NotADirectory,
-            store::StoreErrorCode::KeyExists => Self::KeyExists,
-            store::StoreErrorCode::RootReadOnly => Self::RootReadOnly,
-            store::StoreErrorCode::DirectoryNotEmpty => Self::DirectoryNotEmpty,
-            store::StoreErrorCode::EventIndexCleared => Self::EventIndexCleared,
+            StoreErrorCode::KeyNotFound => Self::KeyNotFound,
+            StoreErrorCode::CompareFailed => Self::CompareFailed,
+            StoreErrorCode::NotAFile => Self::NotAFile,
+            StoreErrorCode::NotADirectory => Self::NotADirectory,
+            StoreErrorCode::KeyExists => Self::KeyExists,
+            StoreErrorCode::RootReadOnly => Self::RootReadOnly,
+            StoreErrorCode::DirectoryNotEmpty => Self::DirectoryNotEmpty,
+            StoreErrorCode::EventIndexCleared => Self::EventIndexCleared,
         }
     }
 }
@@ -103,41 +95,40 @@ impl From<store::StoreErrorCode> for V2Code {
 pub struct V2Error {
     /// The code.
     pub code: V2Code,
-    /// What the error is about. If it is empty, the reply leaves it out.
+    /// The key or parameter that the error is about. The reply omits an empty cause.
     pub cause: String,
-    /// The store index at that time; 0 if the store was not asked.
+    /// The store index at the time of the error; 0 if the store was not consulted.
     pub index: u64,
 }
 
 impl V2Error {
-    /// An error that does not come from the store.
+    /// Creates an error that does not come from the store.
     pub fn new(code: V2Code, cause: impl Into<String>) -> Self {
         Self { code, cause: cause.into(), index: 0 }
     }
 
-    /// The reply to the client. `cluster` is this member's, once it is known.
+    /// Renders the error. `cluster` is the local cluster ID, once it is known.
     pub fn reply(&self, cluster: Option<ClusterId>) -> Reply {
-        let info = self.code.info();
+        let (number, status, message) = self.code.info();
         let mut body = JsonWriter::default();
         body.object(|fields| {
-            fields.uint("errorCode", info.number);
-            fields.string("message", info.message.as_bytes());
+            fields.uint("errorCode", number);
+            fields.string("message", message.as_bytes());
             if !self.cause.is_empty() {
                 fields.string("cause", self.cause.as_bytes());
             }
             fields.uint("index", self.index);
         });
-        let mut reply = reply::json(info.status, body.finish_line());
+        let mut reply = reply::json(status, body.finish_line());
         reply.headers.push(("X-Etcd-Index", self.index.to_string()));
         reply::with_cluster(reply, cluster)
     }
 }
 
-impl From<&store::StoreError> for V2Error {
-    /// The store gives full paths. Clients see them without the prefix of all keys. If nothing
-    /// remains, the reply leaves the cause out.
-    fn from(error: &store::StoreError) -> Self {
-        let cause = error.cause.strip_prefix(super::keys::ROOT).unwrap_or(&error.cause);
+impl From<&StoreError> for V2Error {
+    /// Strips the store's internal key prefix from the cause.
+    fn from(error: &StoreError) -> Self {
+        let cause = error.cause.strip_prefix(KEYS_DIR).unwrap_or(&error.cause);
         Self { code: error.code.into(), cause: cause.into(), index: error.index }
     }
 }

@@ -1,4 +1,4 @@
-//! Data shared by the tests of several resources.
+//! Fixtures that the API tests share.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::ToString as _;
@@ -19,7 +19,7 @@ use crate::state::v2::store::Store;
 pub(crate) const MEMBER: MemberId = MemberId(0x8211_f1d0_f64f_3269);
 pub(crate) const CLUSTER: ClusterId = ClusterId(0xef37_ad9d_c622_a7c4);
 
-/// A member named `n1` that leads a cluster of its own.
+/// The view of a member named `n1` that leads a single-member cluster.
 pub(crate) fn view() -> View {
     let member = Member {
         id: MEMBER,
@@ -55,7 +55,7 @@ pub(crate) fn view() -> View {
     }
 }
 
-/// The same view with another cluster.
+/// Copies `view`, applying `change` to its cluster.
 pub(crate) fn with_cluster(view: &View, change: impl FnOnce(&mut Cluster)) -> View {
     let mut cluster = Cluster::clone(&view.cluster);
     change(&mut cluster);
@@ -68,13 +68,11 @@ pub(crate) fn head(method: Method, target: &str) -> RequestHead {
     RequestHead { method, path: path.to_string(), query: query.to_string(), headers: vec![] }
 }
 
-/// The body of a reply as text.
 pub(crate) fn text(reply: &Reply) -> &str {
     str::from_utf8(&reply.body).unwrap()
 }
 
-/// A header of a reply.
 pub(crate) fn header<'a>(reply: &'a Reply, name: &str) -> Option<&'a str> {
-    let same = |given: &&str| given.eq_ignore_ascii_case(name);
-    reply.headers.iter().find(|(given, _)| same(given)).map(|(_, value)| value.as_str())
+    let header = reply.headers.iter().find(|(given, _)| given.eq_ignore_ascii_case(name));
+    header.map(|(_, value)| value.as_str())
 }

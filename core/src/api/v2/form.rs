@@ -1,12 +1,11 @@
-//! The parameters of a request to `/v2/keys`, from its query and its form body.
+//! Parses the parameters of a `/v2/keys` request from its query and its form body.
 //!
-//! Malformed input is refused in the words of Go's parser, because clients see them. Only known
-//! parameters are kept, so a form with millions of others costs no memory.
+//! Errors use the messages of Go's parser, because clients see them. Unknown parameters are
+//! dropped, so a form with millions of them costs no memory.
 
 use alloc::borrow::Cow;
-use alloc::borrow::ToOwned as _;
 use alloc::format;
-use alloc::string::{String, ToString as _};
+use alloc::string::String;
 
 use bytes::Bytes;
 
@@ -52,7 +51,6 @@ impl Param {
         Self::WaitIndex,
     ];
 
-    /// The name in a request.
     pub(crate) const fn as_str(self) -> &'static str {
         match self {
             Self::Dir => "dir",
@@ -73,23 +71,22 @@ impl Param {
     }
 }
 
-/// The parameters of one request. The first value of each name counts, and the body comes before
-/// the query.
+/// The parameters of one request. The first value of a name wins; the body precedes the query.
 #[derive(Debug, Default)]
 pub(crate) struct Form {
     values: [Option<Bytes>; Param::ALL.len()],
 }
 
-/// Whether this request has a body to read.
+/// Returns whether the request has a form body that must be read.
 pub(crate) fn has_body(head: &RequestHead) -> bool {
     body_is_form(head) == Ok(true)
 }
 
 impl Form {
-    /// Reads the parameters.
+    /// Parses the body, then the query.
     ///
     /// # Errors
-    /// The first fault, in Go's words. The body is checked before the query.
+    /// Go's message for the first error.
     pub(crate) fn read(head: &RequestHead, body: &[u8]) -> Result<Self, String> {
         let mut form = Self::default();
         if body_is_form(head)? {
@@ -99,12 +96,10 @@ impl Form {
         Ok(form)
     }
 
-    /// The value of a parameter, where it was given.
     pub(crate) fn value(&self, name: Param) -> Option<&Bytes> {
         self.values[name as usize].as_ref()
     }
 
-    /// Takes a parameter out, where it was given.
     pub(crate) fn take_value(&mut self, name: Param) -> Option<Bytes> {
         self.values[name as usize].take()
     }
@@ -118,25 +113,21 @@ impl Form {
             return Ok(());
         }
         if pairs.contains(&b';') {
-            return Err("invalid semicolon separator in query".to_owned());
+            return Err("invalid semicolon separator in query".into());
         }
         let mut rest = pairs;
         while !rest.is_empty() {
-            // Values can be long.
+            // `scan::find` is faster than `split` on long values.
             let end = scan::find(rest, b'&').unwrap_or(rest.len());
             let pair = &rest[..end];
             rest = rest.get(end + 1..).unwrap_or_default();
-            if pair.is_empty() {
-                continue;
-            }
             let (name, value) = split_pair(pair);
-            let (name, value) = (unescape(name)?, unescape(value)?);
-            self.insert(&name, &value);
+            self.insert(&unescape(name)?, &unescape(value)?);
         }
         Ok(())
     }
 
-    /// Keeps a value, if it is the first of a known parameter.
+    /// Stores the first value of a known parameter, and ignores all others.
     fn insert(&mut self, name: &[u8], value: &[u8]) {
         let known = Param::ALL.into_iter().find(|known| known.as_str().as_bytes() == name);
         if let Some(known) = known {
@@ -145,7 +136,6 @@ impl Form {
     }
 }
 
-/// The name and the value of a pair.
 fn split_pair(pair: &[u8]) -> (&[u8], &[u8]) {
     match scan::find(pair, b'=') {
         Some(at) => (&pair[..at], &pair[at + 1..]),
@@ -153,12 +143,10 @@ fn split_pair(pair: &[u8]) -> (&[u8], &[u8]) {
     }
 }
 
-/// Only PUT and POST have a body that counts, and only if its Content-Type is that of a form.
+/// As in Go, only PUT and POST bodies with a form's Content-Type are parsed.
 fn body_is_form(head: &RequestHead) -> Result<bool, &'static str> {
-    if !matches!(head.method, Method::Put | Method::Post) {
-        return Ok(false);
-    }
     match head.header("content-type") {
+        _ if !matches!(head.method, Method::Put | Method::Post) => Ok(false),
         None | Some("") => Ok(false),
         Some(content_type) => media::is_form(content_type),
     }
@@ -181,7 +169,7 @@ fn unescape(text: &[u8]) -> Result<Cow<'_, [u8]>, String> {
 
 /// Quotes bytes as a Go string literal.
 pub(crate) fn quote(bytes: &[u8]) -> String {
-    let mut quoted = "\"".to_string();
+    let mut quoted = String::from('"');
     for chunk in bytes.utf8_chunks() {
         for c in chunk.valid().chars() {
             match c {

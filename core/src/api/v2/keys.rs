@@ -1,4 +1,4 @@
-//! `/v2/keys`: parses requests.
+//! Parses `/v2/keys` requests into reads, watches and store commands.
 
 use alloc::format;
 use alloc::string::String;
@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
+use super::KEYS_DIR;
 use super::error::{V2Code, V2Error};
 use super::form::{Form, Param};
 use super::read::LocalRead;
@@ -16,28 +17,24 @@ pub use crate::compat::api::v2::keys::*;
 use crate::state::v2::auth::Access;
 use crate::state::v2::store::{Command, Expiry, Verb, Watch};
 
-/// The path of all client keys in the store.
-pub(crate) const ROOT: &str = "/1";
-
-/// How deep keys may be nested, in components. etcd has no limit. This one is needed because the
-/// tree is walked by recursion.
+/// The maximum number of components of a key. etcd has none, but this tree is walked recursively.
 pub const DEPTH_LIMIT: usize = 512;
 
-/// The key that a request is about.
+/// The key that a request addresses.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeyTarget {
     /// The key from the path, decoded. It need not be UTF-8.
     key: Vec<u8>,
-    /// Its length without a slash at the end.
+    /// The length of `key` without a trailing slash.
     len: usize,
-    /// Whether to read the body, because it is a form. Otherwise the body counts as empty.
+    /// Whether the body is a form and must be read. Otherwise it counts as empty.
     pub reads_body: bool,
 }
 
-/// What a request asks for.
+/// A parsed `/v2/keys` request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum KeyAction {
-    /// A plain read, which is answered from the view.
+    /// A plain read, which is served from the view.
     Read(LocalRead),
     /// A watch.
     Watch(Watch),
@@ -57,19 +54,18 @@ impl KeyTarget {
         Self { key: key.to_vec(), len, reads_body }
     }
 
-    /// The permission that the client needs for a parsed request.
+    /// Returns the permission that the client needs for a parsed request.
     pub fn access<'a>(&'a self, method: Method, parsed: &KeyAction) -> Access<'a> {
         let recursive = match parsed {
             KeyAction::Read(read) => read.recursive,
             KeyAction::Watch(watch) => watch.recursive,
             KeyAction::Command { command, .. } => command.recursive,
         };
-        // A parsed key is UTF-8: all others were refused.
+        // `parse` has rejected keys that are not UTF-8.
         let key = str::from_utf8(&self.key).unwrap_or_default();
         Access::Keys { key, recursive, write: !matches!(method, Method::Get | Method::Head) }
     }
 
-    /// The path in the store.
     fn path(&self) -> Result<String, V2Error> {
         let invalid = |cause: String| V2Error::new(V2Code::InvalidField, cause);
         let key = str::from_utf8(&self.key[..self.len])
@@ -77,7 +73,7 @@ impl KeyTarget {
         if key.bytes().filter(|byte| *byte == b'/').count() > DEPTH_LIMIT {
             return Err(invalid(format!("key has more than {DEPTH_LIMIT} components")));
         }
-        Ok([ROOT, key].concat())
+        Ok([KEYS_DIR, key].concat())
     }
 }
 
@@ -101,10 +97,10 @@ pub fn too_many_watches(limit: usize, cluster: Option<ClusterId>) -> Reply {
     V2Error::new(V2Code::RaftInternal, limits::too_many_watches(limit)).reply(cluster)
 }
 
-/// Whether a request waits for something that may never happen.
+/// Returns whether a request is a watch, which may wait forever.
 ///
-/// A client that has closed its sending side may be gone. It still gets its replies, but nothing is
-/// kept waiting for it.
+/// A client that has half-closed its connection may be gone, so the driver cancels its watches but
+/// still sends its other replies.
 pub fn is_watch(head: &RequestHead) -> bool {
     if head.method != Method::Get || head.query.is_empty() {
         return false;
@@ -114,11 +110,11 @@ pub fn is_watch(head: &RequestHead) -> bool {
         .is_ok_and(|form| is_set(&form, Param::Wait) && !is_set(&form, Param::Quorum))
 }
 
-/// Parses a request to `/v2/keys`. `cluster` is this member's, once it is known.
+/// Parses a request to `/v2/keys`. `cluster` is the local cluster ID, once it is known.
 ///
 /// # Errors
-/// The reply to a malformed request. It reports the fault that comes first in etcd's order. Unlike
-/// in etcd, a key that is not UTF-8 or is nested too deeply is refused (error 209).
+/// The reply to a malformed request, with the error that etcd would report first. Unlike in etcd,
+/// a key that is not UTF-8 or is nested too deeply is refused (error 209).
 pub fn parse(
     head: &RequestHead,
     target: &KeyTarget,
@@ -131,7 +127,7 @@ pub fn parse(
 fn parse_action(head: &RequestHead, target: &KeyTarget, body: &[u8]) -> Result<KeyAction, V2Error> {
     let mut form =
         Form::read(head, body).map_err(|cause| V2Error::new(V2Code::InvalidForm, cause))?;
-    // Check every parameter, whatever the method, in the order in which etcd reports faults.
+    // Check every parameter, whatever the method, in the order in which etcd reports errors.
     let prev_index = index(&form, Param::PrevIndex)?;
     let since = index(&form, Param::WaitIndex)?;
     let recursive = flag(&form, Param::Recursive)?;
@@ -170,37 +166,34 @@ fn parse_action(head: &RequestHead, target: &KeyTarget, body: &[u8]) -> Result<K
         _ if wait => return Ok(KeyAction::Watch(Watch { path, recursive, stream, since })),
         _ => return Ok(KeyAction::Read(LocalRead { path, recursive })),
     };
-    let mut value = |name| form.take_value(name).unwrap_or_default();
-    let (value, prev_value) = (value(Param::Value), value(Param::PrevValue));
-    let rest = Command::new(verb, path);
     let command = Command {
-        value,
+        value: form.take_value(Param::Value).unwrap_or_default(),
         dir,
-        prev_value,
+        prev_value: form.take_value(Param::PrevValue).unwrap_or_default(),
         prev_index,
         prev_exist,
         expiry,
         recursive,
         sorted,
         refresh,
-        ..rest
+        ..Command::new(verb, path)
     };
     Ok(KeyAction::Command { command, no_value_on_success })
 }
 
-/// A store index; 0 if it is absent.
+/// Parses a store index, which defaults to 0.
 fn index(form: &Form, name: Param) -> Result<u64, V2Error> {
     let Some(text) = form.value(name) else { return Ok(0) };
-    uint(text).ok_or_else(|| invalid(V2Code::IndexNotANumber, name))
+    parse_uint(text).ok_or_else(|| invalid(V2Code::IndexNotANumber, name))
 }
 
-/// A boolean; false if it is absent.
+/// Parses a boolean, which defaults to false.
 fn flag(form: &Form, name: Param) -> Result<bool, V2Error> {
     let Some(text) = form.value(name) else { return Ok(false) };
     boolean(text).ok_or_else(|| invalid(V2Code::InvalidField, name))
 }
 
-/// A boolean that may be absent. As in etcd, the error has no quotes around the name.
+/// Parses an optional boolean. As in etcd, the error has no quotes around the name.
 fn optional_flag(form: &Form, name: Param) -> Result<Option<bool>, V2Error> {
     let Some(text) = form.value(name) else { return Ok(None) };
     let error =
@@ -208,23 +201,19 @@ fn optional_flag(form: &Form, name: Param) -> Result<Option<bool>, V2Error> {
     boolean(text).map(Some).ok_or_else(error)
 }
 
-/// A time to live in seconds. Empty text means none.
+/// Parses a TTL in seconds. An empty value means no TTL.
 fn ttl(form: &Form) -> Result<Expiry, V2Error> {
-    match form.value(Param::Ttl).filter(|text| !text.is_empty()) {
-        None => Ok(Expiry::Never),
-        Some(text) => {
-            let seconds = uint(text).ok_or_else(|| invalid(V2Code::TtlNotANumber, Param::Ttl))?;
-            Ok(Expiry::After(seconds))
-        }
-    }
+    let text = form.value(Param::Ttl).filter(|text| !text.is_empty());
+    let Some(text) = text else { return Ok(Expiry::Never) };
+    parse_uint(text).map(Expiry::After).ok_or_else(|| invalid(V2Code::TtlNotANumber, Param::Ttl))
 }
 
 fn invalid(code: V2Code, name: Param) -> V2Error {
     V2Error::new(code, format!("invalid value for \"{}\"", name.as_str()))
 }
 
-/// A number of decimal digits only, which fits into 64 bits.
-fn uint(text: &[u8]) -> Option<u64> {
+/// Parses decimal digits. Unlike `str::parse`, it rejects a leading `+`.
+pub(crate) fn parse_uint(text: &[u8]) -> Option<u64> {
     if !text.iter().all(u8::is_ascii_digit) {
         return None;
     }

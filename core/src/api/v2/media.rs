@@ -1,25 +1,21 @@
-//! The Content-Type of a request, judged as Go's `mime.ParseMediaType` judges it.
+//! Validates a request's Content-Type exactly as Go's `mime.ParseMediaType` does.
 
 use alloc::collections::BTreeMap;
-use alloc::collections::btree_map::Entry;
 use alloc::string::String;
 
-/// The type of a form.
 const FORM: &str = "application/x-www-form-urlencoded";
 
-/// Whether a body of this type is a form.
+/// Returns whether `content_type` denotes a URL-encoded form.
 ///
 /// # Errors
-/// What is wrong with the type, in Go's words.
+/// Go's message for a malformed type.
 pub(crate) fn is_form(content_type: &str) -> Result<bool, &'static str> {
-    // Nearly all clients send just this.
+    // Fast path: nearly all clients send exactly this.
     if content_type == FORM {
         return Ok(true);
     }
-    let (base, parameters) = match content_type.find(';') {
-        Some(at) => content_type.split_at(at),
-        None => (content_type, ""),
-    };
+    let end = content_type.find(';').unwrap_or(content_type.len());
+    let (base, parameters) = content_type.split_at(end);
     let base = base.trim();
     check_type(base)?;
     check_parameters(parameters)?;
@@ -34,9 +30,7 @@ fn check_type(text: &str) -> Result<(), &'static str> {
     if rest.is_empty() {
         return Ok(());
     }
-    let Some(rest) = rest.strip_prefix('/') else {
-        return Err("mime: expected slash after first token");
-    };
+    let rest = rest.strip_prefix('/').ok_or("mime: expected slash after first token")?;
     let (subtype, rest) = token(rest);
     if subtype.is_empty() {
         return Err("mime: expected token after slash");
@@ -55,20 +49,15 @@ fn check_parameters(mut text: &str) -> Result<(), &'static str> {
             return Ok(());
         }
         let (name, value, rest) = parameter(text).ok_or("mime: invalid media parameter")?;
-        match seen.entry(name) {
-            Entry::Occupied(first) if *first.get() != value => {
-                return Err("mime: duplicate parameter name");
-            }
-            Entry::Occupied(_) => {}
-            Entry::Vacant(entry) => {
-                entry.insert(value);
-            }
+        if seen.get(&name).is_some_and(|first| *first != value) {
+            return Err("mime: duplicate parameter name");
         }
+        seen.insert(name, value);
         text = rest;
     }
 }
 
-/// The name and value of the parameter at the beginning, and what follows it.
+/// Parses the leading parameter into its name, its value and the remaining text.
 fn parameter(text: &str) -> Option<(String, String, &str)> {
     let (name, rest) = token(text.strip_prefix(';')?.trim_start());
     if name.is_empty() {
@@ -85,8 +74,7 @@ fn parameter(text: &str) -> Option<(String, String, &str)> {
     Some((name.to_ascii_lowercase(), value, rest))
 }
 
-/// The text before the closing quote, and what follows it. A backslash is an escape only before a
-/// character with a special meaning in headers.
+/// Splits at the closing quote. As in Go, a backslash escapes only special characters.
 fn quoted_string(text: &str) -> Option<(String, &str)> {
     let mut value = String::new();
     let mut chars = text.char_indices().peekable();
@@ -104,7 +92,7 @@ fn quoted_string(text: &str) -> Option<(String, &str)> {
     None
 }
 
-/// The longest token at the beginning, and what follows it.
+/// Splits `text` after its leading token.
 fn token(text: &str) -> (&str, &str) {
     let end = text.find(|c: char| !c.is_ascii_graphic() || is_special(c));
     text.split_at(end.unwrap_or(text.len()))

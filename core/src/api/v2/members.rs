@@ -1,17 +1,15 @@
-//! `/v2/members` and `/v2/machines`: the members of the cluster, and changes of them.
+//! `/v2/members` and `/v2/machines`: lists and changes the members of the cluster.
 
 pub mod change;
 
 use alloc::vec::Vec;
 
-use crate::base::http::Reply;
-use crate::base::http::reply;
+use crate::base::http::{Reply, reply};
 use crate::base::json::JsonWriter;
 use crate::base::member::Member;
 use crate::interface::View;
 
-/// `GET /v2/members`: all members, by ID. There are none until this member has decided how to
-/// start.
+/// `GET /v2/members`: all members, sorted by ID. Unavailable until the cluster ID is known.
 pub(crate) fn list(view: &View) -> Reply {
     if view.cluster_id.is_none() {
         return reply::message(503, "this member is still starting and cannot list members yet");
@@ -37,12 +35,12 @@ pub(crate) fn leader(view: &View) -> Reply {
     reply::with_cluster(reply, view.cluster_id)
 }
 
-/// `GET /v2/members/` and anything else: single members cannot be read.
+/// `GET` of any other path below `/v2/members/`: single members cannot be read.
 pub(crate) fn unknown(view: &View) -> Reply {
     reply::with_cluster(reply::message(404, "Not found"), view.cluster_id)
 }
 
-/// A change without an ID. As in etcd, the reply has no `Allow` header.
+/// The reply to a change without a member ID. As in etcd, it has no `Allow` header.
 pub(crate) fn without_id(view: &View) -> Reply {
     reply::with_cluster(reply::method_not_allowed(&[]), view.cluster_id)
 }
@@ -56,7 +54,7 @@ pub(crate) fn machines(view: &View) -> Reply {
     reply::text(200, urls.join(", "))
 }
 
-/// Writes a member, always with all four fields.
+/// Writes a member with all four fields, even empty ones.
 fn write_member(writer: &mut JsonWriter, member: &Member) {
     writer.object(|fields| {
         fields.plain_string("id", member.id);

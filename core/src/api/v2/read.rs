@@ -1,4 +1,4 @@
-//! Plain reads of `/v2/keys`, which are answered from the published view.
+//! Plain reads of `/v2/keys`, which are served from the published view.
 
 use alloc::format;
 use alloc::string::String;
@@ -10,11 +10,10 @@ pub use crate::compat::api::v2::read::*;
 use crate::interface::response::failure_message;
 use crate::interface::{RequestFailure, Response, View};
 
-/// How many members a reply names. The log names all.
+/// The most peers that [`not_ready`] names. The log names all of them.
 const MAX_NAMED_MEMBERS: usize = 5;
 
-/// A read that does not go through the log, and may be stale. It has no `sorted`, because children
-/// are always listed in order.
+/// A possibly stale read that bypasses the log. Children are always listed in sorted order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LocalRead {
     /// The full store path.
@@ -24,25 +23,25 @@ pub struct LocalRead {
 }
 
 impl LocalRead {
-    /// Bytes of the [budget](crate::api::budget) for the response. Counting stops above `limit`.
+    /// Returns the response's cost in the [budget](crate::api::budget), counted up to `limit`.
     pub fn cost(&self, view: &View, limit: usize) -> usize {
         view.store.listing_cost(&self.path, self.recursive, limit)
     }
 
-    /// Reads the store of the view. The response has the stamp of the same view.
+    /// Executes the read. The response carries the indexes of the same view.
     pub fn answer(&self, view: &View) -> Response {
         let result = view.store.read(&self.path, self.recursive);
         Response::Keys { result, stamp: view.stamp }
     }
 }
 
-/// Whether plain reads are answered. Until then they wait, because a restarted member must not show
-/// less than it has shown before.
+/// Returns whether plain reads are served. Until then they wait, so that a restarted member never
+/// returns older data than it returned before the restart.
 pub const fn admit(view: &View) -> bool {
     view.ready
 }
 
-/// The reply when this member was not ready in time. It tells what the member waits for.
+/// The reply when this member did not become ready in time, saying what it is waiting for.
 pub fn not_ready(view: Option<&View>) -> Reply {
     let timeout = failure_message(&RequestFailure::TimedOut);
     let Some(view) = view.filter(|view| !view.ready) else {
@@ -50,12 +49,8 @@ pub fn not_ready(view: Option<&View>) -> Reply {
             .reply(view.and_then(|view| view.cluster_id));
     };
     let others = view.cluster.members.values().filter(|member| Some(member.id) != view.member);
-    let others: Vec<&str> = others
-        .map(|member| &*member.name)
-        .filter(|name| !name.is_empty())
-        .take(MAX_NAMED_MEMBERS)
-        .collect();
-    let peers = match &*others.join(", ") {
+    let names = others.map(|member| &*member.name).filter(|name| !name.is_empty());
+    let peers = match &*Vec::from_iter(names.take(MAX_NAMED_MEMBERS)).join(", ") {
         "" => String::new(),
         names => format!(" with {names}"),
     };
@@ -80,8 +75,9 @@ mod tests {
     #[test]
     fn unready_member_reports_what_it_waits_for() {
         let mut view = with_cluster(&view(), |cluster| {
-            let mut other = cluster.members.values().next().expect("there is one").clone();
-            (other.id, other.name) = (MemberId(1), "n2".into());
+            let mut other = cluster.members.values().next().expect("a member").clone();
+            other.id = MemberId(1);
+            other.name = "n2".into();
             cluster.members.insert(other.id, other);
         });
         view.ready = false;

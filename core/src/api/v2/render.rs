@@ -1,14 +1,13 @@
-//! Responses as clients see them.
+//! Renders the node's responses to `/v2/keys` requests as HTTP replies.
 
 use alloc::borrow::ToOwned as _;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
 
+use super::KEYS_DIR;
 use super::error::{V2Code, V2Error};
-use super::keys::ROOT;
-use crate::base::http::Reply;
-use crate::base::http::reply;
+use crate::base::http::{Reply, reply};
 use crate::base::id::{ClusterId, hex};
 use crate::base::json::JsonWriter;
 use crate::base::time::WallTime;
@@ -20,32 +19,31 @@ use crate::state::v2::store::{Action, NodeView, StoreEvent};
 
 const NANOS_PER_SECOND: i128 = 1_000_000_000;
 
-/// What a reply depends on besides the response.
+/// The inputs to rendering besides the response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RenderContext {
-    /// This member's cluster, once it is known.
+    /// The local cluster ID, once it is known.
     pub cluster: Option<ClusterId>,
-    /// The time from which the remaining times to live are computed.
+    /// The time from which remaining TTLs are computed.
     pub now: WallTime,
     /// `noValueOnSuccess`: whether the reply to a successful write leaves out the stored node.
     pub no_value_on_success: bool,
 }
 
-/// What to send.
+/// A complete reply, or a segment of a streamed one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Rendered {
-    /// A whole reply.
+    /// A complete reply.
     Whole(Reply),
-    /// The head of a reply, to be flushed at once. Its body is empty here, and follows in parts.
+    /// The head of a streamed reply, to be flushed at once. Its body is empty.
     Head(Reply),
-    /// A part of the body, to be flushed at once.
+    /// A chunk of the body, to be flushed at once.
     Part(Bytes),
     /// The end of the body.
     End,
 }
 
-/// A whole answer about keys. Its headers become text only where they are written, because nearly every
-/// answer has them.
+/// A successful key reply. This is the hot path, so its headers are formatted only when written.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeysReply {
     /// The status code.
@@ -56,14 +54,14 @@ pub struct KeysReply {
     pub body: Vec<u8>,
 }
 
-/// What the headers of an answer about keys say.
+/// The header values of a [`KeysReply`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KeysHeaders {
     /// The index of the event, or of the store.
     pub index: u64,
-    /// The indexes of the log.
+    /// The Raft index and term.
     pub stamp: IndexStamp,
-    /// This member's cluster, once it is known.
+    /// The local cluster ID, once it is known.
     pub cluster: Option<ClusterId>,
 }
 
@@ -104,22 +102,23 @@ pub fn render(response: &Response, context: RenderContext) -> Rendered {
             Rendered::Head(KeysReply { status: 200, marks, body: Vec::new() }.into())
         }
         Response::Event(event) => {
-            Rendered::Part(event_json(event, context.now, true, Vec::new()).into())
+            let context = RenderContext { no_value_on_success: false, ..context };
+            Rendered::Part(event_json(event, context, Vec::new()).into())
         }
         Response::WatchEnded => Rendered::End,
         Response::Failed(failure) => {
             let error = V2Error::new(V2Code::RaftInternal, failure_message(failure));
             Rendered::Whole(error.reply(context.cluster))
         }
-        // Other resources render these. The node never sends them for a key.
+        // The node never sends these for a key request.
         Response::Members(_) | Response::Progress(_) | Response::Confirmed(_) | Response::V3(_) => {
             Rendered::End
         }
     }
 }
 
-/// Renders the success of a request for keys. `now` is only asked if the answer shows times to live, and
-/// the body is written into `buffer`. Returns `None` for any other response.
+/// Renders a successful key response into `buffer`, or returns `None` for any other response.
+/// `now` is called only if the reply may contain a TTL.
 pub fn success(
     response: &Response,
     cluster: Option<ClusterId>,
@@ -145,30 +144,30 @@ fn render_event(
         Action::Set if event.prev.is_none() => 201,
         _ => 200,
     };
+    // Use the event's index, because the store may have advanced since.
+    let marks = KeysHeaders { index: event.index, stamp, cluster: context.cluster };
+    KeysReply { status, marks, body: event_json(event, context, buffer) }
+}
+
+/// Renders an event as one line of JSON.
+fn event_json(event: &StoreEvent, context: RenderContext, buffer: Vec<u8>) -> Vec<u8> {
+    const BYTES_PER_NODE: usize = 160;
     let is_write = matches!(
         event.action,
         Action::Set | Action::Create | Action::Update | Action::CompareAndSwap
     );
-    let body = event_json(event, context.now, !(context.no_value_on_success && is_write), buffer);
-    // The index of the event itself, because the store may have moved on since.
-    let marks = KeysHeaders { index: event.index, stamp, cluster: context.cluster };
-    KeysReply { status, marks, body }
-}
-
-/// An event as one line of JSON, with or without its nodes.
-fn event_json(event: &StoreEvent, now: WallTime, nodes: bool, buffer: Vec<u8>) -> Vec<u8> {
-    const BYTES_PER_NODE: usize = 160;
+    let has_nodes = !(context.no_value_on_success && is_write);
     let values = [Some(&event.node), event.prev.as_ref()];
     let values = values.into_iter().flatten().filter_map(|node| node.value.as_ref());
     let capacity =
         BYTES_PER_NODE * (2 + event.node.nodes.len()) + values.map(Bytes::len).sum::<usize>();
-    let mut writer = JsonWriter::with_buffer(buffer, if nodes { capacity } else { 0 });
+    let mut writer = JsonWriter::with_buffer(buffer, if has_nodes { capacity } else { 0 });
     writer.object(|fields| {
         fields.string("action", event.action.name().as_bytes());
-        if nodes {
-            fields.value("node", |writer| write_node(writer, &event.node, now));
+        if has_nodes {
+            fields.value("node", |writer| write_node(writer, &event.node, context.now));
             if let Some(prev) = &event.prev {
-                fields.value("prevNode", |writer| write_node(writer, prev, now));
+                fields.value("prevNode", |writer| write_node(writer, prev, context.now));
             }
         }
     });
@@ -177,7 +176,7 @@ fn event_json(event: &StoreEvent, now: WallTime, nodes: bool, buffer: Vec<u8>) -
 
 fn write_node(writer: &mut JsonWriter, view: &NodeView, now: WallTime) {
     writer.object(|fields| {
-        let key = view.path.strip_prefix(ROOT).unwrap_or(&view.path);
+        let key = view.path.strip_prefix(KEYS_DIR).unwrap_or(&view.path);
         if !key.is_empty() {
             fields.string("key", key.as_bytes());
         }
@@ -206,10 +205,10 @@ fn write_node(writer: &mut JsonWriter, view: &NodeView, now: WallTime) {
     });
 }
 
-/// Whole seconds until `expiration`, rounded up. Negative once a whole second has passed since.
+/// Returns the seconds until `expiration`, rounded up; negative from one second after it.
 fn seconds_left(expiration: i64, now: WallTime) -> i64 {
-    // 128 bits, because a time to live that overflows wraps into the distant past. The two
-    // negations turn rounding down into rounding up.
+    // 128 bits, because an overflowing TTL wraps into the distant past. The two negations turn
+    // rounding down into rounding up.
     let left = i128::from(expiration) - i128::from(now.unix_nanos());
     i64::try_from(-(-left).div_euclid(NANOS_PER_SECOND)).unwrap_or(0)
 }

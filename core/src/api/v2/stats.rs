@@ -1,16 +1,16 @@
-//! `/v2/stats`: what a member counts about itself and its peers.
+//! `/v2/stats`: a member's statistics about itself, its followers and its store.
 
 use alloc::format;
 use alloc::string::{String, ToString as _};
 
-use crate::base::http::Reply;
-use crate::base::http::reply;
+use crate::api::status::raft_state;
+use crate::base::http::{Reply, reply};
 use crate::base::json::{JsonWriter, ObjectWriter};
 use crate::base::time::rfc3339::Rfc3339;
 use crate::base::time::{Duration, Now};
 pub use crate::compat::api::v2::stats::*;
 use crate::interface::View;
-use crate::interface::stats::{Latency, MemberStats, Traffic};
+use crate::interface::stats::{FollowerStats, Latency, MemberStats, Traffic};
 
 /// A resource below `/v2/stats`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -23,21 +23,21 @@ pub enum StatsResource {
     Store,
 }
 
-/// The sources of the numbers.
+/// The data from which the statistics are rendered.
 #[derive(Clone, Copy, Debug)]
 pub struct StatsSources<'a> {
-    /// The leader, and what the store has counted.
+    /// The published view, for the leader and the store's counters.
     pub view: &'a View,
-    /// What the member has counted.
+    /// The member's traffic and latency counters.
     pub stats: &'a MemberStats,
-    /// Watches that are open.
+    /// The number of open watches.
     pub watchers: u64,
     /// The current time.
     pub now: Now,
 }
 
 impl StatsResource {
-    /// The answer.
+    /// Renders the resource.
     pub fn reply(self, sources: StatsSources<'_>) -> Reply {
         match self {
             Self::Own => self_stats(sources),
@@ -48,7 +48,6 @@ impl StatsResource {
 }
 
 fn self_stats(StatsSources { view, stats, now, .. }: StatsSources<'_>) -> Reply {
-    let is_leader = view.leader.is_some() && view.leader == view.member;
     let member = view.member.map(|id| id.to_string()).unwrap_or_default();
     let record = view.member.and_then(|id| view.cluster.members.get(&id));
     let name = record.map_or("", |member| member.name.as_str());
@@ -56,7 +55,7 @@ fn self_stats(StatsSources { view, stats, now, .. }: StatsSources<'_>) -> Reply 
     body.object(|fields| {
         fields.string("name", name.as_bytes());
         fields.plain_string("id", member);
-        fields.plain_string("state", if is_leader { "StateLeader" } else { "StateFollower" });
+        fields.plain_string("state", raft_state(view));
         fields.plain_string("startTime", Rfc3339(stats.started.unix_nanos()));
         fields.value("leaderInfo", |w| w.object(|fields| leader_info(fields, stats, now)));
         fields.uint("recvAppendRequestCnt", stats.received.count);
@@ -75,7 +74,7 @@ fn leader_info(fields: &mut ObjectWriter<'_>, stats: &MemberStats, now: Now) {
     fields.plain_string("startTime", Rfc3339(since.wall.unix_nanos()));
 }
 
-/// Rates that are 0 are left out.
+/// Writes the message rate and the byte rate, omitting zeros.
 fn rates(fields: &mut ObjectWriter<'_>, names: [&'static str; 2], traffic: &Traffic, now: Now) {
     let (messages, bytes) = traffic.rates(now.mono);
     for (name, rate) in names.into_iter().zip([messages, bytes]) {
@@ -95,18 +94,7 @@ fn leader(StatsSources { view, stats, .. }: StatsSources<'_>) -> Reply {
         fields.value("followers", |w| {
             w.object(|fields| {
                 for (member, follower) in stats.followers() {
-                    fields.value(&member.to_string(), |w| {
-                        w.object(|fields| {
-                            fields
-                                .value("latency", |w| w.object(|f| latency(f, &follower.latency)));
-                            fields.value("counts", |w| {
-                                w.object(|fields| {
-                                    fields.uint("fail", follower.fail);
-                                    fields.uint("success", follower.success);
-                                });
-                            });
-                        });
-                    });
+                    fields.value(&member.to_string(), |w| write_follower(w, follower));
                 }
             });
         });
@@ -114,7 +102,19 @@ fn leader(StatsSources { view, stats, .. }: StatsSources<'_>) -> Reply {
     reply::json(200, body.finish())
 }
 
-/// Writes a latency in milliseconds. While there is no minimum, etcd gives 2^63.
+fn write_follower(writer: &mut JsonWriter, follower: &FollowerStats) {
+    writer.object(|fields| {
+        fields.value("latency", |w| w.object(|fields| latency(fields, &follower.latency)));
+        fields.value("counts", |w| {
+            w.object(|fields| {
+                fields.uint("fail", follower.fail);
+                fields.uint("success", follower.success);
+            });
+        });
+    });
+}
+
+/// Writes a latency in milliseconds. Without samples, the minimum is 2^63, as in etcd.
 fn latency(fields: &mut ObjectWriter<'_>, latency: &Latency) {
     const NO_MINIMUM: u64 = 1 << 63;
     let ms = |nanos: u64| nanos as f64 / 1e6;
@@ -139,35 +139,24 @@ fn store(StatsSources { view, watchers, .. }: StatsSources<'_>) -> Reply {
     reply::json(200, body.finish())
 }
 
-/// A duration as Go prints it: `1h2m3.5s`, `12.5ms`, `0s`.
+/// Formats a duration as Go does: `1h2m3.5s`, `12.5ms`, `0s`.
 fn go_duration(duration: Duration) -> String {
     let nanos = duration.as_nanos();
-    let fraction = |unit: u128, name: &str| {
-        let (whole, rest) = (nanos / unit, nanos % unit);
+    let decimal = |nanos: u128, unit: u128| {
         let digits = unit.ilog10() as usize;
-        let rest = format!("{rest:0digits$}");
-        let rest = rest.trim_end_matches('0');
-        if rest.is_empty() { format!("{whole}{name}") } else { format!("{whole}.{rest}{name}") }
+        let text = format!("{}.{:0digits$}", nanos / unit, nanos % unit);
+        text.trim_end_matches('0').trim_end_matches('.').to_string()
     };
+    let minutes = duration.as_secs() / 60;
+    let seconds = decimal(nanos % 60_000_000_000, 1_000_000_000);
     match nanos {
         0 => "0s".to_string(),
         1..1_000 => format!("{nanos}ns"),
-        1_000..1_000_000 => fraction(1_000, "µs"),
-        1_000_000..1_000_000_000 => fraction(1_000_000, "ms"),
-        _ => {
-            let seconds = duration.as_secs();
-            let (hours, minutes) = (seconds / 3600, seconds / 60 % 60);
-            let rest = Duration::new(seconds % 60, duration.subsec_nanos()).as_nanos();
-            let (whole, part) = (rest / 1_000_000_000, rest % 1_000_000_000);
-            let part = format!("{part:09}");
-            let part = part.trim_end_matches('0');
-            let dot = if part.is_empty() { "" } else { "." };
-            match (hours, minutes) {
-                (0, 0) => format!("{whole}{dot}{part}s"),
-                (0, _) => format!("{minutes}m{whole}{dot}{part}s"),
-                _ => format!("{hours}h{minutes}m{whole}{dot}{part}s"),
-            }
-        }
+        1_000..1_000_000 => decimal(nanos, 1_000) + "µs",
+        1_000_000..1_000_000_000 => decimal(nanos, 1_000_000) + "ms",
+        _ if minutes == 0 => format!("{seconds}s"),
+        _ if minutes < 60 => format!("{minutes}m{seconds}s"),
+        _ => format!("{}h{}m{seconds}s", minutes / 60, minutes % 60),
     }
 }
 
@@ -196,7 +185,9 @@ mod tests {
 
     #[test]
     fn leader_stats_are_served_only_by_the_leader() {
-        let (mut view, stats, now) = (view(), MemberStats::new(Now::default()), Now::default());
+        let mut view = view();
+        let now = Now::default();
+        let stats = MemberStats::new(now);
         let leading = leader(StatsSources { view: &view, stats: &stats, watchers: 0, now });
         let expected = r#"{"leader":"8211f1d0f64f3269","followers":{}}"#;
         assert_eq!((leading.status, text(&leading)), (200, expected));

@@ -1,16 +1,17 @@
-//! Which requests a member serves now.
+//! Decides whether a member can serve a v3 request in its current state.
 
 use super::error::RpcError;
 use super::method::RpcMethod;
+use crate::api::is_learner;
 use crate::interface::View;
 
-/// Whether a method is about the member itself, and is served whatever its state is.
+/// These methods describe the member itself, so they are served in any cluster state.
 const fn is_always_served(method: RpcMethod) -> bool {
     matches!(method, RpcMethod::Status | RpcMethod::HealthCheck | RpcMethod::MemberList)
 }
 
-/// Whether `view` is good enough to begin with a request. A restarted member must not show less than
-/// it has shown before. Requests about the member itself need no quorum.
+/// Returns whether a request may start. Most wait until a restarted member has caught up, so that
+/// it never returns older data than before. Requests about the member itself need no quorum.
 pub const fn is_ready(method: RpcMethod, view: &View) -> bool {
     match method {
         RpcMethod::HealthCheck => true,
@@ -18,19 +19,18 @@ pub const fn is_ready(method: RpcMethod, view: &View) -> bool {
     }
 }
 
-/// Whether a new or restored cluster is about to find out that all its members are Quorate. Requests
-/// wait for that, instead of being refused.
+/// Returns whether a new or restored cluster has yet to confirm that all members run Quorate.
+/// Requests wait for that instead of being refused.
 pub fn is_undecided(method: RpcMethod, view: &View) -> bool {
     let is_new = view.cluster.version.is_none() || view.has_v3;
     view.cluster.nonce.is_none() && is_new && !is_always_served(method)
 }
 
-/// Checks whether this member serves a request now. `is_local_read` says that it reads keys, which may
-/// be old, and `needs_leader` that the client wants an error rather than such an answer.
+/// Checks that this member can serve a request now. `is_local_read` marks a serializable range;
+/// `needs_leader` means that the client prefers an error to a response without a leader.
 ///
 /// # Errors
-/// The cluster may have members that do not know the v3 API, this member is a learner, or there is
-/// no leader.
+/// Some members may not support the v3 API, this member is a learner, or there is no leader.
 pub fn admit(
     method: RpcMethod,
     is_local_read: bool,
@@ -43,8 +43,7 @@ pub fn admit(
     if view.cluster.nonce.is_none() {
         return Err(RpcError::NotCapable);
     }
-    let local = view.member.and_then(|id| view.cluster.members.get(&id));
-    if local.is_some_and(|member| member.learner) && !is_local_read {
+    if !is_local_read && is_learner(view) {
         return Err(RpcError::NotForLearners);
     }
     if needs_leader && view.leader.is_none() {

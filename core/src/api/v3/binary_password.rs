@@ -1,4 +1,4 @@
-//! Passwords that are not UTF-8. Protobuf forbids them in a string, but etcd and its client do not check.
+//! Accepts passwords that are not UTF-8. Protobuf forbids such strings, but etcd allows them.
 
 use alloc::string::String;
 
@@ -8,7 +8,7 @@ use prost::Message as _;
 use super::method::RpcMethod;
 use crate::state::v2::auth::password;
 
-/// The fields of all requests with a password. The last two differ, and are passed on as they are.
+/// The layout of all requests with a password. Fields 3 and 4 differ, and are passed through.
 #[derive(prost::Message)]
 struct PasswordRequest {
     #[prost(string, tag = "1")]
@@ -21,7 +21,7 @@ struct PasswordRequest {
     fourth: Option<Bytes>,
 }
 
-/// The same request with its password, if it has one, as [text](password::from_bytes).
+/// Re-encodes a request with its password, if any, [converted to text](password::from_bytes).
 pub(super) fn password_to_text(method: RpcMethod, message: Bytes) -> Bytes {
     if !matches!(
         method,
@@ -45,7 +45,7 @@ mod tests {
 
     #[test]
     fn latin_1_password_is_hashed_as_its_bytes() {
-        /// What etcd 3.5.30 stores for the bytes `s\xe9same`.
+        /// The hash that etcd 3.5.30 stores for the bytes `s\xe9same`.
         const HASH: &str = "$2a$04$TkuoNFOiXaO7k7TVufxRmu/AJ1h0OrdCToAVSf5c3kUmMyRhsXJjK";
         let message = || Bytes::from_static(b"\x0a\x03ann\x12\x06s\xe9same");
         for method in [RpcMethod::Authenticate, RpcMethod::UserAdd, RpcMethod::UserChangePassword] {

@@ -1,8 +1,7 @@
-//! Requests with one answer.
+//! Unary v3 calls, as sequences of steps that the driver executes.
 //!
-//! [`begin`] returns the first [`CallStep`] of a call. The driver carries a step out, and passes the
-//! result to the [`Continuation`] that came with it, until the call is [done](CallStep::Done), or its answer is a
-//! [listing](CallStep::List).
+//! [`begin`] returns the first [`CallStep`]. The driver executes it and passes the result to the
+//! step's [`Continuation`], until it gets [`CallStep::Done`] or [`CallStep::List`].
 
 mod access;
 mod auth;
@@ -23,12 +22,12 @@ use bytes::Bytes;
 
 use super::admission::admit;
 use super::caller::Caller;
+use super::check;
 use super::large_range::LargeRange;
 use super::request::RpcRequest;
 use super::response::RpcResponse;
 use super::settings::V3Settings;
 use super::status::{GrpcCode, Status};
-use super::{RpcError, check};
 use crate::base::id::MemberId;
 pub use crate::compat::api::v3::call::*;
 use crate::interface::response::failure_message;
@@ -36,111 +35,113 @@ use crate::interface::v3::{LeaseTtl, NodeError, NodeRequest, NodeResponse, Write
 use crate::interface::{MembersRequest, RequestFailure, Response, Task, TaskResult, View};
 use crate::proto::ResponseHeader;
 use crate::proto::auth::{AuthenticateRequest, AuthenticateResponse};
-use crate::proto::lease::LeaseTimeToLiveRequest;
+use crate::proto::kv::{RangeRequest, SortOrder, SortTarget};
+use crate::proto::lease::{LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseTimeToLiveRequest};
+use crate::proto::lock::{CampaignRequest, LockRequest};
 use crate::proto::log::Proposal;
 use crate::proto::maintenance::{HeaderResponse, SnapshotResponse};
 pub use crate::state::v2::auth::PasswordClaim;
 use crate::state::v3::auth::AuthError;
 use cluster::MemberChange;
 use concurrency::{Contender, ContenderKind, ContenderStage};
-pub(super) use concurrency::{contenders, leader_range};
+use maintenance::HashKind;
 pub use range_stream::RangeStream;
 use read::ViewRead;
 use write::{WriteKind, retry_write, write};
 
-/// What decides about a call besides its request.
+/// The inputs to a call besides its request.
 #[derive(Clone, Copy, Debug)]
 pub struct CallContext<'a> {
     /// The last published view.
     pub view: &'a View,
     /// The settings.
     pub settings: &'a V3Settings,
-    /// Whether the client wants an error if there is no leader.
+    /// Whether the client has asked to fail without a leader (etcd's `hasleader` metadata).
     pub needs_leader: bool,
-    /// A random number.
+    /// A random number, for lease IDs.
     pub chance: u64,
-    /// Who asks.
+    /// The client's identity.
     pub caller: &'a Caller,
 }
 
-/// What the driver does next.
+/// The next action of a call, for the driver to execute.
 #[derive(Debug)]
 pub enum CallStep {
-    /// Send this to the client.
+    /// Send this result to the client.
     Done(Result<RpcResponse, Status>),
-    /// Send this to the client as it takes it.
+    /// Stream this large range response as fast as the client reads it.
     List(Box<LargeRange>),
-    /// Ask the node, then call [`Continuation::answered`].
+    /// Send this request to the node, then call [`Continuation::answered`].
     Ask(Box<NodeRequest>, Continuation),
     /// Have the node change the membership, then call [`Continuation::answered`].
     Change(MembersRequest, Continuation),
-    /// Compute this, then call [`Continuation::computed`].
+    /// Run this task, then call [`Continuation::computed`].
     Compute(Task, Continuation),
-    /// Compare a password with its hash, then call [`Continuation::verified`]. Clients take turns with that.
+    /// Verify this password through the password queue, then call [`Continuation::verified`].
     Verify(PasswordClaim, Continuation),
-    /// Sign this text, then call [`Continuation::signed`]. It is the beginning of a token.
+    /// Sign this JWT header and payload, then call [`Continuation::signed`].
     Sign(String, Continuation),
-    /// Hash this password, then call [`Continuation::hash_response`]. Clients take turns with that, too.
+    /// Hash this password through the password queue, then call [`Continuation::hashed`].
     Hash(String, Continuation),
-    /// Call [`Continuation::changed`], and again after each change of this key. If the client gives up, ask
-    /// the node for [`Continuation::abandoned`].
+    /// Call [`Continuation::changed`] now and after each change of this key. If the client cancels,
+    /// send [`Continuation::abandoned`] to the node.
     Wait(Bytes, Continuation),
 }
 
-/// How a call goes on.
+/// The state of a call between two steps.
 #[derive(Debug)]
 pub struct Continuation(Awaiting);
 
-/// What the call has asked for.
+/// The result that a call is waiting for.
 #[derive(Debug)]
 enum Awaiting {
-    /// A view that can answer this.
+    /// An up-to-date view, to serve a linearizable read.
     Latest(ViewRead),
-    /// A view that knows all permissions: an older one has refused this call.
+    /// An up-to-date view, to authorize a call that a possibly stale view has denied.
     Call(Box<RpcRequest>),
-    /// The same for a write.
+    /// The same for a write, together with the state in which it continues.
     Write(Box<(Proposal, Self)>),
-    /// A view that knows the password of the user.
+    /// An up-to-date view with the user's password hash.
     Login(AuthenticateRequest),
-    /// That the password is compared with its hash at this revision of users.
+    /// The verification of the password, against its hash at this auth revision.
     Verified { request: AuthenticateRequest, revision: u64 },
-    /// That the login is in the log.
+    /// The commit of the login entry.
     LoggedIn(AuthenticateRequest),
-    /// The signature of this.
+    /// The signature of this token.
     Signed(String),
-    /// The hash of the password in this.
+    /// The hash of the password for this proposal.
     Hashed(Box<Proposal>),
-    /// A write.
+    /// The outcome of a write.
     Written(WriteKind),
-    /// That a lease begins again. The revision is that of the answer.
+    /// A lease renewal. `revision` goes into the response header.
     KeepAlive { id: i64, revision: i64 },
-    /// How long a lease still lives.
+    /// The remaining TTL of a lease.
     TimeToLive(LeaseTimeToLiveRequest),
-    /// A view with all acknowledged keys of a lease, of which so much is left.
+    /// An up-to-date view with the keys of a lease whose TTL is already known.
     LeaseKeys(LeaseTimeToLiveRequest, LeaseTtl),
-    /// Another leader.
+    /// A leadership transfer.
     MoveLeader,
-    /// A view that knows whether this member is a learner.
+    /// An up-to-date view, to check that this member is a learner.
     Promotion(MemberId),
-    /// A change of the membership.
+    /// A membership change.
     Members(MemberChange),
-    /// A checksum, for `Hash` or for `HashKV`.
-    Hash { whole_db: bool, revision: i64 },
-    /// A stage in the contest for a lock or for leadership.
+    /// A checksum, and the revision for the response header.
+    Hash(HashKind, i64),
+    /// The next stage of acquiring a lock or winning an election.
     Contest(ContenderStage, Contender),
 }
 
-/// Begins a call.
+/// Admits, validates and authorizes a call, and returns its first step.
 pub fn begin(request: RpcRequest, context: CallContext<'_>) -> CallStep {
     let is_local_read = matches!(&request, RpcRequest::Range(range) if range.serializable);
-    // A renewal waits for the next leader. Its stream was admitted, and ends if none is elected.
+    // A renewal waits for the next leader. Its stream is closed separately if none is elected.
     let needs_leader = context.needs_leader && !matches!(request, RpcRequest::LeaseKeepAlive(_));
     let admitted = admit(request.method(), is_local_read, context.view, needs_leader);
     admitted
         .map_err(Status::from)
         .and_then(|()| check::fields(&request, &context.settings.limits))
         .and_then(|()| match access::check(&request, context) {
-            // This member may not know yet that the permission was given.
+            // This member may not have applied the grant of the permission yet.
             Err(error) if error.is_denial() => {
                 Ok(ask_node(NodeRequest::Latest, Awaiting::Call(Box::new(request))))
             }
@@ -149,99 +150,85 @@ pub fn begin(request: RpcRequest, context: CallContext<'_>) -> CallStep {
         .unwrap_or_else(refuse)
 }
 
-/// The first step, by the request.
 fn dispatch(request: RpcRequest, context: CallContext<'_>) -> Result<CallStep, Status> {
+    let propose = |proposal, kind| write(proposal, Awaiting::Written(kind), context);
     match request {
-        RpcRequest::Range(request) => {
-            let serializable = request.serializable;
-            read(ViewRead::Range(request), serializable, context)
+        RpcRequest::Range(request) if request.serializable => {
+            ViewRead::Range(request).step(context)
         }
-        // The driver reads the parts by itself.
-        RpcRequest::RangeStream(request) => {
-            let serializable = request.serializable;
-            read(ViewRead::RangeStream(request), serializable, context)
+        RpcRequest::Range(request) => Ok(linearizable(ViewRead::Range(request))),
+        RpcRequest::RangeStream(request) if request.serializable => {
+            ViewRead::RangeStream(request).step(context)
         }
+        RpcRequest::RangeStream(request) => Ok(linearizable(ViewRead::RangeStream(request))),
         RpcRequest::Txn(request) => match read::serializable_if_read_only(&request) {
-            Some(serializable) => read(ViewRead::Txn(request), serializable, context),
-            None => write(Proposal::Txn(request), Awaiting::Written(WriteKind::Outcome), context),
+            Some(true) => ViewRead::Txn(request).step(context),
+            Some(false) => Ok(linearizable(ViewRead::Txn(request))),
+            None => propose(Proposal::Txn(request), WriteKind::Outcome),
         },
-        RpcRequest::Put(request) => {
-            write(Proposal::Put(request), Awaiting::Written(WriteKind::Outcome), context)
-        }
+        RpcRequest::Put(request) => propose(Proposal::Put(request), WriteKind::Outcome),
         RpcRequest::DeleteRange(request) => {
-            write(Proposal::DeleteRange(request), Awaiting::Written(WriteKind::Outcome), context)
+            propose(Proposal::DeleteRange(request), WriteKind::Outcome)
         }
         RpcRequest::Compact(request) => {
-            write(Proposal::Compaction(request), Awaiting::Written(WriteKind::Compaction), context)
+            propose(Proposal::Compaction(request), WriteKind::Compaction)
         }
         RpcRequest::LeaseGrant(request) => {
             lease::grant(request, Awaiting::Written(WriteKind::Outcome), context)
         }
         RpcRequest::LeaseRevoke(request) => {
-            write(Proposal::LeaseRevoke(request), Awaiting::Written(WriteKind::Revocation), context)
+            propose(Proposal::LeaseRevoke(request), WriteKind::Revocation)
         }
-        RpcRequest::LeaseKeepAlive(request) => {
-            let awaiting =
-                Awaiting::KeepAlive { id: request.id, revision: context.view.keys.revision() };
-            Ok(ask_node(NodeRequest::KeepAlive(request.id), awaiting))
+        RpcRequest::LeaseKeepAlive(LeaseKeepAliveRequest { id }) => {
+            let revision = context.view.keys.revision();
+            Ok(ask_node(NodeRequest::KeepAlive(id), Awaiting::KeepAlive { id, revision }))
         }
         RpcRequest::LeaseTimeToLive(request) => {
             Ok(ask_node(NodeRequest::TimeToLive(request.id), Awaiting::TimeToLive(request)))
         }
-        RpcRequest::LeaseLeases(_) => read(ViewRead::Leases, false, context),
+        RpcRequest::LeaseLeases(_) => Ok(linearizable(ViewRead::Leases)),
         RpcRequest::MemberAdd(request) => cluster::add(&request, context.view),
         RpcRequest::MemberUpdate(request) => cluster::update(&request),
         RpcRequest::MemberRemove(request) => Ok(cluster::remove(request)),
-        RpcRequest::MemberList(request) => read(ViewRead::Members, !request.linearizable, context),
+        RpcRequest::MemberList(list) if list.linearizable => Ok(linearizable(ViewRead::Members)),
+        RpcRequest::MemberList(_) => ViewRead::Members.step(context),
         RpcRequest::MemberPromote(request) => {
             Ok(ask_node(NodeRequest::Latest, Awaiting::Promotion(MemberId(request.id))))
         }
-        RpcRequest::Alarm(request) => {
-            write(Proposal::Alarm(request), Awaiting::Written(WriteKind::Outcome), context)
-        }
-        RpcRequest::Status(_) => {
-            Ok(done(maintenance::status(context.view, context.settings.quota)))
-        }
-        // There is nothing to do: unused memory is freed all the time.
+        RpcRequest::Alarm(request) => propose(Proposal::Alarm(request), WriteKind::Outcome),
+        RpcRequest::Status(_) => Ok(done(maintenance::status(context))),
+        // There is nothing to defragment: unused space is freed continuously.
         RpcRequest::Defragment(_) => Ok(done(HeaderResponse::default())),
-        RpcRequest::Hash(_) => Ok(maintenance::hash(0, true, context.view)),
-        RpcRequest::HashKv(request) => Ok(maintenance::hash(request.revision, false, context.view)),
-        // The caller may have a snapshot. The driver sends it by itself.
+        RpcRequest::Hash(_) => Ok(HashKind::Database.compute(0, context.view)),
+        RpcRequest::HashKv(request) => Ok(HashKind::Keys.compute(request.revision, context.view)),
+        // This only authorizes the call. The driver streams the snapshot itself.
         RpcRequest::Snapshot(_) => Ok(done(SnapshotResponse::default())),
         RpcRequest::Downgrade(request) => Err(maintenance::downgrade_error(&request).into()),
         RpcRequest::MoveLeader(request) => {
             Ok(ask_node(NodeRequest::MoveLeader(MemberId(request.target_id)), Awaiting::MoveLeader))
         }
         RpcRequest::HealthCheck(request) => maintenance::health(&request).map(done),
-        RpcRequest::Lock(request) => Contender::begin(
-            ContenderKind::Lock,
-            request.name,
-            request.lease,
-            Bytes::new(),
-            context,
-        ),
-        RpcRequest::Campaign(request) => {
-            let (name, lease) = (request.name, request.lease);
-            Contender::begin(ContenderKind::Leadership, name, lease, request.value, context)
+        RpcRequest::Lock(LockRequest { name, lease }) => {
+            Contender::begin(ContenderKind::Lock, name, lease, Bytes::new(), context)
+        }
+        RpcRequest::Campaign(CampaignRequest { name, lease, value }) => {
+            Contender::begin(ContenderKind::Leadership, name, lease, value, context)
         }
         RpcRequest::Unlock(request) => concurrency::unlock(request, context),
         RpcRequest::Proclaim(request) => concurrency::proclaim(request, context),
         RpcRequest::Resign(request) => concurrency::resign(request, context),
-        RpcRequest::Leader(request) => read(ViewRead::Leader(request.name), false, context),
+        RpcRequest::Leader(request) => Ok(linearizable(ViewRead::Leader(request.name))),
         other => auth::begin(other, context),
     }
 }
 
-/// Reads the view, at once if it may be old.
-fn read(read: ViewRead, serializable: bool, context: CallContext<'_>) -> Result<CallStep, Status> {
-    if serializable {
-        return read.step(context);
-    }
-    Ok(ask_node(NodeRequest::Latest, Awaiting::Latest(read)))
+/// Waits until the view has all acknowledged writes, then serves `read` from it.
+fn linearizable(read: ViewRead) -> CallStep {
+    ask_node(NodeRequest::Latest, Awaiting::Latest(read))
 }
 
-fn ask_node(ask: NodeRequest, awaiting: Awaiting) -> CallStep {
-    CallStep::Ask(Box::new(ask), Continuation(awaiting))
+fn ask_node(request: NodeRequest, awaiting: Awaiting) -> CallStep {
+    CallStep::Ask(Box::new(request), Continuation(awaiting))
 }
 
 fn done(response: impl Into<RpcResponse>) -> CallStep {
@@ -252,7 +239,7 @@ const fn refuse(status: Status) -> CallStep {
     CallStep::Done(Err(status))
 }
 
-/// The head of an answer with this revision.
+/// Builds a response header with this revision.
 pub fn header(view: &View, revision: i64) -> ResponseHeader {
     ResponseHeader {
         cluster_id: view.cluster_id.unwrap_or_default().0,
@@ -263,7 +250,7 @@ pub fn header(view: &View, revision: i64) -> ResponseHeader {
 }
 
 impl Continuation {
-    /// Goes on after the answer of the node.
+    /// Continues the call with the node's response.
     pub fn answered(self, response: Response, context: CallContext<'_>) -> CallStep {
         self.handle_response(response, context).unwrap_or_else(refuse)
     }
@@ -277,7 +264,7 @@ impl Continuation {
         let reply = match response {
             Response::V3(NodeResponse::Refused(refused)) => return self.handle_refusal(refused),
             Response::V3(reply) => reply,
-            // The leader has room, and etcd's clients try another member only after this code.
+            // The leader may have space, and etcd's clients try another member only on this code.
             Response::Failed(failure @ (RequestFailure::NoSpace | RequestFailure::NoFiles))
                 if view.leader.is_some() && view.leader != view.member =>
             {
@@ -312,17 +299,19 @@ impl Continuation {
             (Awaiting::Written(written), NodeResponse::Written { outcome, revision }) => {
                 written.response(outcome, header(view, revision)).map(done)
             }
-            (
-                Awaiting::Contest(stage, concurrency),
-                NodeResponse::Written { outcome, revision },
-            ) => concurrency.handle_outcome(stage, outcome, revision, context),
-            (Awaiting::KeepAlive { id, revision }, NodeResponse::Lease(lease)) => {
-                Ok(done(lease::keep_alive_response(id, lease, header(view, revision))))
+            (Awaiting::Contest(stage, contender), NodeResponse::Written { outcome, revision }) => {
+                contender.handle_outcome(stage, outcome, revision, context)
             }
-            // The leader has told the TTL, but the keys come from this member.
-            (Awaiting::TimeToLive(request), NodeResponse::Lease(Some(lease)))
-                if request.keys && !planted!(StaleLeaseKeys) =>
-            {
+            (Awaiting::KeepAlive { id, revision }, NodeResponse::Lease(lease)) => {
+                // As in etcd, an unknown lease is not an error: it has a TTL of 0.
+                let ttl = lease.map_or(0, |lease| lease.granted);
+                Ok(done(LeaseKeepAliveResponse { header: Some(header(view, revision)), id, ttl }))
+            }
+            // The TTL comes from the leader, but the keys come from this member's view.
+            (Awaiting::TimeToLive(request), NodeResponse::Lease(Some(lease))) if request.keys => {
+                if planted!(StaleLeaseKeys) {
+                    return lease::time_to_live(request, Some(lease), context);
+                }
                 Ok(ask_node(NodeRequest::Latest, Awaiting::LeaseKeys(request, lease)))
             }
             (Awaiting::TimeToLive(request), NodeResponse::Lease(lease)) => {
@@ -339,7 +328,7 @@ impl Continuation {
 
     fn handle_refusal(self, refused: NodeError) -> Result<CallStep, Status> {
         match (self.0, refused) {
-            // The user has got another password since the last one was checked.
+            // The password has changed since it was verified, so verify it again.
             (Awaiting::LoggedIn(request), NodeError::Users(AuthError::OldAuthRevision)) => {
                 Ok(ask_node(NodeRequest::Latest, Awaiting::Login(request)))
             }
@@ -347,45 +336,51 @@ impl Continuation {
         }
     }
 
-    /// Goes on after a computation.
+    /// Continues the call with the result of a task.
     pub fn computed(self, computed: TaskResult, context: CallContext<'_>) -> CallStep {
         match (self.0, computed) {
-            (Awaiting::Hash { whole_db, revision }, TaskResult::HashedKeys(Ok(hash))) => {
-                done(maintenance::hash_response(hash, whole_db, header(context.view, revision)))
+            (Awaiting::Hash(kind, revision), TaskResult::HashedKeys(Ok(hash))) => {
+                done(kind.response(hash, header(context.view, revision)))
             }
-            (Awaiting::Hash { .. }, TaskResult::HashedKeys(Err(error))) => refuse(error.into()),
+            (Awaiting::Hash(..), TaskResult::HashedKeys(Err(error))) => refuse(error.into()),
             _ => refuse(unexpected()),
         }
     }
 
-    /// Looks whether the change has ended the wait.
+    /// Continues a waiting call: checks whether it has acquired the lock or the leadership.
     pub fn changed(self, context: CallContext<'_>) -> CallStep {
-        let step = match self.0 {
-            Awaiting::Contest(ContenderStage::Waiting, concurrency) => {
-                concurrency.poll(context.view)
-            }
-            _ => Err(unexpected()),
+        let Awaiting::Contest(ContenderStage::Waiting, contender) = self.0 else {
+            return refuse(unexpected());
         };
-        step.unwrap_or_else(refuse)
+        contender.poll(context.view).unwrap_or_else(refuse)
     }
 
-    /// What the node must do if the client gives up while it waits.
+    /// Returns the cleanup to send to the node if the client cancels a waiting call.
     pub fn abandoned(&self) -> Option<Box<NodeRequest>> {
-        match &self.0 {
-            Awaiting::Contest(ContenderStage::Waiting, concurrency) => {
-                Some(Box::new(concurrency.abandon()))
-            }
-            _ => None,
-        }
+        let Awaiting::Contest(ContenderStage::Waiting, contender) = &self.0 else { return None };
+        Some(Box::new(contender.abandon()))
     }
 }
 
-/// The node or the driver has made a mistake.
+/// The error for a result that does not match the step: a bug in the node or the driver.
 fn unexpected() -> Status {
     Status::new(GrpcCode::Internal, "the server has answered another question")
 }
 
-/// The error for a key that is missing in a request.
-fn check_key(key: &[u8]) -> Result<(), Status> {
-    if key.is_empty() { Err(RpcError::EmptyKey.into()) } else { Ok(()) }
+/// Returns the range of the keys of all contenders for a lock or an election.
+pub(super) fn contenders(name: &[u8]) -> RangeRequest {
+    // `0` is the byte after `/`.
+    let range_end = [name, b"0"].concat().into();
+    RangeRequest { key: [name, b"/"].concat().into(), range_end, ..RangeRequest::default() }
+}
+
+/// Returns the read of an election's leader key at `revision`; 0 means the current revision.
+pub(super) fn leader_range(name: &[u8], revision: i64) -> RangeRequest {
+    RangeRequest {
+        limit: 1,
+        revision,
+        sort_order: SortOrder::Ascend.into(),
+        sort_target: SortTarget::Create.into(),
+        ..contenders(name)
+    }
 }

@@ -1,15 +1,12 @@
-//! The client of a request, and what it may do.
+//! Identifies the client of a v3 request, and determines its permissions.
 //!
-//! The v2 and the v3 API have users of their own. While only the v2 API has authentication on, its
-//! users and roles decide about the v3 API too. Otherwise an upgrade would open a protected cluster:
-//! earlier releases have no v3 API.
+//! The v2 and the v3 API have separate users. While only v2 auth is enabled, the v2 users and roles
+//! also govern the v3 API. Otherwise an upgrade from a release without v3 would open the cluster.
 
 use alloc::borrow::ToOwned as _;
 use alloc::string::String;
 use alloc::sync::Arc;
 
-use super::method::RpcMethod;
-use super::observe::ElectionObserver;
 use super::status::Status;
 use crate::api::budget::{Account, BudgetExhausted, Reservation};
 use crate::base::secret::Secret;
@@ -23,54 +20,49 @@ use crate::state::v3::auth::jwt::Claims;
 use crate::state::v3::auth::{self, AuthError, UserPermissions, login_index};
 use crate::state::v3::keyspace::watch::WatchStream;
 
-/// Any client while authentication is off.
 static ANONYMOUS: RequestHeader = RequestHeader::ANONYMOUS;
 
-/// What a client shows with its request.
+/// The credentials that a client presents with a request.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub struct Credentials<'a> {
-    /// The token that it got when it logged in.
+    /// The token from the client's login.
     pub token: Option<&'a str>,
-    /// What the token says, if it is a signed one and its signature was verified.
+    /// The token's claims, if it is a JWT whose signature was verified.
     pub signed: Option<&'a Claims>,
-    /// The common name of its certificate, if one was demanded. It counts only without a token.
+    /// The common name of a required client certificate. It is used only without a token.
     pub common_name: Option<&'a str>,
-    /// What it shows to be a user of the v2 API.
+    /// The credentials for the v2 API.
     pub v2: V2Credentials<'a>,
 }
 
-/// The client of a request. What a stream has begun continues even if the token expires. Only a change of
-/// the password makes it void.
+/// The identity of a client. Running streams outlive the token's expiry, but not a password change.
 #[derive(Clone, Debug)]
 pub struct Caller {
     user: Result<RequestHeader, AuthError>,
-    /// Who it is in the v2 API.
-    visitor: V2Identity,
+    v2_identity: V2Identity,
     token: Option<CallerToken>,
-    /// Where its responses are reserved. `None` if the driver keeps no budget.
+    /// The account for responses; `None` if the driver has no memory budget.
     account: Option<Account>,
 }
 
-/// The token that a client has shown.
 #[derive(Clone, Debug)]
 enum CallerToken {
     Session(Secret),
     Signed(Claims),
 }
 
-/// What a view knows of a client.
+/// The result of identifying a client against a view.
 #[derive(Clone, Debug)]
 pub struct Identification {
-    /// The client. If it shows a [password](Credentials::claim), that is not verified yet.
+    /// The client. A [password](Credentials::claim) that it presented is not verified yet.
     pub caller: Caller,
-    /// Whether the login may be too new for this view. Have the node show the latest one, and look
-    /// once more.
+    /// Whether the login may be newer than the view. If so, retry with an up-to-date view.
     pub is_early: bool,
-    /// The session that must be renewed, because it is in use.
+    /// The login index of a session that is due for renewal.
     pub renews: Option<u64>,
 }
 
-/// The token in a header. Many programs write `Bearer` before it.
+/// Returns the token in an authorization header, without the optional `Bearer` prefix.
 pub fn strip_bearer(header: &str) -> &str {
     match header.split_at_checked(7) {
         Some((scheme, token)) if scheme.eq_ignore_ascii_case("Bearer ") => token.trim_start(),
@@ -79,32 +71,32 @@ pub fn strip_bearer(header: &str) -> &str {
 }
 
 impl Credentials<'_> {
-    /// Whether the client shows nothing.
+    /// Returns whether the client has presented no credentials.
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
     }
 
-    /// The password of a user of the v2 API that must be [verified](Caller::verified).
+    /// Returns the v2 password that must be [verified](Caller::verified), if there is one.
     pub fn claim(self, view: &View) -> Option<PasswordClaim> {
         self.v2.claim(&view.auth)
     }
 
-    /// Identifies the client. `ttl` is how long a session lives after its last use.
+    /// Identifies the client. `ttl` is how long a session stays valid after its last use.
     pub fn identify(self, view: &View, now: Now, ttl: Duration) -> Identification {
         let identified = |user| {
             let token = match self.signed {
                 Some(claims) => Some(CallerToken::Signed(claims.clone())),
                 None => self.token.map(|token| CallerToken::Session(Secret::new(token.into()))),
             };
-            let caller = Caller { user, visitor: self.v2.identity(), token, account: None };
+            let caller = Caller { user, v2_identity: self.v2.identity(), token, account: None };
             Identification { caller, is_early: false, renews: None }
         };
         let Some(token) = self.token else {
-            // No change of a password makes a certificate void.
+            // A password change does not invalidate a certificate.
             let username = self.common_name.unwrap_or_default().to_owned();
             return identified(Ok(RequestHeader { id: 0, username, auth_revision: u64::MAX }));
         };
-        // A client with a token has seen that authentication is on.
+        // A token proves that auth was enabled, even if this view does not show it yet.
         let is_early = match self.signed {
             Some(claims) => claims.revision > view.users.revision(),
             None => login_index(token) > Some(view.applied),
@@ -114,10 +106,8 @@ impl Credentials<'_> {
         }
         let now = view.clock.read(now);
         if let Some(claims) = self.signed {
-            return Identification {
-                is_early,
-                ..identified(view.users.identify_signed(claims, now))
-            };
+            let user = view.users.identify_signed(claims, now);
+            return Identification { is_early, ..identified(user) };
         }
         let found = view.users.identify(Some(token), None, now, ttl);
         let renews = view.users.renewal(token, now, ttl);
@@ -126,28 +116,28 @@ impl Credentials<'_> {
 }
 
 impl Caller {
-    /// The same client, after its password for the v2 API was verified.
+    /// Marks the client's v2 password as verified.
     #[must_use]
     pub fn verified(self, claim: PasswordClaim) -> Self {
         let claim = PasswordClaim { password: String::new(), ..claim };
-        Self { visitor: V2Identity::Verified(claim), ..self }
+        Self { v2_identity: V2Identity::Verified(claim), ..self }
     }
 
-    /// The same client, whose responses must fit `account`.
+    /// Charges the client's responses to `account`.
     #[must_use]
     pub fn with_account(self, account: Account) -> Self {
         Self { account: Some(account), ..self }
     }
 
-    /// Whether authentication is on, and the client is a user of neither API.
+    /// Returns whether auth is enabled and the client is a user of neither API.
     pub fn is_anonymous(&self, view: &View) -> bool {
         let is_named = self.user.as_ref().is_ok_and(|user| !user.username.is_empty());
         let is_v3_user = view.users.enabled() && is_named;
-        let is_v2_user = matches!(self.visitor, V2Identity::Certified(_) | V2Identity::Verified(_));
+        let is_v2_user =
+            matches!(self.v2_identity, V2Identity::Certified(_) | V2Identity::Verified(_));
         (view.users.enabled() || view.auth.enabled) && !is_v3_user && !is_v2_user
     }
 
-    /// Whether a response of `bytes` fits now.
     pub(super) fn can_reserve(&self, bytes: usize) -> bool {
         self.account.as_ref().is_none_or(|account| account.fits(bytes))
     }
@@ -155,7 +145,7 @@ impl Caller {
     /// Reserves memory for a response. `cost` may stop counting above its argument.
     ///
     /// # Errors
-    /// It does not fit.
+    /// The budget is exhausted.
     pub(super) fn reserve(
         &self,
         cost: impl FnOnce(usize) -> usize,
@@ -163,44 +153,43 @@ impl Caller {
         self.account.as_ref().map(|account| account.reserve(cost(account.share()))).transpose()
     }
 
-    /// The caller as log entries name it.
+    /// Returns the header that names the caller in log entries.
     ///
     /// # Errors
-    /// Authentication is on, and the client has shown no valid credentials.
+    /// Auth is enabled, and the client has no valid credentials.
     pub(super) fn header(&self, users: &auth::UsersImage) -> Result<&RequestHeader, AuthError> {
         match &self.user {
-            // A user is named even while authentication is off: it may be on when the entry is applied.
+            // Name the user even while auth is off: it may be on when the entry is applied.
             Ok(header) => Ok(header),
             Err(_) if !users.enabled() => Ok(&ANONYMOUS),
             Err(error) => Err(*error),
         }
     }
 
-    /// What the caller may do.
+    /// Returns the caller's permissions.
     ///
     /// # Errors
-    /// Its credentials are not valid, or not any more.
+    /// The credentials are invalid or have been revoked.
     pub(super) fn permissions<'a>(
         &'a self,
         view: &'a View,
     ) -> Result<UserPermissions<'a>, AuthError> {
         if view.auth.enabled && !view.users.enabled() {
-            return self.visitor.rights(&view.auth);
+            return self.v2_identity.rights(&view.auth);
         }
         view.users.rights(self.header(&view.users)?)
     }
 
-    /// What the caller may do with what both APIs share: the members, and who leads them. While the v2
-    /// API has authentication on, users of the v3 API do not count for that, as in the v2 API. They may
-    /// be older than its users, and made by anybody.
+    /// Returns the caller's permissions for membership and leadership, which both APIs share. While
+    /// v2 auth is on, v3 users do not count: any client may have created them before that.
     ///
     /// # Errors
-    /// Its credentials are not valid, or not any more.
+    /// The credentials are invalid or have been revoked.
     pub(super) fn cluster_permissions<'a>(
         &'a self,
         view: &'a View,
     ) -> Result<UserPermissions<'a>, AuthError> {
-        if view.auth.enabled { self.visitor.rights(&view.auth) } else { self.permissions(view) }
+        if view.auth.enabled { self.v2_identity.rights(&view.auth) } else { self.permissions(view) }
     }
 }
 
@@ -209,14 +198,14 @@ impl Default for Caller {
     fn default() -> Self {
         Self {
             user: Ok(RequestHeader::ANONYMOUS),
-            visitor: V2Identity::Guest,
+            v2_identity: V2Identity::Guest,
             token: None,
             account: None,
         }
     }
 }
 
-/// The users and roles of both APIs. As long as they stay the same, so do the rights of all clients.
+/// Identifies the state of the users and roles of both APIs, to detect permission changes.
 #[derive(Clone, Debug)]
 pub struct AuthVersion {
     v2: Arc<Auth>,
@@ -224,39 +213,39 @@ pub struct AuthVersion {
 }
 
 impl AuthVersion {
-    /// The rules in a view.
+    /// Returns the version in `view`.
     pub fn of(view: &View) -> Self {
         Self { v2: Arc::clone(&view.auth), v3: view.users.version() }
     }
 
-    /// Whether a view has the same rules.
+    /// Returns whether `view` still has this version.
     pub fn is_current(&self, view: &View) -> bool {
         self.v3 == view.users.version() && self.v2 == view.auth
     }
 }
 
-/// The rights of a client with a stream. They are checked again after each change of users, roles or
-/// permissions.
+/// Re-authorizes a streaming client after each change of users, roles or permissions.
 #[derive(Clone, Debug)]
 pub struct StreamGuard {
     caller: Caller,
-    /// The rules of the last check.
+    /// The version at the last check.
     checked: Option<AuthVersion>,
 }
 
 impl StreamGuard {
-    /// Nothing is checked yet.
+    /// Creates a guard that has not checked the caller yet.
     pub const fn new(caller: Caller) -> Self {
         Self { caller, checked: None }
     }
 
-    /// Checks that the token of the stream is still valid, as each new watch must. Returns the session to
-    /// renew, as [`Identification::renews`]. `ttl` is how long a session lives after its last use.
+    /// Checks that the stream's token is still valid, as each new watch requires. Returns the
+    /// session to renew. `ttl` is how long a session stays valid after its last use.
     ///
     /// # Errors
     /// The token has expired.
     pub fn check_token(&self, view: &View, now: Now, ttl: Duration) -> Result<Option<u64>, Status> {
-        let (users, now) = (&view.users, view.clock.read(now));
+        let users = &view.users;
+        let now = view.clock.read(now);
         match &self.caller.token {
             None => Ok(None),
             Some(CallerToken::Signed(claims)) => {
@@ -269,46 +258,28 @@ impl StreamGuard {
         }
     }
 
-    /// Checks whether the client may begin to watch.
+    /// Authorizes a new watch.
     ///
     /// # Errors
-    /// It may not.
+    /// The client may not read the range.
     pub fn admit(&self, request: &WatchCreateRequest, view: &View) -> Result<(), Status> {
         Ok(self.caller.permissions(view)?.may_watch(request)?)
     }
 
-    /// Ends the watches of a stream that the client may not have any more.
+    /// Cancels the watches whose ranges the client may no longer read.
     pub fn review(&mut self, stream: &mut WatchStream, view: &View) {
         let Some(permissions) = self.changed_permissions(view) else { return };
-        let refused = |key: &[u8], range_end: &[u8]| -> Option<Status> {
-            let permissions = permissions.as_ref().map_err(|error| *error);
-            Some(
-                permissions
-                    .and_then(|permissions| permissions.may_read(key, range_end))
-                    .err()?
-                    .into(),
-            )
-        };
-        stream.end_refused(&view.keys, |key, range_end| Some(refused(key, range_end)?.in_go()));
+        stream.end_refused(&view.keys, |key, range_end| {
+            let error = match &permissions {
+                Ok(permissions) => permissions.may_read(key, range_end).err()?,
+                Err(error) => *error,
+            };
+            Some(Status::from(error).in_go())
+        });
     }
 
-    /// Checks whether the client may follow an election.
-    ///
-    /// # Errors
-    /// It may not, or not any more.
-    pub fn review_observer(
-        &mut self,
-        observer: &ElectionObserver,
-        view: &View,
-    ) -> Result<(), Status> {
-        let Some(permissions) = self.changed_permissions(view) else { return Ok(()) };
-        let allowed =
-            permissions.and_then(|permissions| permissions.may_watch(&observer.watched()));
-        allowed.map_err(|error| Status::from(error).sent_by(RpcMethod::Observe))
-    }
-
-    /// The rights, unless they are the same as before.
-    fn changed_permissions<'a>(
+    /// Returns the caller's permissions, unless auth is unchanged since the last check.
+    pub(super) fn changed_permissions<'a>(
         &'a mut self,
         view: &'a View,
     ) -> Option<Result<UserPermissions<'a>, AuthError>> {

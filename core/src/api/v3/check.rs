@@ -1,34 +1,36 @@
-//! Refuses requests that can be refused without the state.
+//! Validates v3 requests, as far as that needs no state.
 //!
-//! etcd checks in this order, and clients see which error comes first: the [`size`] of the message,
-//! whether the member serves such requests now, whether there is space, the [`fields`], the user,
-//! and the [size of the log entry](entry_size).
+//! Clients see which error comes first, so the order is etcd's: the message [`size`], admission,
+//! the space quota, the [`fields`], the user, and the [size of the log entry](entry_size).
 
 mod overlap;
+
+use alloc::string::String;
 
 use super::error::RpcError;
 use super::request::RpcRequest;
 use super::status::{GrpcCode, Status};
-use crate::base::url::Url;
+use crate::api::v2::members::change::parse_peer_urls;
 pub use crate::compat::api::v3::check::*;
 use crate::proto::kv::{
     Operation, PutRequest, RangeRequest, RequestOp, SortOrder, SortTarget, TxnRequest,
 };
+use crate::proto::lock::{ProclaimRequest, ResignRequest};
 use crate::proto::maintenance::{AlarmAction, AlarmRequest, AlarmType};
 
-/// How deep transactions can be nested. The reader of protobuf refuses about 50 levels. An entry
-/// that was accepted must never be refused when it is read from the log, so the limit is lower.
+/// The maximum nesting of transactions. It is well below the protobuf decoder's limit of about 50,
+/// so that an accepted entry can always be read back from the log.
 pub const MAX_TXN_DEPTH: usize = 32;
 
-/// The longest time to live of a lease, in seconds.
+/// The maximum lease TTL, in seconds.
 const MAX_LEASE_TTL: i64 = 9_000_000_000;
 
-/// What flags limit.
+/// The configurable limits on requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RequestLimits {
-    /// `-max-request-bytes`: bytes that a log entry may have.
+    /// `-max-request-bytes`: the maximum size of a log entry.
     pub request_bytes: usize,
-    /// `-max-txn-ops`: operations in each list of a transaction.
+    /// `-max-txn-ops`: the maximum number of operations in each list of a transaction.
     pub txn_operations: usize,
 }
 
@@ -39,8 +41,7 @@ impl Default for RequestLimits {
 }
 
 impl RequestLimits {
-    /// Bytes that a message may have. It is more than a log entry may have, so that clients get the
-    /// clearer error.
+    /// The maximum message size. It exceeds the entry limit, whose error is clearer to clients.
     pub const fn message_bytes(&self) -> usize {
         self.request_bytes.saturating_add(512 << 10)
     }
@@ -49,24 +50,25 @@ impl RequestLimits {
 /// Checks the size of a message that did not come in a [frame](super::frame).
 ///
 /// # Errors
-/// It is too large.
+/// The message is too large.
 pub fn size(request: &RpcRequest, limits: &RequestLimits) -> Result<(), Status> {
-    let (len, limit) = (request.encoded_len(), limits.message_bytes());
+    let len = request.encoded_len();
+    let limit = limits.message_bytes();
     if len > limit { Err(Status::message_too_large(len, limit)) } else { Ok(()) }
 }
 
 /// Checks the size of a log entry before it is proposed.
 ///
 /// # Errors
-/// It is too large.
+/// The entry is too large.
 pub const fn entry_size(len: usize, limits: &RequestLimits) -> Result<(), RpcError> {
     if len > limits.request_bytes { Err(RpcError::RequestTooLarge) } else { Ok(()) }
 }
 
-/// Checks the fields.
+/// Validates the fields of a request.
 ///
 /// # Errors
-/// One is missing, or has a value that no state allows.
+/// A field is missing or invalid.
 pub fn fields(request: &RpcRequest, limits: &RequestLimits) -> Result<(), Status> {
     match request {
         RpcRequest::Range(request) => range(request)?,
@@ -89,20 +91,15 @@ pub fn fields(request: &RpcRequest, limits: &RequestLimits) -> Result<(), Status
         RpcRequest::RoleAdd(request) => name(&request.name)?,
         RpcRequest::Alarm(request) => alarm(*request)?,
         RpcRequest::Unlock(request) => key(&request.key)?,
-        RpcRequest::Proclaim(request) if request.leader.is_none() => {
-            return Err(Status::NO_LEADER_KEY);
-        }
-        RpcRequest::Resign(request) if request.leader.is_none() => {
-            return Err(Status::NO_LEADER_KEY);
-        }
+        RpcRequest::Proclaim(ProclaimRequest { leader: None, .. })
+        | RpcRequest::Resign(ResignRequest { leader: None }) => return Err(Status::NO_LEADER_KEY),
         _ => {}
     }
     Ok(())
 }
 
-/// Names of users and roles are keys in the database that `etcdctl snapshot save` gets.
+/// User and role names become bbolt keys in `etcdctl snapshot save`, so bbolt's limit applies.
 fn name(name: &str) -> Result<(), Status> {
-    /// The limit of bbolt.
     const MAX_KEY_BYTES: usize = 32_768;
     if name.len() > MAX_KEY_BYTES {
         return Err(Status::new(GrpcCode::InvalidArgument, "the name has more than 32768 bytes"));
@@ -110,35 +107,36 @@ fn name(name: &str) -> Result<(), Status> {
     Ok(())
 }
 
-const fn key(key: &[u8]) -> Result<(), RpcError> {
+pub(super) const fn key(key: &[u8]) -> Result<(), RpcError> {
     if key.is_empty() { Err(RpcError::EmptyKey) } else { Ok(()) }
 }
 
 fn range(request: &RangeRequest) -> Result<(), RpcError> {
     key(&request.key)?;
-    let sorted = SortOrder::is_valid(request.sort_order);
-    if sorted && SortTarget::is_valid(request.sort_target) {
-        Ok(())
-    } else {
-        Err(RpcError::InvalidSortOption)
-    }
+    let valid =
+        SortOrder::is_valid(request.sort_order) && SortTarget::is_valid(request.sort_target);
+    if valid { Ok(()) } else { Err(RpcError::InvalidSortOption) }
 }
 
-/// Keys that are sent in parts come in their order. The code makes clients ask for the whole range.
+/// `RangeStream` sends keys only in key order. `Unimplemented` makes clients fall back to `Range`.
 fn streamable(request: &RangeRequest) -> Result<(), Status> {
     let by_key =
         request.sort_order() == SortOrder::Ascend && request.sort_target() == SortTarget::Key;
-    let RangeRequest { min_mod_revision, max_mod_revision, .. } = *request;
-    let RangeRequest { min_create_revision, max_create_revision, .. } = *request;
-    let filters = [min_mod_revision, max_mod_revision, min_create_revision, max_create_revision];
     let refused = if request.sort_order() != SortOrder::None && !by_key {
         "RangeStream does not support custom sort orders"
-    } else if filters != [0; 4] {
+    } else if has_revision_filter(request) {
         "RangeStream does not support revision filters"
     } else {
         return Ok(());
     };
     Err(Status::new(GrpcCode::Unimplemented, refused))
+}
+
+pub(super) const fn has_revision_filter(request: &RangeRequest) -> bool {
+    request.min_mod_revision != 0
+        || request.max_mod_revision != 0
+        || request.min_create_revision != 0
+        || request.max_create_revision != 0
 }
 
 fn put(request: &PutRequest) -> Result<(), RpcError> {
@@ -152,12 +150,11 @@ fn put(request: &PutRequest) -> Result<(), RpcError> {
     Ok(())
 }
 
-/// Checks a transaction whose lists may have `max_ops` operations, and which may have `levels` more
-/// levels below it.
+/// Checks a transaction with at most `max_ops` operations per list and `levels` nested levels.
 fn txn(request: &TxnRequest, max_ops: usize, levels: usize) -> Result<(), RpcError> {
     let TxnRequest { compare, success, failure } = request;
     let longest = compare.len().max(success.len()).max(failure.len());
-    // The transactions in it get what it leaves.
+    // Nested transactions get the rest of the allowance.
     let left = max_ops.checked_sub(longest).ok_or(RpcError::TooManyOperations)?;
     compare.iter().try_for_each(|compare| key(&compare.key))?;
     success.iter().chain(failure).try_for_each(|op| operation(op, left, levels))
@@ -174,22 +171,17 @@ fn operation(operation: &RequestOp, max_ops: usize, levels: usize) -> Result<(),
     }
 }
 
-fn urls<T: AsRef<str>>(urls: &[T]) -> Result<(), RpcError> {
-    if !urls.is_empty() && urls.iter().all(|url| Url::parse(url.as_ref()).is_ok()) {
-        Ok(())
-    } else {
-        Err(RpcError::InvalidMemberUrls)
-    }
+fn urls(urls: &[String]) -> Result<(), RpcError> {
+    let valid = !urls.is_empty() && parse_peer_urls(urls).is_ok();
+    if valid { Ok(()) } else { Err(RpcError::InvalidMemberUrls) }
 }
 
-/// An unknown action ends the process of a member of etcd 3.4, so it must not get into the log.
+/// An unknown action crashes an etcd 3.4 member, so it must not get into the log.
 fn alarm(request: AlarmRequest) -> Result<(), Status> {
     if AlarmAction::is_valid(request.action) && AlarmType::is_valid(request.alarm) {
-        Ok(())
-    } else {
-        let text = "etcdserver: unknown action or kind of alarm";
-        Err(Status::new(GrpcCode::InvalidArgument, text))
+        return Ok(());
     }
+    Err(Status::new(GrpcCode::InvalidArgument, "etcdserver: unknown action or kind of alarm"))
 }
 
 #[cfg(test)]

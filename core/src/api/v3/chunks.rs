@@ -1,12 +1,11 @@
-//! Large answers, written as the client takes them.
+//! Encodes large gRPC responses in chunks, as fast as the client reads them.
 //!
-//! The keys of a range share the memory of the keyspace. Written as one message, they would take
-//! the same memory once more for each client.
+//! A range's keys share the keyspace's memory. Encoding them at once would copy them per client.
 
 use alloc::vec;
 use alloc::vec::Vec;
 
-use bytes::{BufMut as _, Bytes, BytesMut};
+use bytes::{Bytes, BytesMut};
 use prost::Message as _;
 
 use super::frame;
@@ -14,20 +13,20 @@ use super::response::RpcResponse;
 use super::status::Status;
 use crate::proto::kv::{KeyValue, RangeResponse};
 
-/// About how many bytes a piece has. Smaller answers are written at once.
+/// The approximate size of a chunk. Smaller responses are encoded at once.
 const CHUNK_BYTES: usize = 256 * 1024;
 
-/// An answer in its frame of gRPC.
+/// A response in its gRPC frame.
 #[derive(Debug)]
 pub enum FramedResponse {
-    /// All of it.
+    /// The complete frame.
     Whole(Bytes),
-    /// It is long.
+    /// The frame of a large range, encoded lazily.
     Pieces(RangeChunks),
 }
 
 impl FramedResponse {
-    /// Its length in bytes.
+    /// Returns the frame's length in bytes.
     pub fn len(&self) -> usize {
         match self {
             Self::Whole(frame) => frame.len(),
@@ -35,28 +34,28 @@ impl FramedResponse {
         }
     }
 
-    /// Whether it has no bytes.
+    /// Returns whether the frame has no bytes.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 }
 
-/// The pieces of a range of keys.
+/// An iterator over the chunks of a framed range response.
 #[derive(Debug)]
 pub struct RangeChunks {
-    /// The length of the whole answer in its frame.
+    /// The length of the whole frame.
     len: usize,
-    /// What comes before the keys.
+    /// The frame prefix and the response header.
     prefix: Option<Bytes>,
     kvs: vec::IntoIter<KeyValue>,
-    /// What comes after them.
+    /// The fields after the keys.
     suffix: Option<RangeResponse>,
 }
 
-/// Writes an answer in a frame.
+/// Encodes a response in a gRPC frame.
 ///
 /// # Errors
-/// It is larger than any client accepts.
+/// The response is larger than any client accepts.
 pub fn framed(response: RpcResponse) -> Result<FramedResponse, Status> {
     match response {
         RpcResponse::Range(range) if is_long(&range) => {
@@ -70,7 +69,6 @@ pub fn framed(response: RpcResponse) -> Result<FramedResponse, Status> {
     }
 }
 
-/// Whether the keys and values have more bytes than a piece.
 fn is_long(range: &RangeResponse) -> bool {
     let mut bytes = 0;
     range.kvs.iter().any(|kv| {
@@ -83,14 +81,12 @@ impl RangeChunks {
     fn new(range: RangeResponse) -> Result<Self, Status> {
         let len = range.encoded_len();
         let head = frame::head(len)?;
-        // The fields of a message can be written one after the other.
+        // Concatenated protobuf messages decode as one merged message.
         let RangeResponse { header, kvs, more, count } = range;
-        let mut begin = BytesMut::new();
-        begin.put_slice(&head);
-        append(&RangeResponse { header, ..RangeResponse::default() }, &mut begin);
-        let end = RangeResponse { more, count, ..RangeResponse::default() };
-        let len = head.len() + len;
-        Ok(Self { len, prefix: Some(begin.freeze()), kvs: kvs.into_iter(), suffix: Some(end) })
+        let header = RangeResponse { header, ..RangeResponse::default() }.encode_to_vec();
+        let prefix = Some([&head[..], &header].concat().into());
+        let suffix = Some(RangeResponse { more, count, ..RangeResponse::default() });
+        Ok(Self { len: head.len() + len, prefix, kvs: kvs.into_iter(), suffix })
     }
 }
 
@@ -101,27 +97,21 @@ impl Iterator for RangeChunks {
         if self.prefix.is_some() {
             return self.prefix.take();
         }
-        let (mut kvs, mut bytes) = (Vec::new(), 0);
+        let mut kvs = Vec::new();
+        let mut bytes = 0;
         while bytes < CHUNK_BYTES
             && let Some(kv) = self.kvs.next()
         {
             bytes += kv.key.len() + kv.value.len();
             kvs.push(kv);
         }
-        if kvs.is_empty() {
-            let mut end = BytesMut::new();
-            append(&self.suffix.take()?, &mut end);
-            return Some(end.freeze()).filter(|end| !end.is_empty());
-        }
-        let batch = RangeResponse { kvs, ..RangeResponse::default() };
-        let mut chunk = BytesMut::with_capacity(batch.encoded_len());
-        append(&batch, &mut chunk);
-        Some(chunk.freeze())
+        let batch = if kvs.is_empty() {
+            self.suffix.take()?
+        } else {
+            RangeResponse { kvs, ..RangeResponse::default() }
+        };
+        Some(Bytes::from(batch.encode_to_vec())).filter(|chunk| !chunk.is_empty())
     }
-}
-
-fn append(batch: &RangeResponse, out: &mut BytesMut) {
-    batch.encode(out).expect("the buffer grows");
 }
 
 #[cfg(test)]
@@ -133,8 +123,8 @@ mod tests {
 
     fn range(values: &[usize]) -> RpcResponse {
         let kv = |len: &usize| KeyValue { value: vec![7; *len].into(), ..KeyValue::default() };
-        let (kvs, header) = (values.iter().map(kv).collect(), Some(ResponseHeader::default()));
-        RangeResponse { header, kvs, more: true, count: 9 }.into()
+        let kvs = values.iter().map(kv).collect();
+        RangeResponse { header: Some(ResponseHeader::default()), kvs, more: true, count: 9 }.into()
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! How many bytes of the [budget](crate::api::budget) the parts of a call take.
+//! Estimates how many bytes of the [budget](crate::api::budget) each stage of a v3 call takes.
 
 use prost::encoding::{WireType, decode_key, decode_varint};
 
@@ -9,45 +9,45 @@ use crate::interface::v3::NodeRequest;
 use crate::proto::watch::WatchCreateRequest;
 use crate::state::v3::keyspace::{KEY_OVERHEAD, KeyspaceImage};
 
-/// Bytes for an element of a list, which may take two bytes on the wire. An operation of a transaction
-/// is the largest: it is decoded into a growing vector, checked, and gets a response.
+/// The cost of a list element, which may take only two bytes on the wire. A transaction operation
+/// is the worst case: it is decoded into a growing vector, checked, and gets a response.
 const ELEMENT_BYTES: usize = 640;
 
-/// Bytes for a watch besides its keys: its entries in the stream and in two indexes. It is an estimate.
+/// The estimated cost of a watch besides its keys: its entries in the stream and in two indexes.
 const WATCH_BYTES: usize = 600;
 
 /// The decoder refuses messages that are nested deeper.
 const MAX_DEPTH: u32 = 100;
 
-/// Bytes for a message of `len` bytes while it is received and proposed. The log entry is a copy.
+/// The cost of a `len`-byte message while it is received and proposed. The log entry is a copy.
 pub const fn message(len: usize) -> usize {
     len.saturating_mul(2)
 }
 
-/// Bytes that decoding a protobuf message takes in addition.
+/// The additional cost of decoding a protobuf message.
 pub fn decoding(method: RpcMethod, message: &[u8]) -> usize {
     match method {
         RpcMethod::Txn => txn_elements(message, MAX_DEPTH) * ELEMENT_BYTES,
-        // An empty URL has 2 bytes, and 24 in a vector that doubles.
+        // An empty URL takes 2 bytes on the wire, and 24 in a vector that grows by doubling.
         RpcMethod::MemberAdd | RpcMethod::MemberUpdate => message.len() * 24,
-        // A filter has 1 byte, and 4 in a vector that doubles.
+        // A filter takes 1 byte on the wire, and 4 in such a vector.
         RpcMethod::Watch => message.len() * 8,
         _ => 0,
     }
 }
 
-/// Bytes that decoding JSON takes in addition. Each element of a list follows a bracket or a comma.
+/// The additional cost of decoding JSON. Each list element follows a bracket or a comma.
 pub fn decoding_json(text: &[u8]) -> usize {
     let starts = text.iter().filter(|byte| matches!(byte, b'[' | b'{' | b','));
     starts.count() * (ELEMENT_BYTES / 2)
 }
 
-/// Bytes for a watch, as long as it lasts. The stream and the member each index a copy of its keys.
+/// The cost of an open watch. The stream and the member each index a copy of its keys.
 pub fn watch(request: &WatchCreateRequest) -> usize {
     WATCH_BYTES + 2 * (request.key.len() + request.range_end.len())
 }
 
-/// Bytes for the response to a request to the node. Counting stops above `limit`.
+/// The cost of the response to a node request. Counting stops above `limit`.
 pub fn response(request: &NodeRequest, view: &View, limit: usize) -> usize {
     match request {
         NodeRequest::Write(write) => view.keys.write_cost(&write.proposal, limit),
@@ -55,12 +55,12 @@ pub fn response(request: &NodeRequest, view: &View, limit: usize) -> usize {
     }
 }
 
-/// Bytes for encoding a message. JSON is longer than protobuf, and buffers grow in steps.
+/// The cost of encoding a message. JSON is longer than protobuf, and buffers grow in steps.
 pub fn encoding(response: &RpcResponse) -> usize {
     response.encoded_len().saturating_mul(2)
 }
 
-/// Bytes for a message that waits to be encoded. Long values are shared with the store.
+/// The cost of a message that is waiting to be encoded. Long values are shared with the store.
 pub fn unencoded(response: &RpcResponse) -> usize {
     let keys = match response {
         RpcResponse::Watch(watch) => 2 * watch.events.len(),
@@ -72,7 +72,7 @@ pub fn unencoded(response: &RpcResponse) -> usize {
     keys * KEY_OVERHEAD
 }
 
-/// The conditions and operations of an encoded transaction, nested ones included.
+/// Counts the compares and operations of an encoded transaction, including nested ones.
 fn txn_elements(txn: &[u8], depth: u32) -> usize {
     const COMPARE: u32 = 1;
     const NESTED_TXN: u32 = 4;
@@ -84,7 +84,7 @@ fn txn_elements(txn: &[u8], depth: u32) -> usize {
     fields(txn).map(|(tag, field)| 1 + if tag == COMPARE { 0 } else { nested(field) }).sum()
 }
 
-/// The length-delimited fields of a message, up to the first malformed one.
+/// Iterates over the length-delimited fields of a message, up to the first malformed one.
 fn fields(mut message: &[u8]) -> impl Iterator<Item = (u32, &[u8])> {
     core::iter::from_fn(move || {
         loop {
@@ -96,7 +96,7 @@ fn fields(mut message: &[u8]) -> impl Iterator<Item = (u32, &[u8])> {
                 WireType::ThirtyTwoBit => 4,
                 WireType::StartGroup | WireType::EndGroup => 0,
             };
-            // The decoder builds what a truncated field has before it fails.
+            // A truncated field counts too: the decoder allocates its contents before it fails.
             let len = usize::try_from(len).unwrap_or(usize::MAX).min(message.len());
             let field = message.split_off(..len)?;
             if kind == WireType::LengthDelimited {
@@ -106,7 +106,7 @@ fn fields(mut message: &[u8]) -> impl Iterator<Item = (u32, &[u8])> {
     })
 }
 
-/// The heap that a reader of an old version of the keyspace keeps from being freed.
+/// Tracks the memory that a reader of an old keyspace version prevents from being freed.
 #[derive(Clone, Copy, Debug)]
 pub struct PinnedHistory {
     freed_before: u64,
@@ -114,12 +114,12 @@ pub struct PinnedHistory {
 }
 
 impl PinnedHistory {
-    /// For a reader of `keys`.
+    /// Starts tracking a reader of `keys`.
     pub fn of(keys: &KeyspaceImage) -> Self {
         Self { freed_before: keys.freed_bytes(), size: keys.bytes() }
     }
 
-    /// The pinned bytes, at most, now that the keyspace is `current`.
+    /// Returns an upper bound of the pinned bytes, given the `current` keyspace.
     pub fn bytes(&self, current: &KeyspaceImage) -> usize {
         // The count starts over when a snapshot replaces the keyspace.
         let freed = current.freed_bytes().checked_sub(self.freed_before).unwrap_or(self.size);
@@ -157,7 +157,7 @@ mod tests {
         let success = vec![RequestOp { request: Some(Operation::Txn(inner)) }; 4];
         let txn = TxnRequest { success, ..TxnRequest::default() }.encode_to_vec();
         assert_eq!(decoding(RpcMethod::Txn, &txn), 24 * ELEMENT_BYTES);
-        // Unknown fields of any kind hide nothing that follows.
+        // Unknown fields of any wire type do not hide the fields after them.
         let unknown = [0x28, 1, 0x2b, 0x2c, 0x2d, 0, 0, 0, 0, 0x29, 0, 0, 0, 0, 0, 0, 0, 0];
         assert_eq!(decoding(RpcMethod::Txn, &[&unknown[..], &txn].concat()), 24 * ELEMENT_BYTES);
         assert!(ELEMENT_BYTES >= 2 * size_of::<RequestOp>() + size_of::<ResponseOp>());
@@ -176,7 +176,9 @@ mod tests {
             PutRequest { key: "a".into(), value: vec![0; 10_000].into(), ..Default::default() };
         keys.put(&put).unwrap();
         let pinned = PinnedHistory::of(keys.as_image());
-        (0..10).for_each(|_| drop(keys.put(&put).unwrap()));
+        for _ in 0..10 {
+            keys.put(&put).unwrap();
+        }
         assert_eq!(pinned.bytes(keys.as_image()), 0);
         keys.compact(&CompactionRequest { revision: 12, physical: false }).unwrap();
         while keys.sweep(100) {}

@@ -1,11 +1,11 @@
-//! The errors of etcd's v3 API. Clients recognize them by their texts.
+//! The errors of etcd's v3 API. Clients recognize them by their messages.
 
 use super::status::GrpcCode;
 pub use crate::compat::api::v3::error::*;
 
 macro_rules! errors {
     ($($code:ident { $($name:ident $text:literal,)* })*) => {
-        /// An error with a text that clients know.
+        /// An error with a message that etcd's clients recognize.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
         pub enum RpcError {
             $($(#[doc = $text] $name,)*)*
@@ -15,12 +15,12 @@ macro_rules! errors {
             /// All errors.
             pub const ALL: &[Self] = &[$($(Self::$name),*),*];
 
-            /// The code.
+            /// Returns the gRPC status code.
             pub const fn code(self) -> GrpcCode {
                 match self { $($(Self::$name)|* => GrpcCode::$code),* }
             }
 
-            /// The text, as clients get it.
+            /// Returns the message that clients receive.
             pub const fn text(self) -> &'static str {
                 match self { $($(Self::$name => concat!("etcdserver: ", $text)),*),* }
             }

@@ -1,4 +1,4 @@
-//! The frames of gRPC: a byte for compression, four bytes for the length, and the message.
+//! gRPC message framing: a compression flag, a four-byte length, and the message.
 
 use alloc::format;
 use alloc::vec::Vec;
@@ -9,34 +9,33 @@ use prost::Message;
 use super::status::{GrpcCode, Status};
 pub use crate::compat::api::v3::frame::*;
 
-/// The media type of requests and answers.
+/// The media type of gRPC requests and responses.
 pub const CONTENT_TYPE: &str = "application/grpc";
 
-/// Bytes before each message.
 const PREFIX_LEN: usize = 5;
-/// The longest answer that clients of etcd accept, in bytes.
+/// The largest response that etcd's clients accept.
 const MAX_RESPONSE_BYTES: usize = i32::MAX as usize;
 
-/// Cuts the body of a request into messages.
+/// Splits the body of a gRPC request into messages.
 #[derive(Debug)]
 pub struct FrameReader {
-    /// Bytes that a message may have.
+    /// The maximum message size.
     limit: usize,
     head: [u8; PREFIX_LEN],
-    /// How much of the head has arrived.
+    /// The number of bytes of `head` that have arrived.
     filled: usize,
-    /// What has arrived of a message that is not complete.
+    /// The received bytes of an incomplete message.
     message: Vec<u8>,
 }
 
 impl FrameReader {
-    /// A reader of messages with up to `limit` bytes.
+    /// Creates a reader for messages of up to `limit` bytes.
     pub fn new(limit: usize) -> Self {
         Self { limit, head: [0; PREFIX_LEN], filled: 0, message: Vec::new() }
     }
 
-    /// Takes the next message from `data`, the newest piece of the body. `None` means that `data`
-    /// is used up. A message that is complete in one piece is not copied.
+    /// Takes the next message from `data`, the latest chunk of the body. Returns `None` once `data`
+    /// is consumed. A message that lies within one chunk is not copied.
     ///
     /// # Errors
     /// The message is too long or compressed. All later calls return the same error.
@@ -70,8 +69,8 @@ impl FrameReader {
         self.message.extend_from_slice(data);
     }
 
-    /// The length of the next message, if its head is complete with `data`. A driver reserves that much
-    /// before it calls [`read`](Self::read). `None` too if `read` will refuse the message.
+    /// Returns the next message's length, which a driver reserves before [`read`](Self::read).
+    /// Returns `None` if `data` does not complete the prefix, or if `read` will refuse the message.
     pub fn announced(&self, data: &[u8]) -> Option<usize> {
         let mut head = self.head;
         head[self.filled..].copy_from_slice(data.get(..PREFIX_LEN - self.filled)?);
@@ -81,16 +80,12 @@ impl FrameReader {
     /// Checks that the body does not end within a message.
     ///
     /// # Errors
-    /// It does.
+    /// The last message is truncated.
     pub fn finish(&self) -> Result<(), Status> {
-        if self.filled == 0 {
-            Ok(())
-        } else {
-            Err(Status::new(GrpcCode::Internal, "unexpected EOF"))
-        }
+        let truncated = || Status::new(GrpcCode::Internal, "unexpected EOF");
+        if self.filled == 0 { Ok(()) } else { Err(truncated()) }
     }
 
-    /// The length of the message that a head announces.
     fn parse_length(&self, head: [u8; PREFIX_LEN]) -> Result<usize, Status> {
         let [compression, length @ ..] = head;
         let length = usize::try_from(u32::from_be_bytes(length)).unwrap_or(usize::MAX);
@@ -106,25 +101,24 @@ impl FrameReader {
     }
 }
 
-/// The bytes before a message of `len` bytes.
+/// Returns the prefix of a message of `len` bytes.
 ///
 /// # Errors
-/// It is larger than any client accepts.
+/// The message is larger than any client accepts.
 pub(super) fn head(len: usize) -> Result<[u8; PREFIX_LEN], Status> {
-    let length =
-        u32::try_from(len).ok().filter(|_| len <= MAX_RESPONSE_BYTES).ok_or_else(|| {
-            let text =
-                format!("trying to send message larger than max ({len} vs. {MAX_RESPONSE_BYTES})");
-            Status::new(GrpcCode::ResourceExhausted, text)
-        })?;
-    let [a, b, c, d] = length.to_be_bytes();
+    if len > MAX_RESPONSE_BYTES {
+        let text =
+            format!("trying to send message larger than max ({len} vs. {MAX_RESPONSE_BYTES})");
+        return Err(Status::new(GrpcCode::ResourceExhausted, text));
+    }
+    let [a, b, c, d] = (len as u32).to_be_bytes();
     Ok([0, a, b, c, d])
 }
 
 /// Appends a message in its frame.
 ///
 /// # Errors
-/// It is larger than any client accepts. `out` is as before.
+/// The message is larger than any client accepts. `out` is unchanged.
 pub(super) fn write(message: &impl Message, out: &mut BytesMut) -> Result<(), Status> {
     let len = message.encoded_len();
     let head = head(len)?;

@@ -1,29 +1,26 @@
-//! The JSON gateway: the API for clients without gRPC.
+//! The JSON gateway, which serves the v3 API to clients without gRPC.
 //!
-//! A method without streams gets one message and answers with [`reply()`] or [`refusal`]. If
-//! answers are streamed, the reply begins with [`stream`], and each message is a [`line()`]. It
-//! must be sent at once and as one chunk of HTTP, because some clients parse chunk by chunk. If
-//! requests are streamed too, a malformed first message is refused, and a later one only ends the
-//! requests.
+//! A unary method responds with [`reply()`] or [`refusal`]. A streamed response begins with
+//! [`stream`], and each message is a [`line()`]. Each line must be flushed as one HTTP chunk,
+//! because some clients parse chunk by chunk.
 
 use alloc::vec::Vec;
 
-use bytes::{BufMut as _, Bytes, BytesMut};
+use bytes::Bytes;
 
 use super::json::Splitter;
 use super::method::{RpcMethod, Streaming};
 use super::request::RpcRequest;
 use super::response::RpcResponse;
 use super::status::Status;
-use crate::base::http::reply;
-use crate::base::http::{self, Reply, RequestHead, websocket};
+use crate::base::http::{self, Reply, RequestHead, reply, websocket};
 use crate::base::json::JsonWriter;
 pub use crate::compat::api::v3::gateway::*;
 
-/// The prefixes of all paths; the second is that of etcd 3.3.
+/// The gateway's path prefixes; the second is that of etcd 3.3.
 const PATH_PREFIXES: [&[u8]; 2] = [b"/v3/", b"/v3beta/"];
 
-/// Finds the method of a request. The path must be decoded. `None` if it is not the gateway's.
+/// Returns the method at a decoded path, or `None` if the path is not the gateway's.
 ///
 /// # Errors
 /// The reply to a request that calls no method.
@@ -39,21 +36,21 @@ pub fn route(method: http::Method, path: &[u8]) -> Option<Result<RpcMethod, Repl
     })
 }
 
-/// The streaming method for which a request opens a WebSocket, if it does. Each message is then one request or
-/// one [`line()`].
+/// Returns the streaming method for which a request opens a WebSocket, if any. Each WebSocket
+/// message is then one request or one [`line()`].
 pub(crate) fn route_websocket(head: &RequestHead, path: &[u8]) -> Option<RpcMethod> {
     let method = websocket::is_upgrade(head).then(|| route(http::Method::Post, path))??.ok()?;
     Some(method).filter(|method| method.streams() != Streaming::None)
 }
 
-/// The bytes that the body of a request may have. A message of `limit` bytes fits, because base64
-/// adds a third to its keys and values. Refuse a longer body with [`Status::message_too_large`].
+/// Returns the maximum body size for messages of `limit` bytes, allowing for base64. A longer body
+/// is refused with [`Status::message_too_large`].
 pub const fn body_limit(limit: usize) -> usize {
     limit.saturating_mul(2)
 }
 
-/// Reads the body of a request whose answers are streamed. If only one request is allowed, an empty
-/// body is an empty one.
+/// Parses the body of a call with streamed responses. If the method takes a single request, an
+/// empty body is an empty request.
 ///
 /// # Errors
 /// The first request is malformed or too long. A later one only ends the list.
@@ -65,7 +62,8 @@ pub fn requests(
     if method.streams() != Streaming::Both {
         return RpcRequest::from_json(method, &body).map(|request| Vec::from([request]));
     }
-    let (mut splitter, mut requests) = (Splitter::new(body_limit(limit)), Vec::new());
+    let mut splitter = Splitter::new(body_limit(limit));
+    let mut requests = Vec::new();
     loop {
         let next = splitter.read(&mut body).and_then(|text| match text {
             Some(text) => RpcRequest::from_json(method, &text).map(Some),
@@ -79,16 +77,16 @@ pub fn requests(
     }
 }
 
-/// The reply with the only answer to a request.
+/// The reply to a successful unary call.
 pub fn reply(response: &RpcResponse) -> Reply {
     reply::json(200, response.to_json())
 }
 
-/// The reply to a request that has failed.
+/// The reply to a failed call.
 pub fn refusal(status: &Status) -> Reply {
     let mut body = JsonWriter::default();
     body.object(|fields| {
-        // Earlier gateways have the first, later ones the second.
+        // Older gateways send `error`, newer ones `message`.
         fields.string("error", status.message.as_bytes());
         fields.string("message", status.message.as_bytes());
         fields.uint("code", status.code as u64);
@@ -96,25 +94,18 @@ pub fn refusal(status: &Status) -> Reply {
     reply::json(status.code.http(), body.finish())
 }
 
-/// The head of a reply whose answers are streamed.
+/// The head of a streamed reply.
 pub fn stream() -> Reply {
     reply::json(200, Bytes::new())
 }
 
-/// An answer in a stream.
+/// Renders one message of a streamed reply.
 pub fn line(response: &RpcResponse) -> Bytes {
-    const PREFIX: &[u8] = b"{\"result\":";
-    const SUFFIX: &[u8] = b"}\n";
-    let json = response.to_json();
-    let mut line = BytesMut::with_capacity(PREFIX.len() + json.len() + SUFFIX.len());
-    line.put(PREFIX);
-    line.put(json);
-    line.put(SUFFIX);
-    line.freeze()
+    [b"{\"result\":", &response.to_json()[..], b"}\n"].concat().into()
 }
 
-/// The last line of a stream that has failed. Before any other line, the reply can also have the
-/// [HTTP status](super::GrpcCode::http).
+/// Renders the last line of a failed stream. If it is also the first, the reply can carry the
+/// matching [HTTP status](super::GrpcCode::http).
 pub fn error_line(status: &Status) -> Bytes {
     let http = status.code.http();
     let mut line = JsonWriter::default();
@@ -131,7 +122,7 @@ pub fn error_line(status: &Status) -> Bytes {
     line.finish_line()
 }
 
-/// The name of an HTTP status that a [`GrpcCode`](super::GrpcCode) has.
+/// Returns the reason phrase of an HTTP status that a [`GrpcCode`](super::GrpcCode) maps to.
 const fn status_name(status: u16) -> &'static str {
     match status {
         400 => "Bad Request",

@@ -1,41 +1,40 @@
-//! Answers with very many keys, read and written in parts.
+//! Streams range responses with very many keys, batch by batch.
 //!
-//! To read a million keys at once would stop everything else on this thread, and take the memory of
-//! the whole answer for each client. The keyspace never changes under a reader, so the keys are read
-//! as the client takes them. gRPC wants to know the length first, so there they are read twice.
+//! Reading a million keys at once would block the thread and buffer the whole response per client.
+//! A keyspace image is immutable, so keys are read as fast as the client accepts them. gRPC needs
+//! the length up front, so it reads the keys twice.
 
-use bytes::{BufMut as _, Bytes, BytesMut};
+use alloc::vec::Vec;
+use core::iter::once;
+
+use bytes::Bytes;
 use prost::Message as _;
 
 use super::batches::KeyBatches;
+use super::check::has_revision_filter;
 use super::cost::PinnedHistory;
 use super::{Status, frame, json};
 use crate::proto::ResponseHeader;
-use crate::proto::kv::{RangeRequest, RangeResponse, SortOrder, SortTarget};
+use crate::proto::kv::{KeyValue, RangeRequest, RangeResponse, SortOrder, SortTarget};
 use crate::state::v3::keyspace::{KeyspaceError, KeyspaceImage};
 
-/// Answers with more keys are read in parts.
+/// Responses with more keys are streamed.
 const MAX_BUFFERED_KEYS: usize = if cfg!(test) { 5 } else { 2000 };
 
-/// The answer to a read of very many keys.
+/// A range response that is read and encoded in batches.
 #[derive(Clone, Debug)]
 pub struct LargeRange {
     header: ResponseHeader,
     count: i64,
     more: bool,
     keys: KeyBatches,
-    /// How many bytes the keys have that were measured, and those that are left to be.
-    measured: (usize, KeyBatches),
+    /// The keys that [`Self::measure`] has not reached yet.
+    unmeasured: KeyBatches,
+    measured_bytes: usize,
 }
 
 impl LargeRange {
-    /// Whether the answer to a request may have very many keys, and can be read in parts.
-    fn may_be_large(request: &RangeRequest) -> bool {
-        let is_short = (1..=MAX_BUFFERED_KEYS as i64).contains(&request.limit);
-        !is_short && is_streamable(request)
-    }
-
-    /// `None` if the answer is short, or if all keys must be known before the first can be sent.
+    /// Returns `None` if the response is short, or if it cannot be [streamed](is_streamable).
     ///
     /// # Errors
     /// The revision cannot be read.
@@ -44,14 +43,15 @@ impl LargeRange {
         header: ResponseHeader,
         image: &KeyspaceImage,
     ) -> Result<Option<Self>, KeyspaceError> {
-        if !Self::may_be_large(request) {
+        let is_short = (1..=MAX_BUFFERED_KEYS as i64).contains(&request.limit);
+        if is_short || !is_streamable(request) {
             return Ok(None);
         }
         let range = Self::new(request, header, image)?;
-        Ok(Some(range).filter(|range| range.keys.remaining() > MAX_BUFFERED_KEYS))
+        Ok(Some(range).filter(|range| range.keys.remaining > MAX_BUFFERED_KEYS))
     }
 
-    /// The response to a request for at least one key, [in order](is_streamable).
+    /// Starts the response to a [streamable](is_streamable) request that matches at least one key.
     ///
     /// # Errors
     /// The revision cannot be read.
@@ -64,73 +64,53 @@ impl LargeRange {
         let counting = RangeRequest { count_only: true, ..request.clone() };
         let count = image.range(&counting)?.count;
         let all = usize::try_from(count).unwrap_or_default();
-        let left = limit.map_or(all, |limit| limit.min(all));
-        let keys = KeyBatches::new(image.clone(), request.clone(), left);
-        let measured = (0, keys.clone());
-        Ok(Self { header, count, more: left < all, keys, measured })
+        let remaining = limit.map_or(all, |limit| limit.min(all));
+        let keys = KeyBatches { image: image.clone(), request: request.clone(), remaining };
+        let unmeasured = keys.clone();
+        Ok(Self { header, count, more: remaining < all, keys, unmeasured, measured_bytes: 0 })
     }
 
     /// The history that this reader pins.
     pub fn pinned(&self) -> PinnedHistory {
-        PinnedHistory::of(self.keys.image())
+        PinnedHistory::of(&self.keys.image)
     }
 
-    /// Measures the next part for gRPC. Returns whether more are left.
+    /// Adds the next batch to the gRPC length. Returns false once all keys are measured.
     pub fn measure(&mut self) -> bool {
-        let (bytes, keys) = &mut self.measured;
-        match keys.next() {
-            Some(kvs) => {
-                *bytes += RangeResponse { kvs, ..RangeResponse::default() }.encoded_len();
-                true
-            }
-            None => false,
-        }
+        let Some(kvs) = self.unmeasured.next() else { return false };
+        self.measured_bytes += batch(kvs).encoded_len();
+        true
     }
 
-    /// The answer in its frame of gRPC, and its length. All of it must be measured.
+    /// Returns the length and the chunks of the gRPC frame. All keys must have been measured.
     ///
     /// # Errors
-    /// It is larger than any client accepts.
+    /// The response is larger than any client accepts.
     pub fn framed(self) -> Result<(usize, impl Iterator<Item = Bytes> + Send), Status> {
-        let (begin, end) = (self.response_prefix(), self.response_suffix());
-        let len = begin.encoded_len() + self.measured.0 + end.encoded_len();
+        let prefix = self.response_prefix().encode_to_vec();
+        let suffix = self.response_suffix().encode_to_vec();
+        let len = prefix.len() + self.measured_bytes + suffix.len();
         let head = frame::head(len)?;
-        let mut first = BytesMut::from(&head[..]);
-        append(&begin, &mut first);
-        let chunks = self.keys.map(|kvs| {
-            let batch = RangeResponse { kvs, ..RangeResponse::default() };
-            let mut out = BytesMut::with_capacity(batch.encoded_len());
-            append(&batch, &mut out);
-            out.freeze()
-        });
-        let mut last = BytesMut::new();
-        append(&end, &mut last);
-        Ok((head.len() + len, [first.freeze()].into_iter().chain(chunks).chain([last.freeze()])))
+        let chunks = self.keys.map(|kvs| batch(kvs).encode_to_vec());
+        let chunks = once([&head[..], &prefix].concat()).chain(chunks).chain(once(suffix));
+        Ok((head.len() + len, chunks.map(Bytes::from)))
     }
 
-    /// The answer in JSON.
+    /// Returns the chunks of the JSON response.
     pub fn json(self) -> impl Iterator<Item = Bytes> + Send {
         const BEGIN: &[u8] = b"{\"kvs\":[";
         const END: &[u8] = b"]}";
-        let (begin, end) = (self.response_prefix(), self.response_suffix());
-        let (begin, end) = (json::write(&begin), json::write(&end));
-        let mut first = BytesMut::from(&begin[..begin.len() - 1]);
-        first.put_slice(b",");
-        first.put_slice(&BEGIN[1..]);
-        let mut is_first = true;
-        let chunks = self.keys.map(move |kvs| {
-            let batch = json::write(&RangeResponse { kvs, ..RangeResponse::default() });
-            let kvs = &batch[BEGIN.len()..batch.len() - END.len()];
-            let mut out = BytesMut::with_capacity(kvs.len() + 1);
-            if !core::mem::take(&mut is_first) {
-                out.put_slice(b",");
-            }
-            out.put_slice(kvs);
-            out.freeze()
+        // Splice the batches' arrays together, between the fields of the prefix and the suffix.
+        let prefix = json::write(&self.response_prefix());
+        let suffix = json::write(&self.response_suffix());
+        let first = [&prefix[..prefix.len() - 1], b",", &BEGIN[1..]].concat();
+        let last = [b"],", &suffix[1..]].concat();
+        let chunks = self.keys.enumerate().map(|(index, kvs)| {
+            let text = json::write(&batch(kvs));
+            let comma: &[u8] = if index == 0 { b"" } else { b"," };
+            [comma, &text[BEGIN.len()..text.len() - END.len()]].concat()
         });
-        let mut last = BytesMut::from(&b"],"[..]);
-        last.put_slice(&end[1..]);
-        [first.freeze()].into_iter().chain(chunks).chain([last.freeze()])
+        once(first).chain(chunks).chain(once(last)).map(Bytes::from)
     }
 
     fn response_prefix(&self) -> RangeResponse {
@@ -142,28 +122,20 @@ impl LargeRange {
     }
 }
 
-/// Whether the keys are asked for in their order and without filters, so that the first ones can be
-/// sent before the last are read.
+/// Returns whether a range is unfiltered and in key order, so that it can be sent while it is read.
 pub(super) fn is_streamable(request: &RangeRequest) -> bool {
     let RangeRequest { range_end, sort_order, sort_target, .. } = request;
     let is_sorted =
         *sort_target == i32::from(SortTarget::Key) && *sort_order != i32::from(SortOrder::Descend);
-    let filters = [
-        request.min_mod_revision,
-        request.max_mod_revision,
-        request.min_create_revision,
-        request.max_create_revision,
-    ];
-    !range_end.is_empty() && is_sorted && !request.count_only && filters == [0; 4]
+    !range_end.is_empty() && is_sorted && !request.count_only && !has_revision_filter(request)
 }
 
-fn append(batch: &RangeResponse, out: &mut BytesMut) {
-    batch.encode(out).expect("the buffer grows");
+fn batch(kvs: Vec<KeyValue>) -> RangeResponse {
+    RangeResponse { kvs, ..RangeResponse::default() }
 }
 
 #[cfg(test)]
 mod tests {
-    use alloc::vec::Vec;
     use alloc::{format, vec};
 
     use super::*;
@@ -175,11 +147,15 @@ mod tests {
     fn keys() -> KeyspaceImage {
         let mut keys = Keyspace::new();
         for number in 0..100 {
-            let (key, value) = (format!("a{number:03}").into(), vec![b'x'; number * 3].into());
+            let key = format!("a{number:03}").into();
+            let value = vec![b'x'; number * 3].into();
             keys.put(&PutRequest { key, value, ..PutRequest::default() }).unwrap();
         }
-        let (key, range_end) = ("a02".into(), "a03".into());
-        keys.delete_range(&DeleteRangeRequest { key, range_end, ..DeleteRangeRequest::default() });
+        keys.delete_range(&DeleteRangeRequest {
+            key: "a02".into(),
+            range_end: "a03".into(),
+            prev_kv: false,
+        });
         keys.image()
     }
 
@@ -218,7 +194,9 @@ mod tests {
 
     #[test]
     fn short_sorted_or_filtered_ranges_are_not_streamed() {
-        let (image, header, all) = (keys(), ResponseHeader::default(), request("a", "b"));
+        let image = keys();
+        let header = ResponseHeader::default();
+        let all = request("a", "b");
         for request in [
             request("a", ""),
             request("a", "a005"),

@@ -1,4 +1,4 @@
-//! The methods of the API, and their paths.
+//! The table of v3 methods, with their gRPC and gateway paths.
 
 use alloc::format;
 
@@ -7,15 +7,14 @@ pub use crate::compat::api::v3::method::*;
 
 /// Passes the table of all methods to another macro.
 ///
-/// Each row has the name, the request, the answer, the path for gRPC, which messages are streamed,
-/// and the paths at the gateway.
+/// Each row has the name, request type, response type, gRPC path, streaming mode and gateway paths.
 macro_rules! for_each_method {
     ($then:ident) => {
         $then! {
             /// Reads keys.
             Range(RangeRequest) -> RangeResponse,
                 "/etcdserverpb.KV/Range", None, ["kv/range"];
-            /// Reads keys, and sends them in parts.
+            /// Reads keys, and streams them in batches.
             RangeStream(RangeRequest) -> RangeStreamResponse,
                 "/etcdserverpb.KV/RangeStream", Answers, [];
             /// Writes a key.
@@ -24,7 +23,7 @@ macro_rules! for_each_method {
             /// Deletes keys.
             DeleteRange(DeleteRangeRequest) -> DeleteRangeResponse,
                 "/etcdserverpb.KV/DeleteRange", None, ["kv/deleterange"];
-            /// Does several things at once, under conditions.
+            /// Runs operations atomically, depending on comparisons.
             Txn(TxnRequest) -> TxnResponse,
                 "/etcdserverpb.KV/Txn", None, ["kv/txn"];
             /// Drops the history before a revision.
@@ -36,13 +35,13 @@ macro_rules! for_each_method {
             /// Grants a lease.
             LeaseGrant(LeaseGrantRequest) -> LeaseGrantResponse,
                 "/etcdserverpb.Lease/LeaseGrant", None, ["lease/grant"];
-            /// Ends a lease.
+            /// Revokes a lease.
             LeaseRevoke(LeaseRevokeRequest) -> LeaseRevokeResponse,
                 "/etcdserverpb.Lease/LeaseRevoke", None, ["lease/revoke", "kv/lease/revoke"];
-            /// Has leases begin again.
+            /// Renews leases.
             LeaseKeepAlive(LeaseKeepAliveRequest) -> LeaseKeepAliveResponse,
                 "/etcdserverpb.Lease/LeaseKeepAlive", Both, ["lease/keepalive"];
-            /// Returns how long a lease still lives.
+            /// Returns the remaining TTL of a lease.
             LeaseTimeToLive(LeaseTimeToLiveRequest) -> LeaseTimeToLiveResponse,
                 "/etcdserverpb.Lease/LeaseTimeToLive", None,
                 ["lease/timetolive", "kv/lease/timetolive"];
@@ -55,22 +54,22 @@ macro_rules! for_each_method {
             /// Removes a member.
             MemberRemove(MemberRemoveRequest) -> MembersResponse,
                 "/etcdserverpb.Cluster/MemberRemove", None, ["cluster/member/remove"];
-            /// Changes where peers reach a member.
+            /// Changes the peer URLs of a member.
             MemberUpdate(MemberUpdateRequest) -> MembersResponse,
                 "/etcdserverpb.Cluster/MemberUpdate", None, ["cluster/member/update"];
             /// Lists the members.
             MemberList(MemberListRequest) -> MembersResponse,
                 "/etcdserverpb.Cluster/MemberList", None, ["cluster/member/list"];
-            /// Gives a learner its vote.
+            /// Promotes a learner to a voter.
             MemberPromote(MemberPromoteRequest) -> MembersResponse,
                 "/etcdserverpb.Cluster/MemberPromote", None, ["cluster/member/promote"];
-            /// Lists, raises or ends alarms.
+            /// Lists, activates or deactivates alarms.
             Alarm(AlarmRequest) -> AlarmResponse,
                 "/etcdserverpb.Maintenance/Alarm", None, ["maintenance/alarm"];
             /// Returns the state of a member.
             Status(StatusRequest) -> StatusResponse,
                 "/etcdserverpb.Maintenance/Status", None, ["maintenance/status"];
-            /// Has a member free the space that it does not use.
+            /// Defragments a member's storage; a no-op here.
             Defragment(DefragmentRequest) -> HeaderResponse,
                 "/etcdserverpb.Maintenance/Defragment", None, ["maintenance/defragment"];
             /// Returns a checksum of the whole database.
@@ -82,16 +81,16 @@ macro_rules! for_each_method {
             /// Returns the whole database.
             Snapshot(SnapshotRequest) -> SnapshotResponse,
                 "/etcdserverpb.Maintenance/Snapshot", Answers, ["maintenance/snapshot"];
-            /// Hands leadership over.
+            /// Transfers Raft leadership.
             MoveLeader(MoveLeaderRequest) -> HeaderResponse,
                 "/etcdserverpb.Maintenance/MoveLeader", None, ["maintenance/transfer-leadership"];
-            /// Changes a downgrade to an earlier release.
+            /// Validates, enables or cancels a downgrade.
             Downgrade(DowngradeRequest) -> DowngradeResponse,
                 "/etcdserverpb.Maintenance/Downgrade", None, ["maintenance/downgrade"];
-            /// Switches authentication on.
+            /// Enables authentication.
             AuthEnable(EmptyRequest) -> HeaderResponse,
                 "/etcdserverpb.Auth/AuthEnable", None, ["auth/enable"];
-            /// Switches authentication off.
+            /// Disables authentication.
             AuthDisable(EmptyRequest) -> HeaderResponse,
                 "/etcdserverpb.Auth/AuthDisable", None, ["auth/disable"];
             /// Returns whether authentication is on.
@@ -115,10 +114,10 @@ macro_rules! for_each_method {
             /// Changes a password.
             UserChangePassword(UserChangePasswordRequest) -> HeaderResponse,
                 "/etcdserverpb.Auth/UserChangePassword", None, ["auth/user/changepw"];
-            /// Gives a role to a user.
+            /// Grants a role to a user.
             UserGrantRole(UserGrantRoleRequest) -> HeaderResponse,
                 "/etcdserverpb.Auth/UserGrantRole", None, ["auth/user/grant"];
-            /// Takes a role from a user.
+            /// Revokes a role from a user.
             UserRevokeRole(UserRevokeRoleRequest) -> HeaderResponse,
                 "/etcdserverpb.Auth/UserRevokeRole", None, ["auth/user/revoke"];
             /// Adds a role.
@@ -133,22 +132,22 @@ macro_rules! for_each_method {
             /// Deletes a role.
             RoleDelete(RoleRequest) -> HeaderResponse,
                 "/etcdserverpb.Auth/RoleDelete", None, ["auth/role/delete"];
-            /// Gives a permission to a role.
+            /// Grants a permission to a role.
             RoleGrantPermission(RoleGrantPermissionRequest) -> HeaderResponse,
                 "/etcdserverpb.Auth/RoleGrantPermission", None, ["auth/role/grant"];
-            /// Takes a permission from a role.
+            /// Revokes a permission from a role.
             RoleRevokePermission(RoleRevokePermissionRequest) -> HeaderResponse,
                 "/etcdserverpb.Auth/RoleRevokePermission", None, ["auth/role/revoke"];
-            /// Takes a lock.
+            /// Acquires a lock.
             Lock(LockRequest) -> LockResponse,
                 "/v3lockpb.Lock/Lock", None, ["lock/lock"];
             /// Releases a lock.
             Unlock(UnlockRequest) -> HeaderResponse,
                 "/v3lockpb.Lock/Unlock", None, ["lock/unlock"];
-            /// Stands in an election, and waits to win it.
+            /// Campaigns in an election, and waits to win it.
             Campaign(CampaignRequest) -> CampaignResponse,
                 "/v3electionpb.Election/Campaign", None, ["election/campaign"];
-            /// Changes the value that the leader of an election shows.
+            /// Changes the value that the leader of an election publishes.
             Proclaim(ProclaimRequest) -> HeaderResponse,
                 "/v3electionpb.Election/Proclaim", None, ["election/proclaim"];
             /// Returns the leader of an election.
@@ -171,21 +170,21 @@ pub(super) use for_each_method;
 /// Which messages of a method are streamed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Streaming {
-    /// One request, one answer.
+    /// Unary: one request, one response.
     None,
-    /// One request, any number of answers.
+    /// Server streaming: one request, any number of responses.
     Answers,
-    /// Any number of requests and answers, at the same time.
+    /// Bidirectional streaming.
     Both,
 }
 
 macro_rules! methods {
     ($(
         $(#[$doc:meta])*
-        $name:ident($request:ident) -> $answer:ident,
+        $name:ident($request:ident) -> $response:ident,
         $grpc:literal, $streams:ident, [$($gateway:literal),*];
     )*) => {
-        /// A method of the API.
+        /// A method of the v3 API.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
         pub enum RpcMethod {
             $($(#[$doc])* $name,)*
@@ -195,21 +194,20 @@ macro_rules! methods {
             /// All methods.
             pub const ALL: &[Self] = &[$(Self::$name),*];
 
-            /// The path of its gRPC requests.
+            /// Returns the gRPC path.
             pub const fn path(self) -> &'static str {
                 match self { $(Self::$name => $grpc),* }
             }
 
-            /// Which of its messages are streamed.
+            /// Returns which messages are streamed.
             pub const fn streams(self) -> Streaming {
                 match self { $(Self::$name => Streaming::$streams),* }
             }
 
-            /// The method with this path in gRPC.
+            /// Returns the method at a gRPC path.
             ///
             /// # Errors
-            /// There is none. Clients probe for new methods, and expect
-            /// [`GrpcCode::Unimplemented`].
+            /// [`GrpcCode::Unimplemented`], which clients expect when they probe for new methods.
             pub fn of_grpc(path: &str) -> Result<Self, Status> {
                 Ok(match path {
                     $($grpc => Self::$name,)*
@@ -217,7 +215,7 @@ macro_rules! methods {
                 })
             }
 
-            /// The method with this path at the gateway, after `/v3/`.
+            /// Returns the method at a gateway path, given without `/v3/`.
             pub fn of_gateway(path: &[u8]) -> Option<Self> {
                 $($(if path == $gateway.as_bytes() {
                     return Some(Self::$name);
@@ -230,18 +228,18 @@ macro_rules! methods {
 for_each_method!(methods);
 
 impl RpcMethod {
-    /// The error for a method that this server does not have, as for an unknown one.
+    /// Returns the error for an unimplemented method, which is the same as for an unknown one.
     pub fn unimplemented(self) -> Status {
         unknown_method(self.path())
     }
 
-    /// Whether the answer waits for other clients, maybe for ever.
+    /// Returns whether a call waits for other clients, possibly forever.
     pub const fn waits(self) -> bool {
         matches!(self, Self::Lock | Self::Campaign)
     }
 }
 
-/// gRPC's words for a path without a method.
+/// Returns grpc-go's error for an unknown path.
 fn unknown_method(path: &str) -> Status {
     let full = path.strip_prefix('/').unwrap_or(path);
     let text = match full.rsplit_once('/') {

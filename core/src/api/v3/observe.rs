@@ -1,19 +1,21 @@
-//! Follows the leaders of an election.
+//! The `Observe` call, which streams the leaders of an election.
 
 use alloc::collections::VecDeque;
 
 use bytes::Bytes;
 
 use super::call::{contenders, header, leader_range};
-use super::response::RpcResponse;
+use super::caller::StreamGuard;
+use super::{RpcMethod, RpcResponse, Status};
 pub use crate::compat::api::v3::observe::*;
 use crate::interface::View;
 use crate::proto::ResponseHeader;
+use crate::proto::kv::RangeRequest;
 use crate::proto::lock::{LeaderRequest, LeaderResponse};
 use crate::proto::watch::WatchCreateRequest;
 use crate::state::v3::keyspace::watch::WatchStream;
 
-/// Shows a client the leader of an election, and each change of it.
+/// Yields the leader of an election, and each later change of the leader or its value.
 #[derive(Debug)]
 pub struct ElectionObserver {
     name: Bytes,
@@ -21,15 +23,19 @@ pub struct ElectionObserver {
     watch: WatchStream,
     /// Revisions at which the leader may have changed.
     pending: VecDeque<i64>,
-    /// The key that was shown last, and its revision.
+    /// The key and mod revision of the last response.
     last_sent: Option<(Bytes, i64)>,
 }
 
 impl ElectionObserver {
-    /// Begins with the leader in `view`.
+    /// Starts with the leader in `view`.
     pub fn new(request: LeaderRequest, view: &View) -> Self {
-        let (watch, pending) = (WatchStream::new(), VecDeque::new());
-        let mut observer = Self { name: request.name, watch, pending, last_sent: None };
+        let mut observer = Self {
+            name: request.name,
+            watch: WatchStream::new(),
+            pending: VecDeque::new(),
+            last_sent: None,
+        };
         observer.begin(view);
         observer
     }
@@ -39,18 +45,17 @@ impl ElectionObserver {
         self.pending.push_back(view.keys.revision());
     }
 
-    /// The keys after whose changes [`next`](Self::next) must be called.
+    /// Returns the range whose changes require a call of [`next`](Self::next).
     pub fn watched(&self) -> WatchCreateRequest {
-        let all = contenders(&self.name);
-        let (key, range_end) = (all.key, all.range_end);
+        let RangeRequest { key, range_end, .. } = contenders(&self.name);
         WatchCreateRequest { key, range_end, ..WatchCreateRequest::default() }
     }
 
-    /// The next answer, if there is one by now.
+    /// Returns the next response, if one is ready.
     pub fn next(&mut self, view: &View) -> Option<RpcResponse> {
         loop {
             while let Some(revision) = self.pending.pop_front() {
-                // If the revision is compacted by now, the watch tells that too.
+                // If the revision has been compacted, the watch is canceled and restarted below.
                 let found = view.keys.range(&leader_range(&self.name, revision)).ok();
                 let Some(kv) = found.and_then(|found| found.kvs.into_iter().next()) else {
                     continue;
@@ -72,5 +77,22 @@ impl ElectionObserver {
                 }
             }
         }
+    }
+}
+
+impl StreamGuard {
+    /// Checks that the client may still observe an election.
+    ///
+    /// # Errors
+    /// The client may not read the contenders' keys.
+    pub fn review_observer(
+        &mut self,
+        observer: &ElectionObserver,
+        view: &View,
+    ) -> Result<(), Status> {
+        let Some(permissions) = self.changed_permissions(view) else { return Ok(()) };
+        permissions
+            .and_then(|permissions| permissions.may_watch(&observer.watched()))
+            .map_err(|error| Status::from(error).sent_by(RpcMethod::Observe))
     }
 }

@@ -1,60 +1,103 @@
-//! How clients learn why the node has refused or failed to do something.
+//! Maps the errors of the node and of the state machine to the gRPC statuses that etcd sends.
 
 use super::error::RpcError;
+use super::method::RpcMethod;
 use super::status::{GrpcCode, Status};
 use crate::interface::response::failure_message;
 use crate::interface::v3::NodeError;
 use crate::interface::{MembersFailure, RequestFailure};
-use crate::state::v3::auth;
-use crate::state::v3::keyspace;
+use crate::state::v3::auth::AuthError;
+use crate::state::v3::keyspace::KeyspaceError;
 
-impl From<keyspace::KeyspaceError> for RpcError {
-    fn from(error: keyspace::KeyspaceError) -> Self {
-        match error {
-            keyspace::KeyspaceError::Compacted => Self::Compacted,
-            keyspace::KeyspaceError::FutureRevision => Self::FutureRevision,
-            keyspace::KeyspaceError::KeyNotFound => Self::KeyNotFound,
-            keyspace::KeyspaceError::LeaseNotFound => Self::LeaseNotFound,
-            keyspace::KeyspaceError::LeaseExists => Self::LeaseExists,
-            keyspace::KeyspaceError::LeaseTtlTooLarge => Self::LeaseTtlTooLarge,
+impl Status {
+    /// Returns this status as etcd 3.4 would send it for `method`.
+    ///
+    /// etcd does not translate some errors. Clients then get code 2 (`Unknown`), and some messages
+    /// have another prefix. Maintenance methods do translate an invalid token, so that clients log
+    /// in again.
+    #[must_use]
+    pub fn sent_by(self, method: RpcMethod) -> Self {
+        let is = |error: RpcError| self.message == error.text();
+        match method {
+            // etcd has no such errors, so no client relies on another code.
+            _ if is(RpcError::DeniedByV2) || is(RpcError::NeedsV2Root) => self,
+            RpcMethod::Lock
+            | RpcMethod::Unlock
+            | RpcMethod::Campaign
+            | RpcMethod::Proclaim
+            | RpcMethod::Leader
+            | RpcMethod::Observe
+            | RpcMethod::Resign => Self { code: GrpcCode::Unknown, ..self },
+            RpcMethod::Defragment | RpcMethod::Hash | RpcMethod::HashKv | RpcMethod::Snapshot => {
+                if is(RpcError::EmptyUserName) {
+                    Self::new(GrpcCode::Unknown, "auth: user name is empty")
+                } else if is(RpcError::PermissionDenied) {
+                    Self::new(GrpcCode::Unknown, "auth: permission denied")
+                } else {
+                    self
+                }
+            }
+            _ if is(RpcError::NotEnoughStarted) || is(RpcError::TooManyRequests) => {
+                Self { code: GrpcCode::Unknown, ..self }
+            }
+            _ => self,
         }
     }
 }
 
-impl From<auth::AuthError> for RpcError {
-    fn from(error: auth::AuthError) -> Self {
+impl From<RpcError> for Status {
+    fn from(error: RpcError) -> Self {
+        Self::new(error.code(), error.text())
+    }
+}
+
+impl From<KeyspaceError> for RpcError {
+    fn from(error: KeyspaceError) -> Self {
         match error {
-            auth::AuthError::EmptyUserName => Self::EmptyUserName,
-            auth::AuthError::EmptyRoleName => Self::EmptyRoleName,
-            auth::AuthError::AuthenticationFailed => Self::AuthenticationFailed,
-            auth::AuthError::InvalidAuthManagement => Self::InvalidAuthManagement,
-            auth::AuthError::OldAuthRevision => Self::OldAuthRevision,
-            auth::AuthError::PermissionNotGiven => Self::PermissionNotGiven,
-            auth::AuthError::PermissionDenied => Self::PermissionDenied,
-            auth::AuthError::DeniedByV2 => Self::DeniedByV2,
-            auth::AuthError::NeedsV2Root => Self::NeedsV2Root,
-            auth::AuthError::NoRootUser => Self::NoRootUser,
-            auth::AuthError::RootWithoutRole => Self::RootWithoutRole,
-            auth::AuthError::UserExists => Self::UserExists,
-            auth::AuthError::UserNotFound => Self::UserNotFound,
-            auth::AuthError::RoleExists => Self::RoleExists,
-            auth::AuthError::RoleNotFound => Self::RoleNotFound,
-            auth::AuthError::RoleNotGranted => Self::RoleNotGranted,
-            auth::AuthError::PermissionNotGranted => Self::PermissionNotGranted,
-            auth::AuthError::AuthNotEnabled => Self::AuthNotEnabled,
-            auth::AuthError::InvalidAuthToken => Self::InvalidAuthToken,
+            KeyspaceError::Compacted => Self::Compacted,
+            KeyspaceError::FutureRevision => Self::FutureRevision,
+            KeyspaceError::KeyNotFound => Self::KeyNotFound,
+            KeyspaceError::LeaseNotFound => Self::LeaseNotFound,
+            KeyspaceError::LeaseExists => Self::LeaseExists,
+            KeyspaceError::LeaseTtlTooLarge => Self::LeaseTtlTooLarge,
         }
     }
 }
 
-impl From<auth::AuthError> for Status {
-    fn from(error: auth::AuthError) -> Self {
+impl From<AuthError> for RpcError {
+    fn from(error: AuthError) -> Self {
+        match error {
+            AuthError::EmptyUserName => Self::EmptyUserName,
+            AuthError::EmptyRoleName => Self::EmptyRoleName,
+            AuthError::AuthenticationFailed => Self::AuthenticationFailed,
+            AuthError::InvalidAuthManagement => Self::InvalidAuthManagement,
+            AuthError::OldAuthRevision => Self::OldAuthRevision,
+            AuthError::PermissionNotGiven => Self::PermissionNotGiven,
+            AuthError::PermissionDenied => Self::PermissionDenied,
+            AuthError::DeniedByV2 => Self::DeniedByV2,
+            AuthError::NeedsV2Root => Self::NeedsV2Root,
+            AuthError::NoRootUser => Self::NoRootUser,
+            AuthError::RootWithoutRole => Self::RootWithoutRole,
+            AuthError::UserExists => Self::UserExists,
+            AuthError::UserNotFound => Self::UserNotFound,
+            AuthError::RoleExists => Self::RoleExists,
+            AuthError::RoleNotFound => Self::RoleNotFound,
+            AuthError::RoleNotGranted => Self::RoleNotGranted,
+            AuthError::PermissionNotGranted => Self::PermissionNotGranted,
+            AuthError::AuthNotEnabled => Self::AuthNotEnabled,
+            AuthError::InvalidAuthToken => Self::InvalidAuthToken,
+        }
+    }
+}
+
+impl From<AuthError> for Status {
+    fn from(error: AuthError) -> Self {
         RpcError::from(error).into()
     }
 }
 
-impl From<keyspace::KeyspaceError> for Status {
-    fn from(error: keyspace::KeyspaceError) -> Self {
+impl From<KeyspaceError> for Status {
+    fn from(error: KeyspaceError) -> Self {
         RpcError::from(error).into()
     }
 }
@@ -88,7 +131,7 @@ impl From<MembersFailure> for Status {
 }
 
 impl From<RequestFailure> for Status {
-    /// Clients send a request again if the code is [`GrpcCode::Unavailable`], except writes.
+    /// Clients retry requests other than writes if the code is [`GrpcCode::Unavailable`].
     fn from(failure: RequestFailure) -> Self {
         let error = match failure {
             RequestFailure::TimedOut => RpcError::TimedOut,
@@ -117,12 +160,12 @@ mod tests {
     #[test]
     fn keyspace_errors_have_matching_messages() {
         for error in [
-            keyspace::KeyspaceError::Compacted,
-            keyspace::KeyspaceError::FutureRevision,
-            keyspace::KeyspaceError::KeyNotFound,
-            keyspace::KeyspaceError::LeaseNotFound,
-            keyspace::KeyspaceError::LeaseExists,
-            keyspace::KeyspaceError::LeaseTtlTooLarge,
+            KeyspaceError::Compacted,
+            KeyspaceError::FutureRevision,
+            KeyspaceError::KeyNotFound,
+            KeyspaceError::LeaseNotFound,
+            KeyspaceError::LeaseExists,
+            KeyspaceError::LeaseTtlTooLarge,
         ] {
             let message = Status::from(error).message;
             assert_eq!(message.strip_prefix("etcdserver: "), Some(&*error.to_string()));
@@ -132,32 +175,32 @@ mod tests {
     #[test]
     fn auth_errors_have_matching_messages() {
         for error in [
-            auth::AuthError::EmptyUserName,
-            auth::AuthError::EmptyRoleName,
-            auth::AuthError::AuthenticationFailed,
-            auth::AuthError::InvalidAuthManagement,
-            auth::AuthError::OldAuthRevision,
-            auth::AuthError::PermissionNotGiven,
-            auth::AuthError::PermissionDenied,
-            auth::AuthError::DeniedByV2,
-            auth::AuthError::NeedsV2Root,
-            auth::AuthError::NoRootUser,
-            auth::AuthError::RootWithoutRole,
-            auth::AuthError::UserExists,
-            auth::AuthError::UserNotFound,
-            auth::AuthError::RoleExists,
-            auth::AuthError::RoleNotFound,
-            auth::AuthError::RoleNotGranted,
-            auth::AuthError::PermissionNotGranted,
-            auth::AuthError::AuthNotEnabled,
-            auth::AuthError::InvalidAuthToken,
+            AuthError::EmptyUserName,
+            AuthError::EmptyRoleName,
+            AuthError::AuthenticationFailed,
+            AuthError::InvalidAuthManagement,
+            AuthError::OldAuthRevision,
+            AuthError::PermissionNotGiven,
+            AuthError::PermissionDenied,
+            AuthError::DeniedByV2,
+            AuthError::NeedsV2Root,
+            AuthError::NoRootUser,
+            AuthError::RootWithoutRole,
+            AuthError::UserExists,
+            AuthError::UserNotFound,
+            AuthError::RoleExists,
+            AuthError::RoleNotFound,
+            AuthError::RoleNotGranted,
+            AuthError::PermissionNotGranted,
+            AuthError::AuthNotEnabled,
+            AuthError::InvalidAuthToken,
         ] {
             let message = Status::from(error).message;
             assert_eq!(message.strip_prefix("etcdserver: "), Some(&*error.to_string()));
         }
     }
 
-    /// Clients send it again, to another member.
+    /// Clients retry these at another member.
     #[test]
     fn transient_failures_map_to_unavailable() {
         for failure in [

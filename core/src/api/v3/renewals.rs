@@ -1,7 +1,7 @@
-//! Renews sessions that are in use.
+//! Batches the renewals of login sessions that are in use.
 //!
-//! One proposal renews many sessions, and only one is under way at a time. So many clients that are
-//! active again after a pause cost one log entry, and no request waits for it.
+//! One proposal renews many sessions, and only one is in flight at a time. Many clients that become
+//! active together thus cost one log entry, and no request waits for it.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeSet;
@@ -12,7 +12,7 @@ pub use crate::compat::api::v3::renewals::*;
 use crate::interface::v3::{NodeRequest, WriteRequest};
 use crate::proto::log::{Proposal, SessionsRequest};
 
-/// The sessions that are to be renewed, by the indexes of their logins.
+/// The sessions that are due for renewal, identified by the log indexes of their logins.
 #[derive(Debug, Default)]
 pub struct SessionRenewals {
     waiting: BTreeSet<u64>,
@@ -20,9 +20,8 @@ pub struct SessionRenewals {
 }
 
 impl SessionRenewals {
-    /// Takes a session that is in use. Returns what to ask the node for, unless a renewal is under
-    /// way. `now` is the time by the leader's clock for times to live, and `ttl` is how long a
-    /// session lives after its last use.
+    /// Queues a session, and returns a request for the node unless one is in flight. `now` is read
+    /// from the leader's expiry clock; `ttl` is how long a session stays valid after its last use.
     pub fn add(&mut self, login: u64, now: WallTime, ttl: Duration) -> Option<Box<NodeRequest>> {
         if !self.in_flight.contains(&login) {
             self.waiting.insert(login);
@@ -30,7 +29,7 @@ impl SessionRenewals {
         if self.in_flight.is_empty() { self.next(now, ttl) } else { None }
     }
 
-    /// To be called after the node has answered. Returns what to ask it for next.
+    /// Returns the next request, if any. Call this once the node has responded to the last one.
     pub fn next(&mut self, now: WallTime, ttl: Duration) -> Option<Box<NodeRequest>> {
         self.in_flight = mem::take(&mut self.waiting);
         if self.in_flight.is_empty() {
@@ -62,7 +61,8 @@ mod tests {
             None => Vec::new(),
             other => panic!("{other:?}"),
         };
-        let (now, ttl) = (WallTime::from_unix_nanos(7), Duration::from_secs(300));
+        let now = WallTime::from_unix_nanos(7);
+        let ttl = Duration::from_secs(300);
         assert_eq!(logins(renewals.add(5, now, ttl)), [5]);
         for login in [9, 5, 8, 9] {
             assert_eq!(renewals.add(login, now, ttl), None);

@@ -1,4 +1,4 @@
-//! What clients send.
+//! The request messages of the v3 API, and their protobuf and JSON codecs.
 
 use alloc::format;
 use alloc::vec::Vec;
@@ -10,54 +10,37 @@ use super::json;
 use super::method::{RpcMethod, Streaming, for_each_method};
 use super::status::{GrpcCode, Status};
 pub use crate::compat::api::v3::request::*;
-use crate::proto::auth::{
-    AuthenticateRequest, EmptyRequest, RoleAddRequest, RoleGrantPermissionRequest, RoleRequest,
-    RoleRevokePermissionRequest, UserAddRequest, UserChangePasswordRequest, UserGrantRoleRequest,
-    UserRequest, UserRevokeRoleRequest,
-};
-use crate::proto::cluster::{
-    MemberAddRequest, MemberListRequest, MemberPromoteRequest, MemberRemoveRequest,
-    MemberUpdateRequest,
-};
-use crate::proto::health::HealthCheckRequest;
-use crate::proto::kv::{
-    CompactionRequest, DeleteRangeRequest, PutRequest, RangeRequest, TxnRequest,
-};
-use crate::proto::lease::{
-    LeaseGrantRequest, LeaseKeepAliveRequest, LeaseLeasesRequest, LeaseRevokeRequest,
-    LeaseTimeToLiveRequest,
-};
-use crate::proto::lock::{
-    CampaignRequest, LeaderRequest, LockRequest, ProclaimRequest, ResignRequest, UnlockRequest,
-};
-use crate::proto::maintenance::{
-    AlarmRequest, DefragmentRequest, DowngradeRequest, HashKvRequest, HashRequest,
-    MoveLeaderRequest, SnapshotRequest, StatusRequest,
-};
-use crate::proto::watch::WatchRequest;
+use crate::proto::auth::*;
+use crate::proto::cluster::*;
+use crate::proto::health::*;
+use crate::proto::kv::*;
+use crate::proto::lease::*;
+use crate::proto::lock::*;
+use crate::proto::maintenance::*;
+use crate::proto::watch::*;
 
 macro_rules! requests {
     ($(
         $(#[$doc:meta])*
-        $name:ident($request:ident) -> $answer:ident,
+        $name:ident($request:ident) -> $response:ident,
         $grpc:literal, $streams:ident, [$($gateway:literal),*];
     )*) => {
-        /// A message from a client, by the method that it is for.
+        /// A client's request, with one variant for each method.
         #[derive(Clone, Debug, PartialEq, Eq)]
         pub enum RpcRequest {
             $($(#[$doc])* $name($request),)*
         }
 
         impl RpcRequest {
-            /// The method.
+            /// Returns the request's method.
             pub const fn method(&self) -> RpcMethod {
                 match self { $(Self::$name(_) => RpcMethod::$name),* }
             }
 
-            /// Reads a message in protobuf. Keys and values share its memory.
+            /// Decodes a protobuf message. Keys and values share its memory.
             ///
             /// # Errors
-            /// It is malformed.
+            /// The message is malformed.
             pub fn decode(method: RpcMethod, message: Bytes) -> Result<Self, Status> {
                 let message = super::binary_password::password_to_text(method, message);
                 match method {
@@ -66,20 +49,20 @@ macro_rules! requests {
                 .map_err(|error| malformed(&error))
             }
 
-            /// The message in protobuf.
+            /// Encodes the message as protobuf.
             pub fn encode(&self) -> Vec<u8> {
                 match self { $(Self::$name(request) => request.encode_to_vec()),* }
             }
 
-            /// How many bytes the message has in protobuf.
+            /// Returns the size of the protobuf encoding.
             pub fn encoded_len(&self) -> usize {
                 match self { $(Self::$name(request) => request.encoded_len()),* }
             }
 
-            /// Reads the first message of a text in JSON. An empty text is an empty message.
+            /// Parses the first JSON message in `text`. An empty text is an empty message.
             ///
             /// # Errors
-            /// It is malformed.
+            /// The message is malformed.
             pub fn from_json(method: RpcMethod, text: &[u8]) -> Result<Self, Status> {
                 match method {
                     $(RpcMethod::$name => json::read(text).map(Self::$name)),*
@@ -94,7 +77,7 @@ macro_rules! requests {
                 })
             }
 
-            /// The message in JSON.
+            /// Encodes the message as JSON.
             pub fn to_json(&self) -> Bytes {
                 match self { $(Self::$name(request) => json::write(request)),* }
             }
@@ -103,7 +86,7 @@ macro_rules! requests {
 }
 for_each_method!(requests);
 
-/// gRPC's words for a message that is not protobuf.
+/// Returns grpc-go's error for a malformed protobuf message.
 pub(super) fn malformed(error: &prost::DecodeError) -> Status {
     Status::new(GrpcCode::Internal, format!("grpc: error unmarshalling request: {error}"))
 }

@@ -1,7 +1,6 @@
-//! What clients get.
+//! The response messages of the v3 API, and their protobuf and JSON codecs.
 
 use alloc::format;
-use alloc::vec::Vec;
 
 use bytes::{Bytes, BytesMut};
 use prost::Message as _;
@@ -10,33 +9,21 @@ use super::method::{RpcMethod, for_each_method};
 use super::status::{GrpcCode, Status};
 use super::{frame, json, request};
 use crate::proto::ResponseHeader;
-use crate::proto::auth::{
-    AuthStatusResponse, AuthenticateResponse, RoleGetResponse, RoleListResponse, UserGetResponse,
-    UserListResponse,
-};
-use crate::proto::cluster::{MemberAddResponse, MembersResponse};
-use crate::proto::health::HealthCheckResponse;
-use crate::proto::kv::{
-    self, CompactionResponse, DeleteRangeResponse, PutResponse, RangeResponse, RangeStreamResponse,
-    ResponseOp, TxnResponse,
-};
-use crate::proto::lease::{
-    LeaseGrantResponse, LeaseKeepAliveResponse, LeaseLeasesResponse, LeaseRevokeResponse,
-    LeaseTimeToLiveResponse,
-};
-use crate::proto::lock::{CampaignResponse, LeaderResponse, LockResponse};
-use crate::proto::maintenance::{
-    AlarmResponse, DowngradeResponse, HashKvResponse, HashResponse, HeaderResponse,
-    SnapshotResponse, StatusResponse,
-};
-use crate::proto::watch::WatchResponse;
+use crate::proto::auth::*;
+use crate::proto::cluster::*;
+use crate::proto::health::*;
+use crate::proto::kv::*;
+use crate::proto::lease::*;
+use crate::proto::lock::*;
+use crate::proto::maintenance::*;
+use crate::proto::watch::*;
 
-macro_rules! answers {
+macro_rules! responses {
     (
         with_header { $($(#[$doc:meta])* $name:ident($message:ident),)* }
         others { $($(#[$other_doc:meta])* $other:ident($other_message:ident),)* }
     ) => {
-        /// A message to a client. One kind can answer several methods.
+        /// A response to a client. Several methods can share a variant.
         #[derive(Clone, Debug, PartialEq, Eq)]
         pub enum RpcResponse {
             $($(#[$doc])* $name($message),)*
@@ -55,69 +42,69 @@ macro_rules! answers {
         })*
 
         impl RpcResponse {
-            /// The header, which is added if it is missing. `None` if such a message has none.
+            /// Returns the header, adding it if it is missing. A health check has none.
             pub fn header_mut(&mut self) -> Option<&mut ResponseHeader> {
                 let header = match self {
-                    $(Self::$name(answer) => &mut answer.header,)*
-                    Self::RangeStream(answer) => {
-                        &mut answer.range_response.get_or_insert_default().header
+                    $(Self::$name(message) => &mut message.header,)*
+                    Self::RangeStream(message) => {
+                        &mut message.range_response.get_or_insert_default().header
                     }
                     Self::HealthCheck(_) => return None,
                 };
                 Some(header.get_or_insert_default())
             }
 
-            /// Appends the message in protobuf, in a frame of gRPC.
+            /// Appends the message as a gRPC frame.
             ///
             /// # Errors
-            /// It is larger than any client accepts. `out` is as before.
+            /// The message is larger than any client accepts. `out` is unchanged.
             pub fn write_frame(&self, out: &mut BytesMut) -> Result<(), Status> {
                 match self {
-                    $(Self::$name(answer) => frame::write(answer, out),)*
-                    $(Self::$other(answer) => frame::write(answer, out),)*
+                    $(Self::$name(message) => frame::write(message, out),)*
+                    $(Self::$other(message) => frame::write(message, out),)*
                 }
             }
 
-            /// How many bytes the message has in protobuf.
+            /// Returns the size of the protobuf encoding.
             pub fn encoded_len(&self) -> usize {
                 match self {
-                    $(Self::$name(answer) => answer.encoded_len(),)*
-                    $(Self::$other(answer) => answer.encoded_len(),)*
+                    $(Self::$name(message) => message.encoded_len(),)*
+                    $(Self::$other(message) => message.encoded_len(),)*
                 }
             }
 
-            /// The message in JSON.
+            /// Encodes the message as JSON.
             pub fn to_json(&self) -> Bytes {
                 match self {
-                    $(Self::$name(answer) => json::write(answer),)*
-                    $(Self::$other(answer) => json::write(answer),)*
+                    $(Self::$name(message) => json::write(message),)*
+                    $(Self::$other(message) => json::write(message),)*
                 }
             }
         }
     };
 }
 
-answers! {
+responses! {
     with_header {
-        /// Keys.
+        /// The keys in a range.
         Range(RangeResponse),
-        /// After a write.
+        /// The result of a put.
         Put(PutResponse),
-        /// After a deletion.
+        /// The result of a deletion.
         DeleteRange(DeleteRangeResponse),
-        /// After a transaction.
+        /// The result of a transaction.
         Txn(TxnResponse),
-        /// After a compaction.
+        /// The acknowledgement of a compaction.
         Compaction(CompactionResponse),
-        /// News of a watch.
+        /// Events or a status change of a watch.
         Watch(WatchResponse),
         /// A new lease.
         LeaseGrant(LeaseGrantResponse),
-        /// After the end of a lease.
+        /// The acknowledgement of a revocation.
         LeaseRevoke(LeaseRevokeResponse),
-        /// After a lease has begun again.
+        /// The TTL of a renewed lease.
         LeaseKeepAlive(LeaseKeepAliveResponse),
-        /// How long a lease still lives.
+        /// The remaining TTL of a lease.
         LeaseTimeToLive(LeaseTimeToLiveResponse),
         /// All leases.
         LeaseLeases(LeaseLeasesResponse),
@@ -135,9 +122,9 @@ answers! {
         Hash(HashResponse),
         /// A checksum of the keys.
         HashKv(HashKvResponse),
-        /// A piece of the database.
+        /// A chunk of the database.
         Snapshot(SnapshotResponse),
-        /// After a change of a downgrade.
+        /// The result of a downgrade request.
         Downgrade(DowngradeResponse),
         /// Whether authentication is on.
         AuthStatus(AuthStatusResponse),
@@ -151,74 +138,71 @@ answers! {
         RoleGet(RoleGetResponse),
         /// All roles.
         RoleList(RoleListResponse),
-        /// After a lock was taken.
+        /// The key of an acquired lock.
         Lock(LockResponse),
-        /// After an election was won.
+        /// The leader key of a won election.
         Campaign(CampaignResponse),
         /// The leader of an election.
         Leader(LeaderResponse),
     }
     others {
-        /// A part of the keys of a range.
+        /// A batch of the keys in a range.
         RangeStream(RangeStreamResponse),
         /// Whether the server is healthy.
         HealthCheck(HealthCheckResponse),
     }
 }
 
-macro_rules! reading {
+macro_rules! decoders {
     ($(
         $(#[$doc:meta])*
-        $name:ident($request:ident) -> $answer:ident,
+        $name:ident($request:ident) -> $response:ident,
         $grpc:literal, $streams:ident, [$($gateway:literal),*];
     )*) => {
-        /// The client's side, for tests and tools.
+        /// Decoding, for tests and tools that act as clients.
         impl RpcResponse {
-            /// Reads the answer to a method in protobuf.
+            /// Decodes the protobuf response of `method`.
             ///
             /// # Errors
-            /// It is malformed.
+            /// The message is malformed.
             pub fn decode(method: RpcMethod, message: Bytes) -> Result<Self, Status> {
                 match method {
-                    $(RpcMethod::$name => $answer::decode(message).map(Self::from)),*
+                    $(RpcMethod::$name => $response::decode(message).map(Self::from)),*
                 }
                 .map_err(|error| request::malformed(&error))
             }
 
-            /// Reads the answer to a method in JSON.
+            /// Parses the JSON response of `method`.
             ///
             /// # Errors
-            /// It is malformed.
+            /// The message is malformed.
             pub fn from_json(method: RpcMethod, text: &[u8]) -> Result<Self, Status> {
                 match method {
-                    $(RpcMethod::$name => json::read::<$answer>(text).map(Self::from)),*
+                    $(RpcMethod::$name => json::read::<$response>(text).map(Self::from)),*
                 }
                 .map_err(|error| Status::new(GrpcCode::Internal, format!("{error}")))
             }
         }
     };
 }
-for_each_method!(reading);
+for_each_method!(decoders);
+
 impl RpcResponse {
-    /// How many ranges of keys it has.
+    /// Counts the range responses, including those in nested transactions.
     pub fn ranges(&self) -> u64 {
         match self {
             Self::Range(_) => 1,
-            Self::Txn(txn) => {
-                let mut stack = Vec::from([txn]);
-                let mut ranges = 0;
-                while let Some(txn) = stack.pop() {
-                    for ResponseOp { response } in &txn.responses {
-                        match response {
-                            Some(kv::OpResponse::Range(_)) => ranges += 1,
-                            Some(kv::OpResponse::Txn(txn)) => stack.push(txn),
-                            _ => {}
-                        }
-                    }
-                }
-                ranges
-            }
+            Self::Txn(txn) => count_ranges(txn),
             _ => 0,
         }
     }
+}
+
+fn count_ranges(txn: &TxnResponse) -> u64 {
+    let count = |operation: &ResponseOp| match &operation.response {
+        Some(OpResponse::Range(_)) => 1,
+        Some(OpResponse::Txn(nested)) => count_ranges(nested),
+        _ => 0,
+    };
+    txn.responses.iter().map(count).sum()
 }

@@ -1,4 +1,4 @@
-//! What flags say about the v3 API.
+//! The settings of the v3 API, derived from the configuration.
 
 use super::check::RequestLimits;
 use crate::base::time::Duration;
@@ -6,35 +6,33 @@ pub use crate::compat::api::v3::settings::*;
 use crate::config::{Config, V3Config};
 use crate::state::v3::auth::jwt::JwtOptions;
 
-/// How long an election takes at least if no flag says so.
 const DEFAULT_ELECTION_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The settings of the v3 API.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct V3Settings {
-    /// What requests may contain.
+    /// The limits on requests.
     pub limits: RequestLimits,
-    /// The shortest time to live of a lease, in seconds. It must outlast an election.
+    /// The minimum lease TTL, in seconds. A lease must outlast an election.
     pub least_ttl: i64,
-    /// How long a stream goes on without a leader, if its client wants one.
+    /// How long a stream that requires a leader stays open without one.
     pub without_leader: Duration,
-    /// How often a client is told how far a silent watch is, if it wants to know.
+    /// The interval of progress notifications for idle watches that request them.
     pub progress_interval: Duration,
     /// How long a login is valid after its last use.
     pub session_ttl: Duration,
-    /// The cost of the hashes of new passwords.
+    /// The bcrypt cost of new password hashes.
     pub password_cost: u32,
-    /// How this member makes signed tokens, if the driver has keys for them.
+    /// The JWT options, if the driver has keys for signed tokens.
     pub signed_tokens: Option<JwtOptions>,
     /// `-quota-backend-bytes`: how many bytes the store may take; `None` for no limit.
     pub quota: Option<u64>,
 }
 
 impl V3Settings {
-    /// The settings that go with a configuration.
+    /// Derives the settings from `config`.
     pub fn of(config: &Config) -> Self {
-        let quota = config.storage.quota;
-        Self { quota, ..Self::new(config.election_timeout, &config.v3) }
+        Self { quota: config.storage.quota, ..Self::new(config.election_timeout, &config.v3) }
     }
 
     fn new(timeout: Duration, flags: &V3Config) -> Self {
@@ -55,7 +53,7 @@ impl V3Settings {
         }
     }
 
-    /// When progress is due next. The times are spread, so that not all streams are due at once.
+    /// Returns the delay until the next progress notification, with up to 10 % of jitter.
     pub fn next_progress(&self, random: u64) -> Duration {
         let tenth = self.progress_interval / 10;
         let jitter = u32::try_from(random % 1024).unwrap_or(0);

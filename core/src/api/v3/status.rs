@@ -1,4 +1,4 @@
-//! The outcome of a request that has failed, in the forms of gRPC and of the gateway.
+//! gRPC status codes and trailers, and their HTTP equivalents at the gateway.
 
 use alloc::borrow::Cow;
 use alloc::format;
@@ -8,18 +8,16 @@ use alloc::vec::Vec;
 
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 
-use super::error::RpcError;
-use super::method::RpcMethod;
 pub use crate::compat::api::v3::status::*;
 
-/// What gRPC escapes in a message, besides all that is not ASCII.
+/// The characters that gRPC percent-encodes in a message, besides non-ASCII ones.
 const ESCAPED: &AsciiSet = &CONTROLS.add(b'%');
 
-/// The codes of gRPC that this API uses.
+/// The gRPC status codes that this API uses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 #[repr(u8)]
 pub enum GrpcCode {
-    /// The client has given up, or a watch was ended.
+    /// The client has canceled the call, or a watch was canceled.
     Canceled = 1,
     /// Any other error.
     Unknown = 2,
@@ -29,28 +27,27 @@ pub enum GrpcCode {
     DeadlineExceeded = 4,
     /// Something that the request names does not exist.
     NotFound = 5,
-    /// The user may not do that.
+    /// The user lacks a permission.
     PermissionDenied = 7,
     /// A limit is reached.
     ResourceExhausted = 8,
-    /// The state does not allow it.
+    /// The current state does not allow the request.
     FailedPrecondition = 9,
-    /// A revision or a number is beyond what is possible.
+    /// A revision or a number is out of range.
     OutOfRange = 11,
     /// There is no such method.
     Unimplemented = 12,
-    /// The request breaks the protocol.
+    /// The request violates the protocol.
     Internal = 13,
-    /// The client should try again, maybe elsewhere.
+    /// The client should retry, possibly at another member.
     Unavailable = 14,
-    /// Data is damaged.
+    /// Data is corrupt.
     DataLoss = 15,
     /// The token is not valid.
     Unauthenticated = 16,
 }
 
 impl GrpcCode {
-    /// Its name in Go, and the status that the gateway sends for it.
     const fn info(self) -> (&'static str, u16) {
         match self {
             Self::Canceled => ("Canceled", 408),
@@ -70,31 +67,31 @@ impl GrpcCode {
         }
     }
 
-    /// Its name in Go.
+    /// Returns the code's name in grpc-go.
     pub const fn name(self) -> &'static str {
         self.info().0
     }
 
-    /// The status that the gateway sends.
+    /// Returns the HTTP status that the gateway sends.
     pub const fn http(self) -> u16 {
         self.info().1
     }
 }
 
-/// Why a request has failed.
+/// The gRPC status of a failed call.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub struct Status {
     /// The code.
     pub code: GrpcCode,
-    /// The text.
+    /// The message for the client.
     pub message: Cow<'static, str>,
 }
 
 impl Status {
     /// The election has no leader.
     pub const NO_ELECTED_LEADER: Self = Self::from_static("election: no leader");
-    /// The client does not lead the election any more.
+    /// The client is no longer the leader of the election.
     pub const NOT_ELECTED: Self = Self::from_static("election: not leader");
     /// The key of a lock is gone.
     pub const LOST_LOCK: Self = Self::from_static("mutex: session is expired");
@@ -105,64 +102,24 @@ impl Status {
         Self { code: GrpcCode::Unknown, message: Cow::Borrowed(message) }
     }
 
-    /// A failure with a text of its own.
+    /// Creates a status with a custom message.
     pub fn new(code: GrpcCode, message: impl Into<Cow<'static, str>>) -> Self {
         Self { code, message: message.into() }
     }
 
-    /// A message has `len` bytes, of which `limit` are allowed.
+    /// The error for a message of `len` bytes that exceeds `limit`.
     pub fn message_too_large(len: usize, limit: usize) -> Self {
         let text = format!("grpc: received message larger than max ({len} vs. {limit})");
         Self::new(GrpcCode::ResourceExhausted, text)
     }
 
-    /// The failure as etcd 3.4 sends it once it has tried to serve this method.
-    ///
-    /// etcd forgets to translate some errors. Clients then get code 2, and some texts have another
-    /// prefix. Only in maintenance is an invalid token translated nevertheless, because clients
-    /// then log in again.
-    #[must_use]
-    pub fn sent_by(self, method: RpcMethod) -> Self {
-        const UNTRANSLATED: [&str; 2] =
-            [RpcError::NotEnoughStarted.text(), RpcError::TooManyRequests.text()];
-        const QUORATE_ONLY: [&str; 2] = [RpcError::DeniedByV2.text(), RpcError::NeedsV2Root.text()];
-        match method {
-            // etcd has no such errors, so no client relies on another code.
-            _ if QUORATE_ONLY.contains(&&*self.message) => self,
-            RpcMethod::Lock
-            | RpcMethod::Unlock
-            | RpcMethod::Campaign
-            | RpcMethod::Proclaim
-            | RpcMethod::Leader
-            | RpcMethod::Observe
-            | RpcMethod::Resign => Self { code: GrpcCode::Unknown, ..self },
-            RpcMethod::Defragment | RpcMethod::Hash | RpcMethod::HashKv | RpcMethod::Snapshot => {
-                if self.message == RpcError::EmptyUserName.text() {
-                    Self::from_static("auth: user name is empty")
-                } else if self.message == RpcError::PermissionDenied.text() {
-                    Self::from_static("auth: permission denied")
-                } else {
-                    self
-                }
-            }
-            _ if UNTRANSLATED.contains(&&*self.message) => Self { code: GrpcCode::Unknown, ..self },
-            _ => self,
-        }
-    }
-
-    /// The text of the error in Go. A refused watch has it as the reason of its end.
+    /// Formats the error as grpc-go does, which is the cancel reason of a refused watch.
     pub fn in_go(&self) -> String {
         format!("rpc error: code = {} desc = {}", self.code.name(), self.message)
     }
 }
 
-impl From<RpcError> for Status {
-    fn from(error: RpcError) -> Self {
-        Self::new(error.code(), error.text())
-    }
-}
-
-/// The trailers that end the answer to a gRPC request.
+/// Returns the trailers that end a gRPC response.
 pub fn trailers(outcome: &Result<(), Status>) -> Vec<(&'static str, String)> {
     match outcome {
         Ok(()) => vec![("grpc-status", "0".into())],
@@ -176,6 +133,7 @@ pub fn trailers(outcome: &Result<(), Status>) -> Vec<(&'static str, String)> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::api::v3::{RpcError, RpcMethod};
 
     #[test]
     fn trailers_follow_the_grpc_format() {

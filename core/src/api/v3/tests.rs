@@ -1,4 +1,4 @@
-//! Reads what clients sent to etcd 3.4.23 and what it answered, and writes it back.
+//! Decodes and re-encodes the requests and responses recorded from etcd 3.4.23.
 //!
 //! The recording is that of the gateway of a real server. `text:foo` stands for the base64 of
 //! `foo`, `filler:N` for that of `N` bytes, `{name}` for something that differs between runs, and
@@ -112,7 +112,7 @@ fn parsed(text: &[u8]) -> Value {
     serde_json::from_slice(text).unwrap()
 }
 
-/// The message comes back through protobuf and through JSON.
+/// Asserts that a request round-trips through protobuf and JSON.
 fn assert_round_trip(request: &RpcRequest) {
     let method = request.method();
     let binary = RpcRequest::decode(method, request.encode().into());
@@ -120,7 +120,7 @@ fn assert_round_trip(request: &RpcRequest) {
     assert_eq!(RpcRequest::from_json(method, &request.to_json()).as_ref(), Ok(request));
 }
 
-/// The answer is read, comes back through protobuf, and is written as it was.
+/// Parses a recorded response, and asserts that it round-trips through JSON and protobuf.
 fn check_response(method: RpcMethod, text: &Value) -> RpcResponse {
     let response = RpcResponse::from_json(method, text.to_string().as_bytes()).unwrap();
     assert_eq!(parsed(&response.to_json()), *text);
@@ -139,7 +139,7 @@ fn requests(method: RpcMethod, body: String) -> Result<Vec<RpcRequest>, Status> 
     texts.map(|text| RpcRequest::from_json(method, &text?)).collect()
 }
 
-/// The failure of a request with this message, as far as this part of the server knows it.
+/// Returns the status of a failed request: a validation error, or else the error with `message`.
 fn failure(method: RpcMethod, request: &Result<RpcRequest, Status>, message: &str) -> Status {
     let limits = check::RequestLimits::default();
     let checked = request.clone().and_then(|request| {
@@ -164,7 +164,7 @@ fn assert_reply(expected: &Expected, mut reply: Reply) {
     if let Some(json) = &expected.json {
         let mut body = parsed(&reply.body);
         if json["message"] == "<string>" {
-            // The words are those of another language.
+            // The recorded message comes from Go's JSON parser, so any text is accepted.
             let any: Map<String, Value> = ["error", "message"]
                 .map(|name| (name.to_owned(), "c29tZQ==".into()))
                 .into_iter()
@@ -177,7 +177,7 @@ fn assert_reply(expected: &Expected, mut reply: Reply) {
     assert_eq!(reply.headers.len(), 1);
 }
 
-/// Returns whether the step has a part in this test.
+/// Replays a step, and returns whether it applies to this test.
 fn replay(step: &TranscriptStep, streams: &mut BTreeMap<String, RpcMethod>) -> bool {
     let expected = &step.expect;
     let Some(path) = step.path.as_ref().filter(|_| !step.peer) else {
@@ -213,7 +213,9 @@ fn replay(step: &TranscriptStep, streams: &mut BTreeMap<String, RpcMethod>) -> b
         let texts: Vec<String> = stream.iter().map(|message| expand(message).to_string()).collect();
         let read = requests(method, texts.join("\n")).unwrap();
         assert_eq!(read.len(), texts.len());
-        read.iter().for_each(assert_round_trip);
+        for request in &read {
+            assert_round_trip(request);
+        }
         streams.insert(step.id.clone(), method);
         return true;
     }

@@ -1,39 +1,40 @@
-//! The header `grpc-timeout`, by which a client limits the duration of a call.
+//! The `grpc-timeout` header, by which a client sets a call's deadline.
 
 use alloc::format;
 
 use super::{GrpcCode, Status};
+use crate::api::v2::keys::parse_uint;
 use crate::base::time::Duration;
 
 /// The name of the header.
 pub const HEADER: &str = "grpc-timeout";
 
-/// Reads the value: up to eight digits and a unit (gRPC over HTTP/2, "Requests").
+/// Parses the header's value: up to eight digits and a unit (gRPC over HTTP/2, "Requests").
 ///
 /// # Errors
-/// It is malformed.
+/// The value is malformed.
 pub fn parse(value: &str) -> Result<Duration, Status> {
-    let parsed =
-        value.split_at_checked(value.len().saturating_sub(1)).and_then(|(digits, unit)| {
-            let is_number = digits.len() <= 8 && digits.bytes().all(|byte| byte.is_ascii_digit());
-            let count: u64 = digits.parse().ok().filter(|_| is_number)?;
-            Some(match unit {
-                "H" => Duration::from_secs(count * 3600),
-                "M" => Duration::from_secs(count * 60),
-                "S" => Duration::from_secs(count),
-                "m" => Duration::from_millis(count),
-                "u" => Duration::from_micros(count),
-                "n" => Duration::from_nanos(count),
-                _ => return None,
-            })
-        });
-    parsed.ok_or_else(|| {
+    parse_duration(value).ok_or_else(|| {
         let text = format!("malformed grpc-timeout {value:?}: write a number and a unit, as in 5S");
         Status::new(GrpcCode::InvalidArgument, text)
     })
 }
 
-/// The error of a call whose timeout has passed. The words are Go's.
+fn parse_duration(value: &str) -> Option<Duration> {
+    let (unit, digits) = value.as_bytes().split_last()?;
+    let count = parse_uint(digits).filter(|_| digits.len() <= 8)?;
+    Some(match unit {
+        b'H' => Duration::from_secs(count * 3600),
+        b'M' => Duration::from_secs(count * 60),
+        b'S' => Duration::from_secs(count),
+        b'm' => Duration::from_millis(count),
+        b'u' => Duration::from_micros(count),
+        b'n' => Duration::from_nanos(count),
+        _ => return None,
+    })
+}
+
+/// The error of a call whose deadline has passed, with Go's message.
 pub fn exceeded() -> Status {
     Status::new(GrpcCode::DeadlineExceeded, "context deadline exceeded")
 }

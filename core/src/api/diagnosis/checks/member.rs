@@ -1,4 +1,4 @@
-//! What is wrong with one member.
+//! Health checks of a single member: alarms, latency, lag, disk space and certificates.
 
 use alloc::format;
 use alloc::string::ToString as _;
@@ -10,27 +10,26 @@ use crate::base::transfer::TransferStatus;
 use crate::interface::condition::MemberCondition;
 
 const DAY_S: i64 = 86_400;
-/// Days before the end of a certificate from which on it is a warning.
+/// A certificate that expires within this many days is a warning.
 const EXPIRY_WARNING_DAYS: i64 = 7;
-/// Days before the end of a certificate from which on it is mentioned.
+/// A certificate that expires within this many days is mentioned as advice.
 const EXPIRY_ADVICE_DAYS: i64 = 30;
-/// Free space below which a member may soon refuse writes: a few segments of the log.
+/// With less free space (a few WAL segments), a member may soon refuse writes.
 const LOW_SPACE_BYTES: u64 = 512 << 20;
-/// Time of a sync from which on the disk holds up the cluster, in milliseconds.
+/// The mean fsync latency at which the disk slows the cluster down.
 const SLOW_DISK_MS: f64 = 10.0;
-/// Round-trip time from which on the default heartbeat interval is too short, in milliseconds.
+/// The round-trip time at which the default heartbeat interval becomes too short.
 const SLOW_NETWORK_MS: f64 = 50.0;
-/// Entries that a member may lack without being mentioned.
+/// The largest replication lag, in entries, that is not reported.
 const MAX_NORMAL_LAG: u64 = 5_000;
-/// How long a refused peer is mentioned, in seconds.
+/// How long a rejected peer connection is reported.
 const RECENT_REFUSAL_S: i64 = 300;
 
 pub(super) fn check(member: &MemberReport, found: &mut FindingList) {
     let name = member.label();
     if member.role == MemberRole::Unstarted {
         let urls = member.peer_urls.join(",");
-        found.add(
-            Severity::Warning,
+        found.warn(
             format!("the member with the peer URLs {urls} was added, but has never run"),
             format!("start it, or remove it: quorate ctl member remove {}", member.id),
         );
@@ -43,33 +42,29 @@ pub(super) fn check(member: &MemberReport, found: &mut FindingList) {
             }
             _ => "replace the members with damaged data; then run etcdctl alarm disarm",
         };
-        found.add(Severity::Warning, format!("{name} has raised the alarm {alarm}"), remedy);
+        found.warn(format!("{name} has raised the alarm {alarm}"), remedy);
     }
     if let Some(mean) = member.disk_ms.filter(|mean| *mean >= SLOW_DISK_MS) {
-        found.add(
-            Severity::Advice,
+        found.advise(
             format!("{name} needs {mean:.0} ms to make a write durable"),
             "give its log a faster disk (-wal-dir), or one that other programs do not use",
         );
     }
     if let Some(mean) = member.network_ms.filter(|mean| *mean >= SLOW_NETWORK_MS) {
-        found.add(
-            Severity::Advice,
+        found.advise(
             format!("{name} is {mean:.0} ms away from the leader"),
             "set -heartbeat-interval above that, and -election-timeout to ten times as much, on \
              all members",
         );
     }
     if let Some(lag) = member.behind.filter(|lag| *lag > MAX_NORMAL_LAG) {
-        found.add(
-            Severity::Advice,
+        found.advise(
             format!("{name} lacks the last {lag} entries of the log"),
             "it is catching up. If the number grows, its disk or network is too slow",
         );
     }
     if !member.hurdle.is_empty() {
-        found.add(
-            Severity::Advice,
+        found.advise(
             format!("{name} has no vote yet"),
             format!("before it gets one, {}", member.hurdle),
         );
@@ -77,8 +72,7 @@ pub(super) fn check(member: &MemberReport, found: &mut FindingList) {
     if let (Some(open), Some(limit)) = (member.open_files, member.open_files_limit)
         && open > limit / 10 * 8
     {
-        found.add(
-            Severity::Warning,
+        found.warn(
             format!("{name} has {open} of {limit} possible files open"),
             "raise LimitNOFILE= or ulimit -n before it refuses clients",
         );
@@ -97,11 +91,8 @@ pub(super) fn check_transfer(
     } else {
         (Severity::Warning, "has stopped fetching", "start it, or check its network and its log")
     };
-    found.add(
-        severity,
-        format!("{} {verb} the leader's snapshot: {transfer}", member.label()),
-        remedy,
-    );
+    let what = format!("{} {verb} the leader's snapshot: {transfer}", member.label());
+    found.add(severity, what, remedy);
 }
 
 pub(super) fn check_condition(
@@ -111,8 +102,7 @@ pub(super) fn check_condition(
     found: &mut FindingList,
 ) {
     if !condition.disk_full.is_empty() {
-        found.add(
-            Severity::Warning,
+        found.warn(
             format!("{name} refuses writes: {}", condition.disk_full),
             "free space on its disk; it then goes on by itself",
         );
@@ -120,16 +110,14 @@ pub(super) fn check_condition(
     for disk in &condition.disks {
         if disk.free < LOW_SPACE_BYTES.min(disk.size / 20) {
             let free = disk.free >> 20;
-            found.add(
-                Severity::Warning,
+            found.warn(
                 format!("{name} has only {free} MiB left in {}", disk.path),
                 "free space before it refuses writes",
             );
         }
     }
     if !condition.lost_data.is_empty() {
-        found.add(
-            Severity::Warning,
+        found.warn(
             format!(
                 "{name} has lost acknowledged data, and does not vote: {}",
                 condition.lost_data
@@ -160,9 +148,7 @@ pub(super) fn check_condition(
     for refused in &condition.refused_peers {
         let at = rfc3339::parse(&refused.at).unwrap_or_default() / 1_000_000_000;
         if now_s - at < RECENT_REFUSAL_S {
-            found.add(
-                Severity::Warning,
-                format!("{name} refuses a peer: {}", refused.cause),
+            found.warn(format!("{name} refuses a peer: {}", refused.cause),
                 "compare the flags and the data directory of that peer with docs/troubleshooting.md",
             );
         }

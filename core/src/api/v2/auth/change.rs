@@ -1,11 +1,8 @@
-//! Changes of users and roles, step by step.
+//! Changes v2 users and roles without losing concurrent updates, as etcd can.
 //!
-//! A change takes more than one write. It may have to make directories and hash a password, and
-//! what it writes depends on what is stored. So a change is a small state machine: it gives the
-//! next step, and takes the result. It begins with a read through the log, so that it builds on
-//! everything that any member has acknowledged. Every write names the version that it replaces. If
-//! another client was faster, the change starts over. So no update is lost, as can happen with
-//! etcd.
+//! A change is a small state machine, because it may have to create directories and hash a
+//! password, and its writes depend on the stored state. It begins with a quorum read, so that it
+//! sees all acknowledged writes. Every write is a compare-and-swap; on a conflict, it starts over.
 
 use alloc::collections::VecDeque;
 use alloc::format;
@@ -14,17 +11,17 @@ use alloc::string::String;
 use bytes::Bytes;
 
 use super::{AuthTarget, failure, role_not_found, user_not_found};
-use crate::base::http::reply;
-use crate::base::http::{Method, Reply};
+use crate::base::http::{Method, Reply, reply};
+use crate::base::json::JsonWriter;
 pub use crate::compat::api::v2::auth::change::*;
 use crate::interface::{Response, Task, View};
 use crate::state::v2::auth::{self, Auth, GUEST, ROOT_NAME, RoleForm, UserForm, V2Role, V2User};
 use crate::state::v2::store::{Command, StoreErrorCode, Verb};
 
-/// How often a change starts over because another client was faster.
+/// How often a change starts over after a conflicting write.
 const MAX_RETRIES: u32 = 16;
 
-/// A change under way.
+/// A change of users, roles or the auth flag that is in progress.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AuthChange {
     op: AuthOp,
@@ -47,19 +44,26 @@ enum AuthOp {
     DeleteRole(String),
 }
 
-/// The next step.
+/// The next step of an [`AuthChange`].
 #[derive(Clone, Debug)]
 pub enum AuthStep {
-    /// Pass this to the node, then call [`AuthChange::answered`].
+    /// Send this command to the node, then call [`AuthChange::answered`].
     Ask(Command),
-    /// Compute this, then call [`AuthChange::hashed`].
+    /// Run this task, then call [`AuthChange::hashed`].
     Compute(Task),
-    /// Send this reply; the change has ended.
+    /// Send this reply; the change is finished.
     Answer(Reply),
 }
 
+impl AuthStep {
+    fn with_cluster(self, view: &View) -> Self {
+        let Self::Answer(reply) = self else { return self };
+        Self::Answer(reply::with_cluster(reply, view.cluster_id))
+    }
+}
+
 impl AuthChange {
-    /// Reads a change from a request.
+    /// Parses a change request.
     ///
     /// # Errors
     /// The reply to a malformed request.
@@ -81,22 +85,21 @@ impl AuthChange {
                 return Err(reply::method_not_allowed(&[Method::Get]));
             }
         };
-        let (writes, retries) = (VecDeque::new(), 0);
-        Ok(Self { op, salt, hash: None, writes, reply: None, retries })
+        Ok(Self { op, salt, hash: None, writes: VecDeque::new(), reply: None, retries: 0 })
     }
 
-    /// The first step.
+    /// Returns the first step.
     pub fn begin(&self) -> AuthStep {
         AuthStep::Ask(Command::new(Verb::Get, auth::ENABLED_KEY))
     }
 
-    /// Takes the node's response to the last step. `view` is not older than the response.
+    /// Handles the node's response to the last step. `view` must not be older than the response.
     pub fn answered(&mut self, response: &Response, view: &View) -> AuthStep {
         let step = match response {
-            // The first read. Its result does not matter, because the view has everything.
+            // The initial quorum read has brought the view up to date; its result is not needed.
             Response::Keys { .. } if self.reply.is_none() => self.plan(&view.auth),
             Response::Keys { result: Ok(_), .. } => self.advance(),
-            // Another client may have made what the last write needs.
+            // Another client has already created a prerequisite of the final write.
             Response::Keys { result: Err(error), .. }
                 if error.code == StoreErrorCode::KeyExists && self.writes.len() > 1 =>
             {
@@ -109,23 +112,13 @@ impl AuthChange {
             // etcd gives the same reply for every internal error.
             _ => AuthStep::Answer(reply::message(500, "Internal Server Error")),
         };
-        match step {
-            AuthStep::Answer(reply) => {
-                AuthStep::Answer(reply::with_cluster(reply, view.cluster_id))
-            }
-            other => other,
-        }
+        step.with_cluster(view)
     }
 
-    /// Takes the hash of the password.
+    /// Handles the computed password hash.
     pub fn hashed(&mut self, hash: String, view: &View) -> AuthStep {
         self.hash = Some(hash);
-        match self.plan(&view.auth) {
-            AuthStep::Answer(reply) => {
-                AuthStep::Answer(reply::with_cluster(reply, view.cluster_id))
-            }
-            other => other,
-        }
+        self.plan(&view.auth).with_cluster(view)
     }
 
     fn advance(&mut self) -> AuthStep {
@@ -140,15 +133,14 @@ impl AuthChange {
         }
     }
 
-    /// Works out the writes from what is stored.
+    /// Derives the writes from the stored state, after hashing the password if there is one.
     fn plan(&mut self, auth: &Auth) -> AuthStep {
         if let AuthOp::PutUser(form) = &self.op
             && !form.password.is_empty()
             && self.hash.is_none()
         {
-            let (password, mut salt) = (form.password.clone(), [0; 16]);
-            salt.copy_from_slice(&self.salt[..16]);
-            return AuthStep::Compute(Task::HashPassword { password, salt });
+            let salt = core::array::from_fn(|index| self.salt[index]);
+            return AuthStep::Compute(Task::HashPassword { password: form.password.clone(), salt });
         }
         match self.plan_writes(auth) {
             Err(refused) => AuthStep::Answer(refused),
@@ -163,6 +155,7 @@ impl AuthChange {
     fn plan_writes(&self, auth: &Auth) -> Result<(VecDeque<Command>, Reply), Reply> {
         let empty = || reply::json(200, Bytes::new());
         let one = |write| VecDeque::from([write]);
+        let delete = |path: String| Ok((one(Command::new(Verb::Delete, path)), empty()));
         match &self.op {
             AuthOp::Enable if auth.enabled => Err(failure(409, "already enabled")),
             AuthOp::Enable if auth.user(ROOT_NAME).is_none() => {
@@ -184,12 +177,10 @@ impl AuthChange {
             AuthOp::DeleteUser(name) if auth.user(name).is_none() => {
                 Err(failure(404, &format!("User {name} does not exist")))
             }
-            AuthOp::DeleteUser(name) => {
-                Ok((one(Command::new(Verb::Delete, path(auth::USERS_DIR, name))), empty()))
-            }
+            AuthOp::DeleteUser(name) => delete(path(auth::USERS_DIR, name)),
             AuthOp::PutRole(form) => {
                 let (role, write, status) = put_role(form, auth)?;
-                let mut body = crate::base::json::JsonWriter::default();
+                let mut body = JsonWriter::default();
                 role.write(&mut body);
                 Ok((one(write), reply::json(status, body.finish_line())))
             }
@@ -197,9 +188,7 @@ impl AuthChange {
             AuthOp::DeleteRole(name) if !auth.roles.contains_key(name) => {
                 Err(failure(404, &format!("Role {name} doesn't exist.")))
             }
-            AuthOp::DeleteRole(name) => {
-                Ok((one(Command::new(Verb::Delete, path(auth::ROLES_DIR, name))), empty()))
-            }
+            AuthOp::DeleteRole(name) => delete(path(auth::ROLES_DIR, name)),
         }
     }
 
@@ -226,8 +215,9 @@ impl AuthChange {
             None if form.changes_roles() => Err(user_not_found(&form.user)),
             None => {
                 let Some(hash) = self.hash.clone() else {
-                    let message = "Cannot create user {} with an empty password";
-                    return Err(failure(400, &message.replace("{}", &form.user)));
+                    let message =
+                        format!("Cannot create user {} with an empty password", form.user);
+                    return Err(failure(400, &message));
                 };
                 let user = form.build(hash);
                 let write = create(&path, user.encode());
@@ -272,20 +262,14 @@ fn root_role_error() -> Reply {
 
 fn user_form(name: &str, body: &[u8]) -> Result<UserForm, Reply> {
     let form = UserForm::decode(body).ok_or_else(invalid_json)?;
-    if form.user == name {
-        Ok(form)
-    } else {
-        Err(reply::message(400, "User JSON name does not match the name in the URL"))
-    }
+    let mismatch = || reply::message(400, "User JSON name does not match the name in the URL");
+    if form.user == name { Ok(form) } else { Err(mismatch()) }
 }
 
 fn role_form(name: &str, body: &[u8]) -> Result<RoleForm, Reply> {
     let form = RoleForm::decode(body).ok_or_else(invalid_json)?;
-    if form.role == name {
-        Ok(form)
-    } else {
-        Err(reply::message(400, "Role JSON name does not match the name in the URL"))
-    }
+    let mismatch = || reply::message(400, "Role JSON name does not match the name in the URL");
+    if form.role == name { Ok(form) } else { Err(mismatch()) }
 }
 
 fn invalid_json() -> Reply {
@@ -313,7 +297,7 @@ fn enable(auth: &Auth, enabled: bool) -> Command {
     replace(auth::ENABLED_KEY, Bytes::from_static(value.as_bytes()), auth.enabled_index)
 }
 
-/// What etcd makes before its first write, as far as it is missing.
+/// Creates the missing ones of the directories and the flag that etcd sets up on its first write.
 fn missing_directories(auth: &Auth) -> impl Iterator<Item = Command> {
     let paths =
         [auth::AUTH_DIR, auth::USERS_DIR, auth::ROLES_DIR].into_iter().zip(auth.directories);

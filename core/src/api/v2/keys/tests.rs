@@ -17,7 +17,7 @@ fn send(method: Method, target: &str, body: &[u8]) -> Result<KeyAction, Reply> {
     match route(&head) {
         Route::Keys(target) => parse(&head, &target, body, Some(CLUSTER)),
         Route::Reply(reply) => Err(reply),
-        other => panic!("{other:?} is no key"),
+        other => panic!("expected a key route, got {other:?}"),
     }
 }
 
@@ -105,7 +105,7 @@ fn get_parses_as_read_watch_or_quorum_read() {
     }
 }
 
-/// Faults in the order in which they are reported: code, parameter and cause.
+/// Parameter errors in the order in which they are reported: code, parameter and cause.
 const ERRORS: [(u64, &str, &str); 13] = [
     (203, "prevIndex=1_0", "invalid value for \"prevIndex\""),
     (203, "waitIndex=18446744073709551616", "invalid value for \"waitIndex\""),
@@ -200,7 +200,7 @@ proptest! {
 
     #[test]
     fn uint_accepts_only_digits_that_fit(text in "[0-9]{0,22}|[+_ 0-9a-f-]{1,4}") {
-        let given = super::uint(text.as_bytes());
+let given = super::parse_uint(text.as_bytes());
         let digits = text.bytes().all(|byte| byte.is_ascii_digit());
         prop_assert_eq!(given, text.parse::<u64>().ok().filter(|_| digits));
     }

@@ -1,5 +1,6 @@
-//! Changes of `/v2/members`: parses requests, and renders replies.
+//! Parses membership changes on `/v2/members`, and renders their replies.
 
+use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
@@ -7,8 +8,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use super::write_member;
-use crate::base::http::reply;
-use crate::base::http::{Method, Reply, RequestHead};
+use crate::base::http::{Method, Reply, RequestHead, reply};
 use crate::base::id::{ClusterId, MemberId};
 use crate::base::json::JsonWriter;
 use crate::base::json::go::read::{self, FieldMut, GoObject};
@@ -18,17 +18,14 @@ use crate::interface::response::failure_message;
 use crate::interface::{MembersFailure, MembersRequest, Response};
 use crate::state::cluster::json::TEXT_MAX;
 
-/// The longest body that is read, in bytes.
+/// The maximum body size, in bytes.
 pub const BODY_LIMIT: usize = TEXT_MAX;
 
-/// The header with the cause of a 500. etcd does not tell it.
-const CAUSE_HEADER: &str = "X-Quorate-Cause";
-
-/// The member that a change is about.
+/// The kind of a membership change, and the member that it addresses.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemberTarget {
     op: MemberOp,
-    /// The ID as it stands in the path.
+    /// The ID from the path, unparsed.
     id: String,
 }
 
@@ -41,7 +38,7 @@ enum MemberOp {
 
 impl MemberTarget {
     /// `id` is what follows `/v2/members/` in a clean path. etcd ignores it when a member is added.
-    /// Returns `None` if the method changes nothing.
+    /// Returns `None` unless the method is POST, PUT or DELETE.
     pub(crate) fn new(method: Method, id: &[u8]) -> Option<Self> {
         let op = match method {
             Method::Post => MemberOp::Add,
@@ -52,14 +49,13 @@ impl MemberTarget {
         Some(Self { op, id: String::from_utf8_lossy(id).into_owned() })
     }
 
-    /// Whether to read the body, up to [`BODY_LIMIT`] bytes and one more, which shows that it is
-    /// too long.
+    /// Whether to read the body. The driver reads at most one byte beyond [`BODY_LIMIT`].
     pub const fn reads_body(&self) -> bool {
         !matches!(self.op, MemberOp::Remove)
     }
 }
 
-/// Parses a change. `cluster` is this member's, once it is known.
+/// Parses a change. `cluster` is the local cluster ID, once it is known.
 ///
 /// # Errors
 /// The reply to a malformed request.
@@ -69,27 +65,21 @@ pub fn parse(
     body: &[u8],
     cluster: Option<ClusterId>,
 ) -> Result<MembersRequest, Reply> {
-    parse_request(head, target, body).map_err(|reply| reply::with_cluster(reply, cluster))
-}
-
-fn parse_request(
-    head: &RequestHead,
-    target: &MemberTarget,
-    body: &[u8],
-) -> Result<MembersRequest, Reply> {
     let id = || {
         MemberId::parse_hex(&target.id)
             .filter(|_| !target.id.is_empty())
             .ok_or_else(|| no_such_member(&target.id))
     };
-    Ok(match target.op {
-        MemberOp::Add => MembersRequest::Add { peer_urls: peer_urls(head, body)? },
-        MemberOp::Update => MembersRequest::Update { id: id()?, peer_urls: peer_urls(head, body)? },
-        MemberOp::Remove => MembersRequest::Remove { id: id()? },
-    })
+    let request = match target.op {
+        MemberOp::Add => peer_urls(head, body).map(|peer_urls| MembersRequest::Add { peer_urls }),
+        MemberOp::Update => {
+            id().and_then(|id| Ok(MembersRequest::Update { id, peer_urls: peer_urls(head, body)? }))
+        }
+        MemberOp::Remove => id().map(|id| MembersRequest::Remove { id }),
+    };
+    request.map_err(|reply| reply::with_cluster(reply, cluster))
 }
 
-/// The body of a change.
 #[derive(Default)]
 struct PeerUrlsBody {
     peer_urls: Option<Vec<String>>,
@@ -101,7 +91,7 @@ impl GoObject for PeerUrlsBody {
     }
 }
 
-/// The URLs in a body, sorted by text.
+/// Parses the peer URLs in a JSON body.
 fn peer_urls(head: &RequestHead, body: &[u8]) -> Result<Vec<Url>, Reply> {
     let kind = head.header("content-type").unwrap_or_default();
     let (base, _) = kind.split_once(';').unwrap_or((kind, ""));
@@ -119,37 +109,33 @@ fn peer_urls(head: &RequestHead, body: &[u8]) -> Result<Vec<Url>, Reply> {
     if texts.is_empty() {
         return Err(bad("no valid URLs given"));
     }
-    let urls: Result<Vec<Url>, UrlError> = texts.iter().map(|text| Url::parse(text)).collect();
-    let mut urls = urls.map_err(|error| bad(&url_error(&error)))?;
-    urls.sort_unstable();
-    urls.dedup();
-    Ok(urls)
+    parse_peer_urls(&texts).map_err(|error| bad(&url_error(&error)))
 }
 
-/// Go's words for the faults that clients make, and the parser's words for others.
+/// Parses peer URLs, sorted and without duplicates.
+pub(crate) fn parse_peer_urls(texts: &[String]) -> Result<Vec<Url>, UrlError> {
+    let urls: Result<BTreeSet<Url>, _> = texts.iter().map(|text| Url::parse(text)).collect();
+    urls.map(Vec::from_iter)
+}
+
+/// Returns Go's message for common client mistakes, and serde's for all others.
 fn go_error_message(error: &serde_json::Error) -> String {
     let text = error.to_string();
     if error.is_eof() {
         return "unexpected end of JSON input".into();
     }
-    match text.strip_prefix("invalid type: ").and_then(|rest| rest.split_once([' ', ','])) {
-        Some((found @ ("string" | "integer" | "boolean" | "map"), _)) => {
-            let found = match found {
-                "integer" => "number",
-                "boolean" => "bool",
-                "map" => "object",
-                other => other,
-            };
-            format!(
-                "json: cannot unmarshal {found} into Go struct field .peerURLs of type []string"
-            )
-        }
-        _ => text,
-    }
+    let found =
+        match text.strip_prefix("invalid type: ").and_then(|rest| rest.split_once([' ', ','])) {
+            Some(("string", _)) => "string",
+            Some(("integer", _)) => "number",
+            Some(("boolean", _)) => "bool",
+            Some(("map", _)) => "object",
+            _ => return text,
+        };
+    format!("json: cannot unmarshal {found} into Go struct field .peerURLs of type []string")
 }
 
-/// The words of etcd 3.4, which also name the schemes of Unix sockets. A client that uses one of
-/// those learns that they are not supported here.
+/// Returns etcd 3.4's message, except for Unix sockets: etcd lists them, but they are unsupported.
 fn url_error(error: &UrlError) -> String {
     match error {
         UrlError::Scheme(text) if !text.starts_with("unix") => {
@@ -176,7 +162,7 @@ pub fn render(request: &MembersRequest, response: &Response, cluster: Option<Clu
         }
         Response::Members(Err(failure)) => failure_reply(request, failure),
         Response::Failed(failure) => internal_error(failure_message(failure)),
-        // Other resources have these. The node never sends them for a change.
+        // The node sends no other response to a membership change.
         _ => internal_error("unexpected response"),
     };
     reply::with_cluster(reply, cluster)
@@ -203,10 +189,10 @@ fn failure_reply(request: &MembersRequest, failure: &MembersFailure) -> Reply {
     }
 }
 
-/// etcd does not tell the cause; here a header does.
+/// A 500 with etcd's uninformative body, and the cause in a header.
 fn internal_error(cause: &str) -> Reply {
     let mut reply = reply::message(500, "Internal Server Error");
-    reply.headers.push((CAUSE_HEADER, cause.to_string()));
+    reply.headers.push(("X-Quorate-Cause", cause.to_string()));
     reply
 }
 

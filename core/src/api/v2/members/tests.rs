@@ -20,8 +20,8 @@ fn two_members() -> View {
         let id = MemberId(0x11);
         let urls = ["http://10.0.0.2:2380", "http://10.0.0.3:2380"];
         let peer_urls = urls.iter().map(|url| Url::parse(url).unwrap()).collect();
-        let (name, client_urls) = ("".to_string(), vec![]);
-        cluster.members.insert(id, Member { id, name, peer_urls, client_urls, learner: true });
+        let member = Member { id, name: "".into(), peer_urls, client_urls: vec![], learner: true };
+        cluster.members.insert(id, member);
     })
 }
 

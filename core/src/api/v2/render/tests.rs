@@ -39,7 +39,7 @@ fn event(action: Action, node: NodeView) -> StoreEvent {
 fn render_whole(response: &Response, context: RenderContext) -> Reply {
     match render(response, context) {
         Rendered::Whole(reply) => reply,
-        other => panic!("not whole: {other:?}"),
+        other => panic!("expected a complete reply, got {other:?}"),
     }
 }
 
@@ -54,9 +54,13 @@ fn headers(reply: &Reply) -> Vec<(&str, &str)> {
 #[test]
 fn all_fields_are_rendered_in_order() {
     let dir = NodeView { dir: true, value: None, ..file("/1/d/_x", b"", 4) };
-    let mut tree = NodeView { nodes: vec![file("/1/d/<", b"\xff&", 5), dir], ..file("", b"", 3) };
-    tree.path = "/1/d".to_string();
-    (tree.dir, tree.value, tree.expiration) = (true, None, Some(NOW + 1_500_000_000));
+    let tree = NodeView {
+        nodes: vec![file("/1/d/<", b"\xff&", 5), dir],
+        dir: true,
+        value: None,
+        expiration: Some(NOW + 1_500_000_000),
+        ..file("/1/d", b"", 3)
+    };
     let mut event = event(Action::Update, tree);
     event.prev = Some(file("/1/d", b"", 2));
     let expected = concat!(

@@ -1,8 +1,7 @@
-//! Users, roles and permissions, and logins.
+//! The calls of the `Auth` service: users, roles, permissions and logins.
 //!
-//! A login is checked against the hash of the password in the latest view. If the user gets another
-//! password before the login is in the log, the login is checked again. A signed token needs no entry
-//! in the log.
+//! A login is verified against the password hash in the latest view. If the password changes before
+//! the login is in the log, it is verified again. A signed token needs no log entry.
 
 use alloc::borrow::ToOwned as _;
 use alloc::boxed::Box;
@@ -11,29 +10,25 @@ use alloc::string::String;
 use super::read::ViewRead;
 use super::write::{WriteKind, write};
 use super::{
-    Awaiting, CallContext, CallStep, Continuation, ask_node, done, header, read, refuse, unexpected,
+    Awaiting, CallContext, CallStep, Continuation, ask_node, done, header, linearizable, refuse,
+    unexpected,
 };
-use crate::api::v3::{GrpcCode, RpcError, RpcRequest, RpcResponse, Status};
+use crate::api::v3::{GrpcCode, RpcError, RpcRequest, Status};
 use crate::base::time::Now;
-use crate::interface::View;
 use crate::interface::v3::{NodeRequest, WriteRequest};
-use crate::proto::auth::{
-    AuthStatusResponse, AuthenticateRequest, AuthenticateResponse, RoleGetResponse,
-    RoleListResponse, UserGetResponse, UserListResponse,
-};
+use crate::proto::auth::{AuthenticateRequest, AuthenticateResponse};
 use crate::proto::log::{LoginRequest, Proposal};
 use crate::state::v2::auth::PasswordClaim;
 use crate::state::v3::auth::jwt::{Claims, join_token};
 use crate::state::v3::auth::{self, generate_token, password};
 
-/// Begins a call about users or roles.
 pub(super) fn begin(request: RpcRequest, context: CallContext<'_>) -> Result<CallStep, Status> {
-    let query_users = |query| read(ViewRead::Users(query), false, context);
-    let proposal = match request {
+    let query_users = |query| Ok(linearizable(ViewRead::Users(query)));
+    let mut proposal = match request {
         RpcRequest::Authenticate(request) => {
             return Ok(ask_node(NodeRequest::Latest, Awaiting::Login(request)));
         }
-        RpcRequest::AuthStatus(_) => return read(ViewRead::AuthStatus, false, context),
+        RpcRequest::AuthStatus(_) => return Ok(linearizable(ViewRead::AuthStatus)),
         RpcRequest::UserGet(request) => return query_users(Proposal::UserGet(request)),
         RpcRequest::UserList(request) => return query_users(Proposal::UserList(request)),
         RpcRequest::RoleGet(request) => return query_users(Proposal::RoleGet(request)),
@@ -51,10 +46,6 @@ pub(super) fn begin(request: RpcRequest, context: CallContext<'_>) -> Result<Cal
         RpcRequest::RoleRevokePermission(request) => Proposal::RoleRevokePermission(request),
         other => return Err(other.method().unimplemented()),
     };
-    change(proposal, context)
-}
-
-fn change(mut proposal: Proposal, context: CallContext<'_>) -> Result<CallStep, Status> {
     match password::take(&mut proposal) {
         Some(password) => {
             Ok(CallStep::Hash(password, Continuation(Awaiting::Hashed(Box::new(proposal)))))
@@ -63,25 +54,7 @@ fn change(mut proposal: Proposal, context: CallContext<'_>) -> Result<CallStep, 
     }
 }
 
-/// Answers a question about users or roles.
-pub(super) fn respond(query: &Proposal, view: &View) -> Result<RpcResponse, Status> {
-    let (users, header) = (&view.users, Some(header(view, view.keys.revision())));
-    Ok(match query {
-        Proposal::UserGet(request) => UserGetResponse { header, ..users.user(request)? }.into(),
-        Proposal::UserList(_) => UserListResponse { header, ..users.users() }.into(),
-        Proposal::RoleGet(request) => RoleGetResponse { header, ..users.role(request)? }.into(),
-        Proposal::RoleList(_) => RoleListResponse { header, ..users.roles() }.into(),
-        _ => return Err(unexpected()),
-    })
-}
-
-/// Tells whether authentication is on.
-pub(super) fn status(view: &View) -> AuthStatusResponse {
-    let header = Some(header(view, view.keys.revision()));
-    AuthStatusResponse { header, ..view.users.status() }
-}
-
-/// Has the password of a login checked.
+/// Returns the step that verifies a login's password.
 pub(super) fn check_login(
     request: AuthenticateRequest,
     context: CallContext<'_>,
@@ -93,17 +66,14 @@ pub(super) fn check_login(
         return Err(Status::new(GrpcCode::FailedPrecondition, text));
     }
     let hash = view.users.password_hash(&request.name)?.to_owned();
-    let AuthenticateRequest { name: user, password } = request.clone();
+    let claim =
+        PasswordClaim { user: request.name.clone(), password: request.password.clone(), hash };
     let revision = view.users.revision();
-    Ok(CallStep::Verify(
-        PasswordClaim { user, password, hash },
-        Continuation(Awaiting::Verified { request, revision }),
-    ))
+    Ok(CallStep::Verify(claim, Continuation(Awaiting::Verified { request, revision })))
 }
 
 impl Continuation {
-    /// Goes on once the password of a [`PasswordClaim`] was compared with its hash. `entropy` are random bytes
-    /// that nobody can guess.
+    /// Continues a login once its [`PasswordClaim`] is verified. `entropy` must be unpredictable.
     pub fn verified(
         self,
         is_valid: bool,
@@ -115,11 +85,13 @@ impl Continuation {
         if !is_valid {
             return refuse(RpcError::AuthenticationFailed.into());
         }
+        let view = context.view;
+        let time = view.clock.read(now);
         if let Some(options) = context.settings.signed_tokens {
-            let (users, time) = (&context.view.users, context.view.clock.read(now));
-            return match users.confirm(&request.name, revision) {
+            return match view.users.confirm(&request.name, revision) {
                 Ok(()) => {
-                    let claims = Claims::new(request.name, users.revision(), time, options.ttl);
+                    let claims =
+                        Claims::new(request.name, view.users.revision(), time, options.ttl);
                     let text = claims.to_sign(options.algorithm);
                     CallStep::Sign(text.clone(), Self(Awaiting::Signed(text)))
                 }
@@ -129,9 +101,9 @@ impl Continuation {
                 Err(error) => refuse(error.into()),
             };
         }
-        let (view, ttl) = (context.view, context.settings.session_ttl);
+        let ttl = context.settings.session_ttl;
         if view.users.confirm(&request.name, revision).is_ok()
-            && let Some(token) = view.users.shared_token(&request.name, view.clock.read(now), ttl)
+            && let Some(token) = view.users.shared_token(&request.name, time, ttl)
         {
             let header = Some(header(view, view.keys.revision()));
             return done(AuthenticateResponse { header, token: token.into() });
@@ -140,14 +112,14 @@ impl Continuation {
             name: request.name.clone(),
             password: String::new(),
             simple_token: generate_token(entropy),
-            time: context.view.clock.read(now).unix_nanos(),
+            time: time.unix_nanos(),
         };
         let proposal = Proposal::Authenticate(login);
         let write = WriteRequest { proposal, user: String::new(), auth_revision: revision };
         ask_node(NodeRequest::Write(write), Awaiting::LoggedIn(request))
     }
 
-    /// Goes on with a signature. `None` if there is no key that could make one.
+    /// Finishes a login with the token's signature, which is `None` if there is no signing key.
     pub fn signed(self, signature: Option<&[u8]>, context: CallContext<'_>) -> CallStep {
         let (Awaiting::Signed(text), Some(signature)) = (self.0, signature) else {
             return refuse(unexpected());
@@ -156,7 +128,7 @@ impl Continuation {
         done(AuthenticateResponse { header, token: join_token(&text, signature) })
     }
 
-    /// Goes on with the hash of a password.
+    /// Continues a user change with the hash of the new password.
     pub fn hashed(self, hash: &str, context: CallContext<'_>) -> CallStep {
         let Awaiting::Hashed(mut proposal) = self.0 else { return refuse(unexpected()) };
         password::set_hash(&mut proposal, hash);

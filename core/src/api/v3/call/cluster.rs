@@ -1,9 +1,10 @@
-//! The members.
+//! The calls of the `Cluster` service, which list and change the members.
 
 use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 
 use super::{Awaiting, CallStep, Continuation, done, header};
+use crate::api::v2::members::change::parse_peer_urls;
 use crate::api::v3::{RpcError, Status};
 use crate::base::id::MemberId;
 use crate::base::member;
@@ -14,7 +15,7 @@ use crate::proto::cluster::{
     MembersResponse,
 };
 
-/// What a client has asked for.
+/// The membership change that a call is waiting for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum MemberChange {
     Added,
@@ -23,13 +24,13 @@ pub(super) enum MemberChange {
     Promoted(MemberId),
 }
 
-/// Adds a member. It begins as a learner, and gets its vote once it has caught up. If the client asks
-/// for a learner, it also waits for [`promote`]. As in etcd, that works only while there is no other.
+/// Adds a member as a learner, which becomes a voter once it has caught up. An explicit learner
+/// also waits for [`promote`]; as in etcd, it can be added only while there is no other learner.
 pub(super) fn add(request: &MemberAddRequest, view: &View) -> Result<CallStep, Status> {
     let peer_urls = urls(&request.peer_ur_ls)?;
     let is_known =
         view.cluster.iter().any(|one| one.peer_urls.iter().any(|url| peer_urls.contains(url)));
-    // The node refuses a known URL, which says more.
+    // For a duplicate URL, the node's error is more helpful.
     if request.is_learner && !is_known && view.cluster.iter().any(|member| member.learner) {
         return Err(RpcError::TooManyLearners.into());
     }
@@ -38,46 +39,41 @@ pub(super) fn add(request: &MemberAddRequest, view: &View) -> Result<CallStep, S
     } else {
         MembersRequest::Add { peer_urls }
     };
-    Ok(CallStep::Change(request, Continuation(Awaiting::Members(MemberChange::Added))))
+    Ok(change_step(request, MemberChange::Added))
 }
 
-/// Promotes a learner. `view` has all changes that were acknowledged before.
+/// Promotes a learner. `view` must include all acknowledged changes.
 pub(super) fn promote(id: MemberId, view: &View) -> Result<CallStep, Status> {
     let member = view.cluster.members.get(&id).ok_or(RpcError::MemberNotFound)?;
     if !member.learner {
         return Err(RpcError::NotALearner.into());
     }
-    // Installers poll while the learner starts, which needs no entry in the log.
+    // Installers poll while the learner starts, so refuse them without a log entry.
     if member.name.is_empty() {
         return Err(RpcError::LearnerNotReady.into());
     }
-    Ok(CallStep::Change(
-        MembersRequest::Promote { id },
-        Continuation(Awaiting::Members(MemberChange::Promoted(id))),
-    ))
+    Ok(change_step(MembersRequest::Promote { id }, MemberChange::Promoted(id)))
 }
 
 pub(super) fn update(request: &MemberUpdateRequest) -> Result<CallStep, Status> {
-    let (id, peer_urls) = (MemberId(request.id), urls(&request.peer_ur_ls)?);
-    let request = MembersRequest::Update { id, peer_urls };
-    Ok(CallStep::Change(request, Continuation(Awaiting::Members(MemberChange::Updated(id)))))
+    let id = MemberId(request.id);
+    let peer_urls = urls(&request.peer_ur_ls)?;
+    Ok(change_step(MembersRequest::Update { id, peer_urls }, MemberChange::Updated(id)))
 }
 
 pub(super) fn remove(request: MemberRemoveRequest) -> CallStep {
-    let request = MembersRequest::Remove { id: MemberId(request.id) };
-    CallStep::Change(request, Continuation(Awaiting::Members(MemberChange::Removed)))
+    change_step(MembersRequest::Remove { id: MemberId(request.id) }, MemberChange::Removed)
 }
 
-/// The URLs, sorted by text.
+const fn change_step(request: MembersRequest, change: MemberChange) -> CallStep {
+    CallStep::Change(request, Continuation(Awaiting::Members(change)))
+}
+
 fn urls(texts: &[String]) -> Result<Vec<Url>, RpcError> {
-    let urls: Result<Vec<Url>, _> = texts.iter().map(|text| Url::parse(text)).collect();
-    let mut urls = urls.map_err(|_| RpcError::InvalidMemberUrls)?;
-    urls.sort_unstable();
-    urls.dedup();
-    Ok(urls)
+    parse_peer_urls(texts).map_err(|_| RpcError::InvalidMemberUrls)
 }
 
-/// Answers a change.
+/// Builds the response to a membership change.
 pub(super) fn respond(
     result: Result<Option<member::Member>, MembersFailure>,
     change: MemberChange,
@@ -86,19 +82,20 @@ pub(super) fn respond(
     let MembersResponse { header, mut members } = members(view);
     match change {
         MemberChange::Added => {
-            // The member may have become another kind than was proposed.
+            // Prefer the view's record: the member's role may differ from the proposed one.
             let member = result?
                 .map(|added| to_proto(view.cluster.members.get(&added.id).unwrap_or(&added)));
             return Ok(done(MemberAddResponse { header, member, members }));
         }
-        // In this answer, etcd never calls the member a learner.
+        // In this response, etcd never marks the member as a learner.
         MemberChange::Updated(id) => {
             result?;
-            let updated = members.iter_mut().filter(|member| member.id == id.0);
-            updated.for_each(|member| member.is_learner = false);
+            if let Some(updated) = members.iter_mut().find(|member| member.id == id.0) {
+                updated.is_learner = false;
+            }
         }
         MemberChange::Removed => drop(result?),
-        // Another promotion may have come first. The client has what it asked for then.
+        // Only the outcome matters, because a concurrent promotion may have come first.
         MemberChange::Promoted(id) => {
             if view.cluster.members.get(&id).ok_or(RpcError::MemberNotFound)?.learner {
                 return Err(RpcError::LearnerNotReady.into());
@@ -108,7 +105,7 @@ pub(super) fn respond(
     Ok(done(MembersResponse { header, members }))
 }
 
-/// All members. The revision of such answers is 0, as in etcd.
+/// Lists all members. As in etcd, the header has revision 0.
 pub(super) fn members(view: &View) -> MembersResponse {
     let members = view.cluster.iter().map(to_proto).collect();
     MembersResponse { header: Some(header(view, 0)), members }

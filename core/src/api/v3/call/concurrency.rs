@@ -1,71 +1,67 @@
-//! Locks and elections.
+//! The calls of the `Lock` and `Election` services.
 //!
-//! Who wants a lock or leadership writes a key under its name. The oldest key wins, and the others
-//! wait until all older ones are gone. Each key has a lease, so a contender that has died holds
-//! nobody up for long.
+//! Each contender writes a key below the lock's name. The oldest key wins, and each other contender
+//! waits until all older keys are gone. Keys have leases, so a dead contender does not block long.
 //!
-//! A call that is abandoned while it waits deletes its key. But the key is named after the lease, so a
-//! retry at another member uses the same one. That retry writes the key again, and the deletion holds
-//! only if the key is unchanged.
+//! A call that is canceled while it waits deletes its key. But the key is named after the lease, so
+//! a retry at another member uses the same key. The retry therefore rewrites the key, and the
+//! deletion applies only if the key is unchanged.
 
 use alloc::format;
 
 use bytes::Bytes;
 
 use super::{
-    Awaiting, CallContext, CallStep, Continuation, WriteKind, check_key, done, header, lease,
+    Awaiting, CallContext, CallStep, Continuation, WriteKind, contenders, done, header, lease,
     unexpected, write,
 };
-use crate::api::v3::{RpcResponse, Status};
+use crate::api::v3::{RpcResponse, Status, check};
 use crate::interface::View;
 use crate::interface::v3::{NodeRequest, WriteOutcome, WriteRequest};
 use crate::proto::kv::{
-    Compare, CompareResult, CompareTarget, DeleteRangeRequest, KeyValue, OpResponse as Found,
-    Operand, Operation, PutRequest, RangeRequest, RequestOp, SortOrder, SortTarget, TxnRequest,
-    TxnResponse,
+    Compare, CompareResult, CompareTarget, DeleteRangeRequest, KeyValue, OpResponse, Operand,
+    Operation, PutRequest, RangeRequest, RequestOp, SortOrder, SortTarget, TxnRequest, TxnResponse,
 };
 use crate::proto::lease::LeaseGrantRequest;
 use crate::proto::lock::{
     CampaignResponse, LeaderKey, LockResponse, ProclaimRequest, ResignRequest, UnlockRequest,
 };
 use crate::proto::log::Proposal;
-use crate::state::v3::keyspace;
+use crate::state::v3::keyspace::KeyspaceError;
 
-/// The time to live of a lease that the client did not bring, in seconds. Nobody renews it.
+/// The TTL of the lease that is granted if the client has none, in seconds. It is never renewed.
 const DEFAULT_LEASE_TTL: i64 = 60;
 
-/// What the contest is about.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ContenderKind {
     Lock,
     Leadership,
 }
 
-/// How far a contender is.
+/// The step that a contender is waiting for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ContenderStage {
-    /// It gets a lease.
+    /// Granting a lease, because the client has none.
     Leasing,
-    /// It writes its key.
+    /// Creating the contender's key.
     Entering,
-    /// It has found its key, and writes it again: to change the value, or to take it over from an
-    /// earlier call.
+    /// Rewriting an existing key, to change its value or to take it over from an earlier call.
     Claiming,
-    /// It waits for an older key.
+    /// Waiting for the deletion of an older key.
     Waiting,
 }
 
-/// One contender.
+/// A `Lock` or `Campaign` call in progress.
 #[derive(Debug)]
 pub(super) struct Contender {
     kind: ContenderKind,
     name: Bytes,
     value: Bytes,
     lease: i64,
-    /// Its key, and the revision of the creation, once they are known.
+    /// The contender's key and its create revision, once they are known.
     key: Bytes,
     created: i64,
-    /// The revision at which it has written or found its key.
+    /// The revision at which this call created or found the key.
     entered: i64,
     /// The revision at which this call has last written the key; 0 if it has not.
     written: i64,
@@ -79,8 +75,8 @@ impl Contender {
         value: Bytes,
         context: CallContext<'_>,
     ) -> Result<CallStep, Status> {
-        let (key, created, entered, written) = (Bytes::new(), 0, 0, 0);
-        let contender = Self { kind, name, value, lease, key, created, entered, written };
+        let key = Bytes::new();
+        let contender = Self { kind, name, value, lease, key, created: 0, entered: 0, written: 0 };
         if lease != 0 {
             return contender.enter(context);
         }
@@ -95,15 +91,25 @@ impl Contender {
         self.key = [&self.name, owner.as_bytes()].concat().into();
         let read = RangeRequest { key: self.key.clone(), ..RangeRequest::default() };
         let txn = if_created(&self.key, 0, self.put(), Some(Operation::Range(read)));
-        write(Proposal::Txn(txn), Awaiting::Contest(ContenderStage::Entering, self), context)
+        self.propose(txn, ContenderStage::Entering, context)
+    }
+
+    fn propose(
+        self,
+        txn: TxnRequest,
+        stage: ContenderStage,
+        context: CallContext<'_>,
+    ) -> Result<CallStep, Status> {
+        write(Proposal::Txn(txn), Awaiting::Contest(stage, self), context)
     }
 
     fn put(&self) -> Operation {
-        let (key, value) = (self.key.clone(), self.value.clone());
+        let key = self.key.clone();
+        let value = self.value.clone();
         Operation::Put(PutRequest { key, value, lease: self.lease, ..PutRequest::default() })
     }
 
-    /// Goes on after a write.
+    /// Continues with the outcome of the write of `stage`.
     pub(super) fn handle_outcome(
         mut self,
         stage: ContenderStage,
@@ -120,14 +126,15 @@ impl Contender {
                 self.enter(context)
             }
             (ContenderStage::Entering, WriteOutcome::Txn(response)) if response.succeeded => {
-                (self.created, self.written) = (revision, revision);
+                self.created = revision;
+                self.written = revision;
                 self.poll(context.view)
             }
             (ContenderStage::Entering, WriteOutcome::Txn(response)) => {
                 let own_key = first_kv(response).ok_or_else(unexpected)?;
                 self.created = own_key.create_revision;
-                // If the key never had to wait, no call deletes it. Then this one takes no revision, as
-                // in etcd. For a creation that is compacted, see `abandon`.
+                // No call deletes a key that never had to wait, so this call need not rewrite it
+                // and, as in etcd, takes no revision. For a compacted creation, see `abandon`.
                 let has_waited = |at| matches!(self.predecessor(context.view, at), Ok(Some(_)));
                 let is_shared = [self.created, 0].into_iter().any(has_waited);
                 if self.kind == ContenderKind::Lock {
@@ -137,46 +144,39 @@ impl Contender {
                     return self.poll(context.view);
                 }
                 let txn = if_created(&self.key, self.created, self.put(), None);
-                write(
-                    Proposal::Txn(txn),
-                    Awaiting::Contest(ContenderStage::Claiming, self),
-                    context,
-                )
+                self.propose(txn, ContenderStage::Claiming, context)
             }
             (ContenderStage::Claiming, WriteOutcome::Txn(response)) if response.succeeded => {
                 self.written = revision;
                 self.poll(context.view)
             }
-            // The earlier call has deleted the key meanwhile.
+            // The earlier call has deleted the key in the meantime.
             (ContenderStage::Claiming, WriteOutcome::Txn(_)) => self.enter(context),
             _ => Err(unexpected()),
         }
     }
 
-    /// Looks whether the contender has won.
+    /// Checks whether the contender has won, and otherwise waits for its predecessor.
     pub(super) fn poll(self, view: &View) -> Result<CallStep, Status> {
         let own_key =
             RangeRequest { key: self.key.clone(), keys_only: true, ..RangeRequest::default() };
         let own_key = view.keys.range(&own_key)?;
         if own_key.kvs.first().is_none_or(|kv| kv.create_revision != self.created) {
-            return Err(self.lost_error());
+            // The lease has expired, or a client has deleted the key.
+            return Err(match self.kind {
+                ContenderKind::Lock => Status::LOST_LOCK,
+                ContenderKind::Leadership => Status::NOT_ELECTED,
+            });
         }
-        // Each waits only for the next older one. So the end of one key wakes one contender.
-        Ok(match self.predecessor(view, 0)? {
-            Some(older) => CallStep::Wait(
-                older,
-                Continuation(Awaiting::Contest(ContenderStage::Waiting, self)),
-            ),
-            None => done(self.acquired_response(view)),
-        })
+        // Each contender waits only for the next older key, so a deletion wakes only one.
+        let Some(older) = self.predecessor(view, 0)? else {
+            return Ok(done(self.acquired_response(view)));
+        };
+        Ok(CallStep::Wait(older, Continuation(Awaiting::Contest(ContenderStage::Waiting, self))))
     }
 
-    /// The next older key at a revision; 0 is the current one.
-    fn predecessor(
-        &self,
-        view: &View,
-        revision: i64,
-    ) -> Result<Option<Bytes>, keyspace::KeyspaceError> {
+    /// Returns the next older key at `revision`; 0 means the current revision.
+    fn predecessor(&self, view: &View, revision: i64) -> Result<Option<Bytes>, KeyspaceError> {
         let older = RangeRequest {
             limit: 1,
             revision,
@@ -189,12 +189,15 @@ impl Contender {
         Ok(view.keys.range(&older)?.kvs.into_iter().next().map(|kv| kv.key))
     }
 
-    /// The response has a revision at which this contender is the holder. So the revisions of
-    /// successive holders ascend, and clients can fence with them.
+    /// Builds the response, with a revision at which this contender is the holder. The revisions of
+    /// successive holders thus increase, and clients can use them as fencing tokens.
     fn acquired_response(self, view: &View) -> RpcResponse {
-        let at_once = matches!(self.predecessor(view, self.entered), Ok(None));
-        let at_entry = at_once || planted!(LockRevisionOfEntry);
-        let header = Some(header(view, if at_entry { self.entered } else { view.keys.revision() }));
+        let won_at_once = matches!(self.predecessor(view, self.entered), Ok(None));
+        let mut revision = if won_at_once { self.entered } else { view.keys.revision() };
+        if planted!(LockRevisionOfEntry) {
+            revision = self.entered;
+        }
+        let header = Some(header(view, revision));
         let Self { kind, name, key, lease, created: rev, .. } = self;
         match kind {
             ContenderKind::Lock => LockResponse { header, key }.into(),
@@ -205,16 +208,8 @@ impl Contender {
         }
     }
 
-    /// The key is gone, because its lease has ended or because somebody has deleted it.
-    const fn lost_error(&self) -> Status {
-        match self.kind {
-            ContenderKind::Lock => Status::LOST_LOCK,
-            ContenderKind::Leadership => Status::NOT_ELECTED,
-        }
-    }
-
-    /// Deletes the key, so that it holds nobody up, unless another call may rely on it. That needs no
-    /// permission: the client has made it.
+    /// Returns the deletion of a canceled call's key, which applies unless another call may rely on
+    /// the key. It needs no permission, because the client created the key.
     pub(super) fn abandon(&self) -> NodeRequest {
         let key = &self.key;
         let deletion = if planted!(AbandonSharedLock) {
@@ -225,14 +220,11 @@ impl Contender {
                 range_end: contenders(&self.name).range_end,
                 ..compare(&contenders(&self.name).key, Operand::CreateRevision(self.created - 1))
             };
-            // The call that has created the key wins without a write. So only that call knows that
-            // nobody relies on a holder's key. A retry cannot tell that the key had to wait once its
-            // creation is compacted; the read then fails the transaction.
-            let creation = RangeRequest {
-                key: key.clone(),
-                revision: self.created,
-                ..RangeRequest::default()
-            };
+            // The call that created the key wins without a write, so only it knows that no other
+            // call relies on a holder's key. Once the creation is compacted, a retry cannot tell
+            // that the key had to wait; this read then fails the transaction.
+            let revision = self.created;
+            let creation = RangeRequest { key: key.clone(), revision, ..RangeRequest::default() };
             let as_creator = [Operation::Range(creation), delete(key)];
             let as_holder = as_creator.into_iter().filter(|_| self.written == self.created);
             let by_role = txn(is_holder, as_holder, [delete(key)]);
@@ -248,7 +240,7 @@ pub(super) fn unlock(request: UnlockRequest, context: CallContext<'_>) -> Result
     write(Proposal::DeleteRange(request), Awaiting::Written(WriteKind::Header), context)
 }
 
-/// Changes the value of a leader.
+/// Changes the value that an election's leader publishes.
 pub(super) fn proclaim(
     request: ProclaimRequest,
     context: CallContext<'_>,
@@ -259,7 +251,7 @@ pub(super) fn proclaim(
     write(Proposal::Txn(txn), Awaiting::Written(WriteKind::HeaderIfLeader), context)
 }
 
-/// Gives leadership up. It is no error if the client does not lead any more.
+/// Gives up leadership. It is not an error if the client is no longer the leader.
 pub(super) fn resign(request: ResignRequest, context: CallContext<'_>) -> Result<CallStep, Status> {
     let LeaderKey { key, rev, .. } = leader_key(request.leader)?;
     let txn = if_created(&key, rev, delete(&key), None);
@@ -268,29 +260,11 @@ pub(super) fn resign(request: ResignRequest, context: CallContext<'_>) -> Result
 
 fn leader_key(leader: Option<LeaderKey>) -> Result<LeaderKey, Status> {
     let leader = leader.ok_or(Status::NO_LEADER_KEY)?;
-    check_key(&leader.key)?;
+    check::key(&leader.key)?;
     Ok(leader)
 }
 
-/// Reads the keys of all contenders for a name.
-pub(in crate::api::v3) fn contenders(name: &[u8]) -> RangeRequest {
-    // `0` follows the slash.
-    let (key, range_end) = ([name, b"/"].concat().into(), [name, b"0"].concat().into());
-    RangeRequest { key, range_end, ..RangeRequest::default() }
-}
-
-/// Reads the key of the leader of an election at a revision; 0 is the current one.
-pub(in crate::api::v3) fn leader_range(name: &[u8], revision: i64) -> RangeRequest {
-    RangeRequest {
-        limit: 1,
-        revision,
-        sort_order: SortOrder::Ascend.into(),
-        sort_target: SortTarget::Create.into(),
-        ..contenders(name)
-    }
-}
-
-/// Does `then` if the key was created at this revision; 0 means that it does not exist.
+/// Runs `then` if the key's create revision is `revision`; 0 means that the key does not exist.
 fn if_created(
     key: &Bytes,
     revision: i64,
@@ -300,12 +274,16 @@ fn if_created(
     txn(compare(key, Operand::CreateRevision(revision)), [then], otherwise)
 }
 
-/// Whether the revision of a key's creation or last change equals the operand.
+/// Compares a key's create or mod revision with `operand` for equality.
 fn compare(key: &Bytes, operand: Operand) -> Compare {
     let is_change = matches!(operand, Operand::ModRevision(_));
     let target = if is_change { CompareTarget::Mod } else { CompareTarget::Create };
-    let (key, target_union) = (key.clone(), Some(operand));
-    Compare { target: target.into(), key, target_union, ..Compare::default() }
+    Compare {
+        target: target.into(),
+        key: key.clone(),
+        target_union: Some(operand),
+        ..Compare::default()
+    }
 }
 
 fn txn(
@@ -325,10 +303,10 @@ fn delete(key: &Bytes) -> Operation {
     Operation::DeleteRange(DeleteRangeRequest { key: key.clone(), ..DeleteRangeRequest::default() })
 }
 
-/// The key that a transaction has read.
+/// Returns the key that a transaction's first operation has read.
 fn first_kv(response: TxnResponse) -> Option<KeyValue> {
     match response.responses.into_iter().next()?.response? {
-        Found::Range(range) => range.kvs.into_iter().next(),
+        OpResponse::Range(range) => range.kvs.into_iter().next(),
         _ => None,
     }
 }

@@ -1,17 +1,14 @@
-//! Leases.
+//! The `LeaseGrant` and `LeaseTimeToLive` calls.
 
 use bytes::Bytes;
 
 use super::{Awaiting, CallContext, CallStep, access, done, header, write};
 use crate::api::v3::Status;
 use crate::interface::v3::LeaseTtl;
-use crate::proto::ResponseHeader;
-use crate::proto::lease::{
-    LeaseGrantRequest, LeaseKeepAliveResponse, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse,
-};
+use crate::proto::lease::{LeaseGrantRequest, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse};
 use crate::proto::log::Proposal;
 
-/// Grants a lease. The ID is drawn here if the client leaves that to the server.
+/// Grants a lease, with a random ID if the client has not chosen one.
 pub(super) fn grant(
     request: LeaseGrantRequest,
     awaiting: Awaiting,
@@ -25,16 +22,6 @@ pub(super) fn grant(
     write(Proposal::LeaseGrant(LeaseGrantRequest { ttl, id }), awaiting, context)
 }
 
-/// A lease that does not exist has no time to live. That is no error.
-pub(super) fn keep_alive_response(
-    id: i64,
-    lease: Option<LeaseTtl>,
-    header: ResponseHeader,
-) -> LeaseKeepAliveResponse {
-    let ttl = lease.map_or(0, |lease| lease.granted);
-    LeaseKeepAliveResponse { header: Some(header), id, ttl }
-}
-
 pub(super) fn time_to_live(
     request: LeaseTimeToLiveRequest,
     lease: Option<LeaseTtl>,
@@ -42,16 +29,13 @@ pub(super) fn time_to_live(
 ) -> Result<CallStep, Status> {
     access::check_lease(&request, context)?;
     let view = context.view;
-    let keys = view.keys.lease(request.id).filter(|_| request.keys && lease.is_some());
+    let stored = view.keys.lease(request.id).filter(|_| request.keys && lease.is_some());
+    let keys = stored.into_iter().flat_map(|lease| lease.raw_keys());
     Ok(done(LeaseTimeToLiveResponse {
         header: Some(header(view, view.keys.revision())),
         id: request.id,
         ttl: lease.map_or(-1, |lease| lease.left),
         granted_ttl: lease.map_or(0, |lease| lease.granted),
-        keys: keys
-            .into_iter()
-            .flat_map(|lease| lease.raw_keys())
-            .map(Bytes::copy_from_slice)
-            .collect(),
+        keys: keys.map(Bytes::copy_from_slice).collect(),
     }))
 }

@@ -1,9 +1,10 @@
-//! The state of a member.
+//! The calls of the `Maintenance` service that the view can serve, and gRPC's health check.
 
 use alloc::string::ToString as _;
 use alloc::vec::Vec;
 
-use super::{Awaiting, CallStep, Continuation, header};
+use super::{Awaiting, CallContext, CallStep, Continuation, header};
+use crate::api::is_learner;
 use crate::api::v3::{GrpcCode, RpcError, RpcResponse, Status};
 use crate::interface::{Task, View};
 use crate::proto::ResponseHeader;
@@ -13,12 +14,11 @@ use crate::proto::maintenance::{
 };
 use crate::state::v3::keyspace::KvHash;
 
-/// The state of this member. The size is that of all keys and values, which the quota limits. Unused
-/// space in files does not count: the member frees it by itself.
-pub(super) fn status(view: &View, quota: Option<u64>) -> StatusResponse {
+/// Reports this member's status. The size is that of the keys and values, which the quota limits.
+/// Unused space in files is not counted, because the member frees it automatically.
+pub(super) fn status(CallContext { view, settings, .. }: CallContext<'_>) -> StatusResponse {
     let number = |bytes| i64::try_from(bytes).unwrap_or(i64::MAX);
     let size = number(view.bytes());
-    let local = view.member.and_then(|id| view.cluster.members.get(&id));
     let no_leader = view.leader.is_none().then(|| RpcError::NoLeader.text().to_string());
     StatusResponse {
         header: Some(header(view, view.keys.revision())),
@@ -30,32 +30,38 @@ pub(super) fn status(view: &View, quota: Option<u64>) -> StatusResponse {
         raft_term: view.term,
         raft_applied_index: view.applied,
         errors: Vec::from_iter(no_leader),
-        db_size_quota: quota.map_or(0, number),
-        is_learner: local.is_some_and(|member| member.learner),
+        db_size_quota: settings.quota.map_or(0, number),
+        is_learner: is_learner(view),
         ..StatusResponse::default()
     }
 }
 
-/// Computes a checksum. That of the whole database need not be equal on all members, so it is that
-/// of the keys, too.
-pub(super) fn hash(revision: i64, whole_db: bool, view: &View) -> CallStep {
-    let task = Task::HashKeys { keys: view.keys.clone(), revision };
-    CallStep::Compute(
-        task,
-        Continuation(Awaiting::Hash { whole_db, revision: view.keys.revision() }),
-    )
+/// The checksum that a client has requested. Both hash only the keys: that of the whole database
+/// need not be equal on all members, so any checksum will do.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum HashKind {
+    Database,
+    Keys,
 }
 
-pub(super) fn hash_response(hash: KvHash, whole_db: bool, header: ResponseHeader) -> RpcResponse {
-    let (header, KvHash { hash, revision, compacted }) = (Some(header), hash);
-    if whole_db {
-        return HashResponse { header, hash }.into();
+impl HashKind {
+    pub(super) fn compute(self, revision: i64, view: &View) -> CallStep {
+        let task = Task::HashKeys { keys: view.keys.clone(), revision };
+        CallStep::Compute(task, Continuation(Awaiting::Hash(self, view.keys.revision())))
     }
-    HashKvResponse { header, hash, compact_revision: compacted, hash_revision: revision }.into()
+
+    pub(super) fn response(self, hash: KvHash, header: ResponseHeader) -> RpcResponse {
+        let header = Some(header);
+        let KvHash { hash, revision: hash_revision, compacted: compact_revision } = hash;
+        match self {
+            Self::Database => HashResponse { header, hash }.into(),
+            Self::Keys => HashKvResponse { header, hash, compact_revision, hash_revision }.into(),
+        }
+    }
 }
 
-/// Why a downgrade is refused: there is no earlier release that could take over. The errors are those
-/// of etcd 3.5, which looks at the version first.
+/// Returns the error for a downgrade, which is always refused: no earlier release could take over.
+/// The errors are those of etcd 3.5, which validates the version first.
 pub(super) fn downgrade_error(request: &DowngradeRequest) -> RpcError {
     let is_number = |part: &str| part.parse::<u64>().is_ok();
     let parts = request.version.split('.');
@@ -68,7 +74,7 @@ pub(super) fn downgrade_error(request: &DowngradeRequest) -> RpcError {
     }
 }
 
-/// The health by gRPC's own protocol. As in etcd, only the server as a whole has one.
+/// Serves gRPC's health check. As in etcd, only the server as a whole has a status.
 pub(super) fn health(request: &HealthCheckRequest) -> Result<HealthCheckResponse, Status> {
     if request.service.is_empty() {
         Ok(HealthCheckResponse { status: ServingStatus::Serving.into() })

@@ -1,32 +1,30 @@
-//! A range of keys in parts, so that neither side has to hold all of it.
+//! The `RangeStream` call, which sends a range in batches so that neither side holds all of it.
 
-use super::access::check_range;
 use super::{CallContext, header};
 use crate::api::v3::batches::KeyBatches;
 use crate::api::v3::{RpcResponse, Status};
 use crate::proto::ResponseHeader;
 use crate::proto::kv::{RangeRequest, RangeResponse, RangeStreamResponse};
 
-/// The parts of an answer, all of the same moment. Merged, they are the answer to
-/// [`Request::Range`](crate::api::v3::Request::Range). As in etcd, only the last one has a header, the
-/// number of keys, and whether the limit has cut some off.
+/// The batches of one range, all at the same revision. Merged, they equal the response to `Range`.
+/// As in etcd, only the last batch has the header, `count` and `more`.
 #[derive(Debug)]
 pub struct RangeStream {
-    /// `None` after the last one.
+    /// `None` after the last batch.
     keys: Option<KeyBatches>,
     header: ResponseHeader,
     count: i64,
-    /// Whether the answer has at most one key.
+    /// Whether the response has at most one key.
     is_short: bool,
 }
 
 impl RangeStream {
-    /// Begins with the keys of the view.
+    /// Starts reading from the context's view.
     ///
     /// # Errors
-    /// The client may not read them, or not at this revision.
+    /// The client may not read the range, or the revision is not available.
     pub fn new(request: RangeRequest, context: CallContext<'_>) -> Result<Self, Status> {
-        check_range(&request, context)?;
+        context.permissions()?.may_read(&request.key, &request.range_end)?;
         let keys = context.view.keys.clone();
         let counted = keys.range(&RangeRequest { count_only: true, ..request.clone() })?;
         let header = header(context.view, keys.revision());
@@ -36,7 +34,7 @@ impl RangeStream {
             limit => usize::try_from(limit).ok().filter(|limit| *limit > 0).unwrap_or(usize::MAX),
         };
         let is_short = request.count_only || request.range_end.is_empty();
-        let keys = Some(KeyBatches::new(keys, request, limit));
+        let keys = Some(KeyBatches { image: keys, request, remaining: limit });
         Ok(Self { keys, header, count: counted.count, is_short })
     }
 }
@@ -48,7 +46,7 @@ impl Iterator for RangeStream {
         let keys = self.keys.as_mut()?;
         let kvs = keys.next().unwrap_or_default();
         let more = !self.is_short && keys.has_more();
-        let batch = if more && !keys.is_at_limit() {
+        let batch = if more && keys.remaining > 0 {
             RangeResponse { kvs, ..RangeResponse::default() }
         } else {
             self.keys = None;
@@ -73,7 +71,8 @@ mod tests {
     use crate::state::v3::keyspace::Keyspace;
 
     fn stream(request: &RangeRequest, view: &View) -> Result<RangeStream, Status> {
-        let (settings, caller) = (V3Settings::default(), Caller::default());
+        let settings = V3Settings::default();
+        let caller = Caller::default();
         let context = CallContext {
             view,
             settings: &settings,
@@ -89,11 +88,15 @@ mod tests {
         let mut keys = Keyspace::new();
         for number in 0..250_usize {
             let length = if number % 50 == 7 { BATCH_BYTES - number % 3 } else { 3 };
-            let (key, value) = (format!("k{number:04}").into(), vec![7; length].into());
+            let key = format!("k{number:04}").into();
+            let value = vec![7; length].into();
             keys.put(&PutRequest { key, value, ..PutRequest::default() }).unwrap();
         }
-        let (key, range_end) = ("k0100".into(), "k0110".into());
-        keys.delete_range(&DeleteRangeRequest { key, range_end, prev_kv: false });
+        keys.delete_range(&DeleteRangeRequest {
+            key: "k0100".into(),
+            range_end: "k0110".into(),
+            prev_kv: false,
+        });
         View { keys: keys.image(), ..fixture::view() }
     }
 
@@ -120,7 +123,7 @@ mod tests {
                 let batch = batch.range_response.unwrap();
                 let sizes = batch.kvs.iter().map(|kv| kv.key.len() + kv.value.len());
                 assert!(sizes.sum::<usize>() < 2 * BATCH_BYTES && batch.kvs.len() <= 3);
-                assert_eq!(merged.header, None, "only the last one has a header");
+                assert_eq!(merged.header, None, "only the last batch has a header");
                 merged.kvs.extend(batch.kvs);
                 merged = RangeResponse { kvs: merged.kvs, ..batch };
                 batches += 1;

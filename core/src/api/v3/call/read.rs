@@ -1,50 +1,49 @@
-//! What a view answers.
+//! The v3 reads that are served from a view.
 
 use alloc::boxed::Box;
-use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use super::access::{check_read, visible_leases};
-use super::{CallContext, CallStep, auth, cluster, done, header, leader_range};
+use super::access::{authorize, may_contend};
+use super::{CallContext, CallStep, cluster, done, header, leader_range, unexpected};
 use crate::api::v3::large_range::{LargeRange, is_streamable};
 use crate::api::v3::{RpcResponse, Status};
+use crate::proto::auth::{
+    AuthStatusResponse, RoleGetResponse, RoleListResponse, UserGetResponse, UserListResponse,
+};
 use crate::proto::kv::{
     Operation, RangeRequest, RangeResponse, RangeStreamResponse, TxnRequest, TxnResponse,
 };
-use crate::proto::lease::LeaseLeasesResponse;
+use crate::proto::lease::{LeaseLeasesResponse, LeaseStatus};
 use crate::proto::lock::LeaderResponse;
 use crate::proto::log::Proposal;
+use crate::state::v3::auth::AuthError;
 use crate::state::v3::keyspace::Keyspace;
 
-/// A range that takes more memory is read as the client takes it, in bytes. That reads it twice, so a page
-/// of a Kubernetes list stays below.
+/// A range that needs more memory is streamed, which reads it twice. A page of a Kubernetes list
+/// stays below this limit.
 const MAX_BUFFERED_RANGE_BYTES: usize = 8 << 20;
 
-/// A question to the view.
 #[derive(Debug)]
 pub(super) enum ViewRead {
     Range(RangeRequest),
-    /// Whether a range can be sent in [parts](super::RangeStream).
+    /// Only authorizes the call; the driver then reads a [`RangeStream`](super::RangeStream).
     RangeStream(RangeRequest),
-    /// A transaction that only reads.
+    /// A read-only transaction.
     Txn(TxnRequest),
-    /// All leases.
     Leases,
-    /// The members.
     Members,
-    /// The leader of an election.
+    /// The leader of the election with this name.
     Leader(Bytes),
-    /// Whether authentication is on.
     AuthStatus,
-    /// Users or roles.
+    /// A query of users or roles.
     Users(Proposal),
 }
 
 impl ViewRead {
-    /// The response as a step. It is built at once only if the client's budget has room for it.
+    /// Serves the read. A range is streamed if it is large or exceeds the client's memory budget.
     pub(super) fn step(self, context: CallContext<'_>) -> Result<CallStep, Status> {
-        check_read(&self, context)?;
+        self.authorize(context)?;
         let keys = &context.view.keys;
         let _reservation = match &self {
             Self::Range(request) if is_streamable(request) => {
@@ -68,9 +67,25 @@ impl ViewRead {
         self.build(context).map(done)
     }
 
+    fn authorize(&self, context: CallContext<'_>) -> Result<(), AuthError> {
+        match self {
+            Self::Range(range) | Self::RangeStream(range) => {
+                context.permissions()?.may_read(&range.key, &range.range_end)
+            }
+            Self::Txn(request) => context.permissions()?.may_txn(request, |_| [b""; 0]),
+            Self::Leases => context.permissions()?.may_list(),
+            Self::Leader(name) => may_contend(name, context),
+            Self::Users(query) => authorize(query, context).map(drop),
+            // Clients list the members before they log in, and the v2 API shows them to all.
+            // Clients that sign their own tokens need the auth revision to do so.
+            Self::Members | Self::AuthStatus => Ok(()),
+        }
+    }
+
     fn build(self, context: CallContext<'_>) -> Result<RpcResponse, Status> {
         let view = context.view;
         let keys = &view.keys;
+        let users = &view.users;
         let header = Some(header(view, keys.revision()));
         Ok(match self {
             Self::Range(request) => RangeResponse { header, ..keys.range(&request)? }.into(),
@@ -79,29 +94,40 @@ impl ViewRead {
                 let written = Keyspace::from_image(keys.clone()).txn(&request)?;
                 TxnResponse { header, ..written.response }.into()
             }
-            Self::Leases => LeaseLeasesResponse { header, leases: visible_leases(context)? }.into(),
+            Self::Leases => {
+                // A client sees only the leases whose keys it may read.
+                let permissions = context.permissions()?;
+                let visible = keys
+                    .leases()
+                    .filter(|lease| permissions.may_read_each(lease.raw_keys()).is_ok());
+                let leases = visible.map(|lease| LeaseStatus { id: lease.id() }).collect();
+                LeaseLeasesResponse { header, leases }.into()
+            }
             Self::Members => cluster::members(view).into(),
             Self::Leader(name) => {
                 let found = keys.range(&leader_range(&name, 0))?;
                 let kv = found.kvs.into_iter().next().ok_or(Status::NO_ELECTED_LEADER)?;
                 LeaderResponse { header, kv: Some(kv) }.into()
             }
-            Self::AuthStatus => auth::status(view).into(),
-            Self::Users(query) => auth::respond(&query, view)?,
+            Self::AuthStatus => AuthStatusResponse { header, ..users.status() }.into(),
+            Self::Users(query) => match &query {
+                Proposal::UserGet(get) => UserGetResponse { header, ..users.user(get)? }.into(),
+                Proposal::UserList(_) => UserListResponse { header, ..users.users() }.into(),
+                Proposal::RoleGet(get) => RoleGetResponse { header, ..users.role(get)? }.into(),
+                Proposal::RoleList(_) => RoleListResponse { header, ..users.roles() }.into(),
+                _ => return Err(unexpected()),
+            },
         })
     }
 }
 
-/// If a transaction only reads, returns whether what it reads may be old. Transactions within it
-/// always go through the log, as in etcd.
+/// Returns whether a read-only transaction is serializable, or `None` if it must go through the
+/// log. As in etcd, that includes any transaction with a nested one.
 pub(super) fn serializable_if_read_only(request: &TxnRequest) -> Option<bool> {
-    let operations = request.success.iter().chain(&request.failure);
-    let reads: Option<Vec<bool>> = operations
-        .map(|operation| match &operation.request {
-            Some(Operation::Range(range)) => Some(range.serializable),
-            _ => None,
-        })
-        .collect();
-    let reads = reads?;
-    Some(!reads.is_empty() && reads.into_iter().all(|serializable| serializable))
+    let mut serializable = !request.success.is_empty() || !request.failure.is_empty();
+    for operation in request.success.iter().chain(&request.failure) {
+        let Some(Operation::Range(range)) = &operation.request else { return None };
+        serializable &= range.serializable;
+    }
+    Some(serializable)
 }

@@ -1,9 +1,10 @@
-//! Calls, carried out by a node that has only a keyspace.
+//! Tests calls against a fake node that has only a keyspace.
 
 use alloc::vec::Vec;
 
 use super::*;
 use crate::api::v2::fixture::{self, MEMBER, with_cluster};
+use crate::api::v3::RpcError;
 use crate::api::v3::observe::ElectionObserver;
 use crate::base::id::MemberId;
 use crate::base::member::Member;
@@ -28,7 +29,6 @@ struct TestServer {
     caller: Caller,
 }
 
-/// How far a call has come.
 #[derive(Debug)]
 enum CallState {
     Done(Result<RpcResponse, Status>),
@@ -39,8 +39,12 @@ impl TestServer {
     fn new() -> Self {
         let nonce = Some(Nonce::new(&[1; 32]));
         let view = with_cluster(&fixture::view(), |cluster| cluster.nonce = nonce);
-        let (settings, caller) = (V3Settings::default(), Caller::default());
-        Self { keys: Keyspace::new(), view, settings, caller }
+        Self {
+            keys: Keyspace::new(),
+            view,
+            settings: V3Settings::default(),
+            caller: Caller::default(),
+        }
     }
 
     fn call_context(&self) -> CallContext<'_> {
@@ -71,16 +75,16 @@ impl TestServer {
                 CallStep::Verify(..) | CallStep::Hash(..) | CallStep::Sign(..) => {
                     panic!("no test has passwords")
                 }
-                CallStep::Ask(ask, next) => {
-                    let response = self.respond(*ask);
+                CallStep::Ask(node_request, next) => {
+                    let response = self.respond(*node_request);
                     next.answered(Response::V3(response), self.call_context())
                 }
             };
         }
     }
 
-    fn respond(&mut self, ask: NodeRequest) -> NodeResponse {
-        let write = match ask {
+    fn respond(&mut self, node_request: NodeRequest) -> NodeResponse {
+        let write = match node_request {
             NodeRequest::Write(write) => write,
             NodeRequest::Latest => return NodeResponse::Latest,
             other => panic!("no test asks for {other:?}"),
@@ -152,8 +156,9 @@ fn lock_goes_to_the_oldest_waiter() {
     let mut server = TestServer::new();
     server.grant_leases(&[16, 17, -18]);
     assert_eq!(expect_lock(server.lock(16)), "job/10");
-    assert_eq!(expect_lock(server.lock(16)), "job/10", "it has the lock already");
-    let (first, second) = (expect_wait(server.lock(17)), expect_wait(server.lock(-18)));
+    assert_eq!(expect_lock(server.lock(16)), "job/10", "the holder acquires the lock again");
+    let first = expect_wait(server.lock(17));
+    let second = expect_wait(server.lock(-18));
     assert_eq!((&*first.0, &*second.0), (&b"job/10"[..], &b"job/11"[..]));
     server.unlock("job/10");
     let step = second.1.changed(server.call_context());
@@ -171,13 +176,13 @@ fn abandoned_contender_does_not_block_others() {
     server.grant_leases(&[16, 17]);
     expect_lock(server.lock(16));
     let (_, next) = expect_wait(server.lock(17));
-    let response = server.respond(*next.abandoned().expect("its key exists"));
+    let response = server.respond(*next.abandoned().expect("a waiting call has a cleanup"));
     assert!(matches!(response, NodeResponse::Written { .. }));
     assert_eq!(server.contenders(), ["job/10"]);
     let step = next.changed(server.call_context());
-    let CallState::Done(lost) = server.execute(step) else { panic!("it waits") };
+    let CallState::Done(lost) = server.execute(step) else { panic!("the call still waits") };
     assert_eq!(lost, Err(Status::LOST_LOCK));
-    // Without a lease of the client, a new one is drawn.
+    // If the client has no lease, one is granted with a random ID.
     server.unlock("job/10");
     assert_eq!(expect_lock(server.lock(0)), "job/26");
     assert_eq!(server.keys.as_image().lease(38).map(|lease| lease.granted_ttl()), Some(60));
@@ -199,11 +204,11 @@ fn revisions_ascend_from_holder_to_holder() {
         server.grant_leases(&[16, 17, 18]);
         let first = revision(server.call(request(16)));
         let (_, waiting) = expect_wait(server.call(request(17)));
-        // The member of the third client applies its key together with what follows.
-        let CallStep::Ask(ask, late) = begin(request(18), server.call_context()) else {
+        // The third client's member applies its key in one batch with the later writes.
+        let CallStep::Ask(node_request, late) = begin(request(18), server.call_context()) else {
             panic!("no write")
         };
-        let entered = Response::V3(server.respond(*ask));
+        let entered = Response::V3(server.respond(*node_request));
         server.unlock("job/10");
         let step = waiting.changed(server.call_context());
         let second = revision(server.execute(step));
@@ -269,7 +274,9 @@ fn renewal_that_requires_a_leader_waits_for_an_election() {
     server.view.leader = None;
     let step =
         begin(RpcRequest::LeaseKeepAlive(LeaseKeepAliveRequest { id: 7 }), server.call_context());
-    assert!(matches!(step, CallStep::Ask(ask, _) if *ask == NodeRequest::KeepAlive(7)));
+    assert!(
+        matches!(step, CallStep::Ask(node_request, _) if *node_request == NodeRequest::KeepAlive(7))
+    );
 }
 
 #[test]
@@ -301,10 +308,10 @@ fn observer_sees_every_leader_and_proclamation() {
     assert_eq!(server.finish(proclaim("x")), Err(Status::NOT_ELECTED));
     let step = next.changed(server.call_context());
     let CallState::Done(Ok(RpcResponse::Campaign(won))) = server.execute(step) else {
-        panic!("it has not won")
+        panic!("expected a won campaign")
     };
     assert_eq!(won.leader.unwrap().key, "job/11");
-    // The observer misses nothing, although it looks only now.
+    // The observer misses no change, although it is polled only now.
     let seen = core::iter::from_fn(|| match observer.next(&server.view)? {
         RpcResponse::Leader(leader) => leader.kv.map(|kv| kv.value),
         other => panic!("{other:?}"),
@@ -333,7 +340,7 @@ fn only_writes_go_through_the_log() {
         let txn = TxnRequest { failure: failure.collect(), ..TxnRequest::default() };
         let path = match begin(RpcRequest::Txn(txn), server.call_context()) {
             CallStep::Done(Ok(_)) => "at once",
-            CallStep::Ask(ask, _) if *ask == NodeRequest::Latest => "latest",
+            CallStep::Ask(node_request, _) if *node_request == NodeRequest::Latest => "latest",
             CallStep::Ask(..) => "log",
             other => panic!("{other:?}"),
         };
@@ -362,14 +369,17 @@ fn second_learner_is_refused() {
     assert!(begins(&server, add("http://10.0.0.8:2380", true)));
     let url = Url::parse("http://10.0.0.9:2380").unwrap();
     server.view = with_cluster(&server.view, |cluster| {
-        let (id, name) = (MemberId(9), "".into());
-        let (peer_urls, client_urls) = ([url].into(), Vec::new());
-        cluster.members.insert(id, Member { id, name, peer_urls, client_urls, learner: true });
+        let id = MemberId(9);
+        let peer_urls = [url].into();
+        cluster.members.insert(
+            id,
+            Member { id, name: "".into(), peer_urls, client_urls: Vec::new(), learner: true },
+        );
     });
     let refused = server.finish(add("http://10.0.0.8:2380", true));
     assert_eq!(refused, Err(RpcError::TooManyLearners.into()));
-    assert!(begins(&server, add("http://10.0.0.8:2380", false)), "it gets its vote");
-    assert!(begins(&server, add("http://10.0.0.9:2380", true)), "the node knows the URL");
+    assert!(begins(&server, add("http://10.0.0.8:2380", false)), "a voter may still be added");
+    assert!(begins(&server, add("http://10.0.0.9:2380", true)), "the node rejects duplicate URLs");
 }
 
 #[test]
@@ -377,8 +387,8 @@ fn uncontended_campaign_has_the_revision_at_which_it_began() {
     let mut server = TestServer::new();
     server.finish(RpcRequest::LeaseGrant(LeaseGrantRequest { ttl: 60, id: 5 })).unwrap();
     let mut revision = |value: &'static str| {
-        let (name, value) = ("e".into(), value.into());
-        match server.finish(RpcRequest::Campaign(CampaignRequest { name, lease: 5, value })) {
+        let request = CampaignRequest { name: "e".into(), lease: 5, value: value.into() };
+        match server.finish(RpcRequest::Campaign(request)) {
             Ok(RpcResponse::Campaign(response)) => response.header.unwrap().revision,
             other => panic!("{other:?}"),
         }
@@ -386,24 +396,27 @@ fn uncontended_campaign_has_the_revision_at_which_it_began() {
     assert_eq!(["a", "b", "b"].map(&mut revision), [2, 2, 3]);
 }
 
-/// Lists of members call it a learner again. etcd 3.4 does not, and never promotes it.
+/// Later member lists show it as a learner again. etcd 3.4 does not, and never promotes it.
 #[test]
 fn member_update_response_shows_learner_as_voter() {
     let mut server = TestServer::new();
-    let (id, url) = (MemberId(9), Url::parse("http://10.0.0.9:2380").unwrap());
+    let id = MemberId(9);
+    let peer_urls = [Url::parse("http://10.0.0.9:2380").unwrap()].into();
     server.view = with_cluster(&server.view, |cluster| {
-        let (name, peer_urls, client_urls) = ("".into(), [url].into(), Vec::new());
-        cluster.members.insert(id, Member { id, name, peer_urls, client_urls, learner: true });
+        cluster.members.insert(
+            id,
+            Member { id, name: "".into(), peer_urls, client_urls: Vec::new(), learner: true },
+        );
     });
     let request = MemberUpdateRequest { id: 9, peer_ur_ls: ["http://10.0.0.9:2380".into()].into() };
     let CallStep::Change(_, next) = begin(RpcRequest::MemberUpdate(request), server.call_context())
     else {
-        panic!("it is refused");
+        panic!("expected a membership change");
     };
     let CallStep::Done(Ok(RpcResponse::Members(response))) =
         next.answered(Response::Members(Ok(None)), server.call_context())
     else {
-        panic!("it fails");
+        panic!("expected a member list");
     };
     assert!(response.members.iter().any(|member| member.id == 9));
     assert!(response.members.iter().all(|member| !member.is_learner));

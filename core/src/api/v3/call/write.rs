@@ -1,4 +1,4 @@
-//! Requests that go through the log.
+//! Proposes v3 writes to the log, and builds their responses.
 
 use alloc::boxed::Box;
 
@@ -14,23 +14,23 @@ use crate::proto::lease::{LeaseGrantResponse, LeaseRevokeResponse};
 use crate::proto::log::{Proposal, RequestHeader};
 use crate::proto::maintenance::{AlarmResponse, HeaderResponse};
 
-/// Bytes that a log entry has besides the proposal, if no user is named.
+/// The size of a log entry besides the proposal and the user.
 const HEADER_BYTES: usize = 13;
 
-/// What a write is answered with.
+/// The kind of response that a write gets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum WriteKind {
-    /// What came of it.
+    /// The response that applying the write has produced.
     Outcome,
     Compaction,
     Revocation,
     /// Only a header.
     Header,
-    /// Only a header, if the conditions of the transaction held. Otherwise the client does not lead.
+    /// Only a header if the transaction succeeded; otherwise the client is not the leader.
     HeaderIfLeader,
 }
 
-/// Has a request carried out through the log, if the client may do that.
+/// Checks a proposal's size and permissions, and proposes it.
 pub(super) fn write(
     proposal: Proposal,
     awaiting: Awaiting,
@@ -40,7 +40,7 @@ pub(super) fn write(
     let size = proposal.encoded_len() + HEADER_BYTES + caller.encoded_len();
     check::entry_size(size, &context.settings.limits)?;
     match authorize(&proposal, context) {
-        // This member may not know yet that the permission was given.
+        // This member may not have applied the grant of the permission yet.
         Err(error) if error.is_denial() => {
             Ok(ask_node(NodeRequest::Latest, Awaiting::Write(Box::new((proposal, awaiting)))))
         }
@@ -48,7 +48,7 @@ pub(super) fn write(
     }
 }
 
-/// Goes on with a write that an older view has refused.
+/// Authorizes a write again with an up-to-date view, and proposes it.
 pub(super) fn retry_write(
     proposal: Proposal,
     awaiting: Awaiting,
@@ -59,9 +59,12 @@ pub(super) fn retry_write(
 }
 
 fn propose(proposal: Proposal, awaiting: Awaiting, caller: &RequestHeader) -> CallStep {
-    let RequestHeader { username, auth_revision, .. } = caller;
-    let (user, auth_revision) = (username.clone(), *auth_revision);
-    ask_node(NodeRequest::Write(WriteRequest { proposal, user, auth_revision }), awaiting)
+    let write = WriteRequest {
+        proposal,
+        user: caller.username.clone(),
+        auth_revision: caller.auth_revision,
+    };
+    ask_node(NodeRequest::Write(write), awaiting)
 }
 
 impl WriteKind {
@@ -79,17 +82,13 @@ impl WriteKind {
                 HeaderResponse { header }.into()
             }
             (Self::HeaderIfLeader, WriteOutcome::Txn(_)) => return Err(Status::NOT_ELECTED),
-            (Self::Outcome, WriteOutcome::Put(response)) => {
-                PutResponse { header, ..response }.into()
+            (Self::Outcome, WriteOutcome::Put(put)) => PutResponse { header, ..put }.into(),
+            (Self::Outcome, WriteOutcome::DeleteRange(deleted)) => {
+                DeleteRangeResponse { header, ..deleted }.into()
             }
-            (Self::Outcome, WriteOutcome::DeleteRange(response)) => {
-                DeleteRangeResponse { header, ..response }.into()
-            }
-            (Self::Outcome, WriteOutcome::Txn(response)) => {
-                TxnResponse { header, ..response }.into()
-            }
-            (Self::Outcome, WriteOutcome::LeaseGrant(response)) => {
-                LeaseGrantResponse { header, ..response }.into()
+            (Self::Outcome, WriteOutcome::Txn(txn)) => TxnResponse { header, ..txn }.into(),
+            (Self::Outcome, WriteOutcome::LeaseGrant(grant)) => {
+                LeaseGrantResponse { header, ..grant }.into()
             }
             (Self::Outcome, WriteOutcome::Alarm(alarms)) => AlarmResponse { header, alarms }.into(),
             (Self::Outcome, WriteOutcome::Done) => {

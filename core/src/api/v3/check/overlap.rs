@@ -1,11 +1,10 @@
-//! Whether a transaction writes a key twice.
+//! Rejects transactions that write a key twice, by etcd's rules.
 //!
-//! No list may put a key twice, nor put a key that it deletes, wherever these operations are in it.
-//! Two cases are allowed. The branches of a nested transaction exclude each other. And a nested
-//! transaction may delete what an earlier one in the same list has put.
+//! An operation list must not put a key twice, or both put and delete it, in any order. There are
+//! two exceptions: the branches of a nested transaction exclude each other, and a nested
+//! transaction may delete a key that an earlier one in the same list has put.
 //!
-//! A deletion from a key onwards, whose end is a zero byte, counts as an empty range, because it
-//! does in etcd.
+//! As in etcd, an open-ended deletion (`range_end` is a zero byte) counts as an empty range.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use core::mem;
@@ -17,21 +16,21 @@ use crate::proto::kv::{DeleteRangeRequest, Operation, RequestOp, TxnRequest};
 /// operations, nested ones included.
 ///
 /// # Errors
-/// It writes a key twice.
+/// The transaction writes a key twice.
 pub(super) fn check(request: &TxnRequest) -> Result<(), RpcError> {
     WriteSet::from_ops(&request.success)?;
     WriteSet::from_ops(&request.failure)?;
     Ok(())
 }
 
-/// A place between keys: before the key, or (`true`) right after it.
+/// An exclusive bound: just before the key, or (`true`) just after it.
 type RangeEnd<'a> = (&'a [u8], bool);
 
-/// What a list of operations writes.
+/// The keys that an operation list puts and deletes.
 #[derive(Default)]
 struct WriteSet<'a> {
     puts: BTreeSet<&'a [u8]>,
-    /// The first key and the end of each deleted range. They neither overlap nor touch.
+    /// The deleted ranges, by first key. They neither overlap nor touch.
     deletes: BTreeMap<&'a [u8], RangeEnd<'a>>,
 }
 
@@ -74,28 +73,26 @@ impl<'a> WriteSet<'a> {
                 break;
             }
             self.deletes.remove(other);
-            (first, end) = (first.min(other), end.max(other_end));
+            first = first.min(other);
+            end = end.max(other_end);
         }
         self.deletes.insert(first, end);
     }
 
-    /// Whether the key is in a deleted range.
+    /// Returns whether `key` is in a deleted range.
     fn deletes(&self, key: &'a [u8]) -> bool {
         self.deletes.range(..=key).next_back().is_some_and(|(_, end)| (key, false) < *end)
     }
 
-    /// Whether a later transaction in the same list may not put what it puts. Always goes through
-    /// the smaller side.
+    /// Returns whether `later` puts a key that `self` writes, iterating over the smaller side.
     fn conflicts_with(&self, later: &Self) -> bool {
-        let (few, many) = by_size(&self.puts, &later.puts, BTreeSet::len);
-        if few.iter().any(|key| many.contains(key)) {
+        if !self.puts.is_disjoint(&later.puts) {
             return true;
         }
         if later.puts.len() < self.deletes.len() {
             return later.puts.iter().any(|key| self.deletes(key));
         }
-        let mut ranges = self.deletes.iter();
-        ranges.any(|(first, end)| {
+        self.deletes.iter().any(|(first, end)| {
             later.puts.range(*first..).next().is_some_and(|key| (*key, false) < *end)
         })
     }
@@ -113,8 +110,4 @@ impl<'a> WriteSet<'a> {
             self.delete(first, end);
         }
     }
-}
-
-fn by_size<'s, T>(a: &'s T, b: &'s T, len: impl Fn(&T) -> usize) -> (&'s T, &'s T) {
-    if len(a) < len(b) { (a, b) } else { (b, a) }
 }

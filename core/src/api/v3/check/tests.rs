@@ -9,10 +9,9 @@ use crate::api::v3::RpcMethod;
 use crate::proto::kv::DeleteRangeRequest;
 use crate::proto::log::{Proposal, RaftRequest};
 
-/// Transactions, and what etcd 3.4.23 with `--max-txn-ops=12` said to each: `ok`, or that it writes
-/// a key twice. `+k` puts the key `k`, `-k` deletes it, `-ke` deletes the range up to `e`, where
-/// `0` stands for a zero byte, `?k` reads, and `( … / … )` is a nested transaction with both
-/// branches.
+/// Transactions, with the verdict of etcd 3.4.23 under `--max-txn-ops=12`: `ok` or `duplicate`.
+/// `+k` puts the key `k`, `-k` deletes it, `-ke` deletes the range up to `e` (`0` is a zero byte),
+/// `?k` reads, and `( … / … )` is a nested transaction with both branches.
 const RECORDED: &str = include_str!("../../../../../tests/data/v3-txns.txt");
 
 fn bytes(letter: char) -> Bytes {
@@ -20,7 +19,7 @@ fn bytes(letter: char) -> Bytes {
     Bytes::copy_from_slice(&[byte])
 }
 
-/// The operations up to `end`.
+/// Parses operations up to the token `end`.
 fn list<'a>(words: &mut impl Iterator<Item = &'a str>, end: &str) -> Vec<RequestOp> {
     let mut operations = Vec::new();
     while let Some(word) = words.next().filter(|word| *word != end) {
@@ -34,7 +33,8 @@ fn list<'a>(words: &mut impl Iterator<Item = &'a str>, end: &str) -> Vec<Request
                 Operation::DeleteRange(DeleteRangeRequest { key, range_end, prev_kv: false })
             }
             Some('(') => {
-                let (success, failure) = (list(words, "/"), list(words, ")"));
+                let success = list(words, "/");
+                let failure = list(words, ")");
                 Operation::Txn(TxnRequest { compare: Vec::new(), success, failure })
             }
             _ => panic!("{word}"),
@@ -77,7 +77,7 @@ fn txn_depth_is_limited() {
     assert_eq!(nested(MAX_TXN_DEPTH + 1), Err(RpcError::TooManyOperations.into()));
 }
 
-/// What is accepted can be read again: from JSON, and in an entry of the log.
+/// An accepted transaction must be decodable from JSON and from a log entry.
 #[test]
 fn deepest_txn_round_trips() {
     let text = "( ".repeat(MAX_TXN_DEPTH) + "+a " + &"/ ) ".repeat(MAX_TXN_DEPTH);
@@ -90,8 +90,7 @@ fn deepest_txn_round_trips() {
     assert_eq!(RaftRequest::decode(&*entry.encode_to_vec()), Ok(entry));
 }
 
-/// As many writes as fit into a message, as deep as possible, take no more than a moment. With a
-/// quadratic check this test would not end.
+/// A message full of deeply nested writes. With a quadratic check, this test would time out.
 #[test]
 fn large_txn_is_checked_in_subquadratic_time() {
     const LEVELS: usize = 28;

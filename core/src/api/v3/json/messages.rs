@@ -1,7 +1,4 @@
-//! The fields of all messages, in the order in which they are written.
-//!
-//! A field has the name of the Rust field, unless another follows it. An enum has the names of its
-//! values too.
+//! Declares the JSON fields of every v3 message, in output order.
 
 use super::read::{EnumNames, Slot};
 use super::value::Value;
@@ -47,8 +44,8 @@ macro_rules! names {
     };
 }
 
-/// `field`, `field "name"` or `field "name" in NAMES`; after a semicolon, the field with a
-/// [`OneOf`].
+/// Implements [`Object`]. Each entry is `field`, optionally with a JSON `"name"` and `in NAMES` for
+/// an enum's values. A [`OneOf`] field follows a semicolon.
 macro_rules! message {
     ($type:ident {
         $($field:ident $($name:literal)? $(in $names:ident)?),*

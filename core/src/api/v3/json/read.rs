@@ -1,4 +1,4 @@
-//! Reads JSON into the places of fields.
+//! Deserializes JSON directly into the fields of a message.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -17,7 +17,7 @@ use super::Object;
 /// The names of an enum's values, from 0 on; empty for a plain number.
 pub(crate) type EnumNames = &'static [&'static str];
 
-/// Where a value goes.
+/// A typed reference to the field into which a value is parsed.
 pub(crate) enum Slot<'a> {
     Bool(&'a mut bool),
     Text(&'a mut String),
@@ -30,13 +30,13 @@ pub(crate) enum Slot<'a> {
     List(&'a mut dyn List, EnumNames),
 }
 
-/// A list that values are read into.
+/// A repeated field.
 pub(crate) trait List {
-    /// The place of a new element at the end.
+    /// Appends a default element and returns it for parsing.
     fn push(&mut self, names: EnumNames) -> Slot<'_>;
 }
 
-/// Reads the value at the beginning of a text.
+/// Parses the first value in `text` into `slot`.
 pub(super) fn read_into(text: &[u8], slot: Slot<'_>) -> serde_json::Result<()> {
     let mut reader = serde_json::Deserializer::from_slice(text);
     Nullable::Slot(slot).deserialize(&mut reader)
@@ -61,11 +61,10 @@ impl<'de> DeserializeSeed<'de> for Slot<'_> {
     }
 }
 
-/// The place of a value that may be `null`, which leaves it as it is.
+/// The target of a value that may be `null`, which leaves the target unchanged.
 enum Nullable<'a> {
     Slot(Slot<'a>),
-    /// The field of this name, which the message may not have. The place is only looked up for a
-    /// value, because that empties it.
+    /// A possibly unknown field. It is looked up only for a non-null value, as that resets it.
     Field(&'a mut dyn Object, &'a str),
 }
 
@@ -152,7 +151,7 @@ where
     N::try_from(number).map_err(|_| D::Error::custom(format_args!("{number} is out of range")))
 }
 
-/// An integer as a number or in a string, or the name of an enum's value.
+/// Accepts an integer as a number or a string, or the name of an enum value.
 struct NumberVisitor(EnumNames);
 
 impl Visitor<'_> for NumberVisitor {
@@ -170,7 +169,7 @@ impl Visitor<'_> for NumberVisitor {
         Ok(number.into())
     }
 
-    /// Some languages have no other numbers, and write `5.0`.
+    /// Some languages have only floats, and write `5.0`.
     fn visit_f64<E: Error>(self, number: f64) -> Result<i128, E> {
         let whole = number as i128;
         if whole as f64 == number {

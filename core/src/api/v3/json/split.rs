@@ -1,4 +1,4 @@
-//! Finds the messages in the body of a stream.
+//! Splits the body of a streaming gateway request into its JSON messages.
 
 use alloc::vec::Vec;
 
@@ -6,42 +6,40 @@ use bytes::{Buf as _, Bytes};
 
 use crate::api::v3::status::{GrpcCode, Status};
 
-/// Cuts a body with several messages in JSON into their texts.
+/// An incremental splitter of concatenated JSON messages.
 #[derive(Debug)]
 pub struct Splitter {
-    /// Bytes that a text may have.
+    /// The maximum message size.
     limit: usize,
-    /// What has arrived of a text that is not complete.
+    /// The received bytes of an incomplete message.
     text: Vec<u8>,
-    /// How many objects and lists are open.
+    /// The number of open objects and arrays.
     depth: usize,
     state: ScanState,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum ScanState {
-    /// Between two texts.
+    /// Between two messages.
     Outside,
-    /// In a text, but not in a string.
+    /// In a message, but not in a string.
     Inside,
-    /// In a string.
     String,
     /// In a string, after a backslash.
     Escape,
 }
 
 impl Splitter {
-    /// A splitter for texts with up to `limit` bytes.
+    /// Creates a splitter for messages of up to `limit` bytes.
     pub const fn new(limit: usize) -> Self {
         Self { limit, text: Vec::new(), depth: 0, state: ScanState::Outside }
     }
 
-    /// Takes the next text from `data`, the newest piece of the body. `None` means that `data` is
-    /// used up. If the body goes on with something other than an object or a list, all of `data` is
-    /// returned for [`Request::from_json`](crate::api::v3::Request::from_json) to refuse.
+    /// Takes the next message from `data`, the latest chunk of the body. Returns `None` once `data`
+    /// is consumed. If no object or array follows, the rest is returned for the parser to reject.
     ///
     /// # Errors
-    /// The text is too long. The rest of the body cannot be read.
+    /// The message is too long. The rest of the body cannot be read.
     pub fn read(&mut self, data: &mut Bytes) -> Result<Option<Bytes>, Status> {
         if self.state == ScanState::Outside {
             let whitespace = data.len() - data.trim_ascii_start().len();
@@ -66,15 +64,15 @@ impl Splitter {
         Ok(end.map(|_| core::mem::take(&mut self.text).into()))
     }
 
-    /// Bytes of the text that is not complete.
+    /// Returns the number of buffered bytes of an incomplete message.
     pub const fn buffered(&self) -> usize {
         self.text.len()
     }
 
-    /// Checks that the body does not end within a text.
+    /// Checks that the body does not end within a message.
     ///
     /// # Errors
-    /// It does.
+    /// The last message is truncated.
     pub fn finish(&self) -> Result<(), Status> {
         match self.state {
             ScanState::Outside => Ok(()),
@@ -82,7 +80,7 @@ impl Splitter {
         }
     }
 
-    /// Goes on by a byte. Returns whether the text ends with it.
+    /// Consumes one byte, and returns whether it ends the message.
     const fn advance(&mut self, byte: u8) -> bool {
         self.state = match (self.state, byte) {
             (ScanState::String, b'\\') => ScanState::Escape,
@@ -111,7 +109,7 @@ mod tests {
 
     use super::*;
 
-    /// The texts in a body that arrives in pieces of `size`.
+    /// Splits a body that arrives in chunks of `size` bytes.
     fn split(body: &str, size: usize) -> Result<Vec<Bytes>, Status> {
         let mut splitter = Splitter::new(30);
         let mut texts = Vec::new();

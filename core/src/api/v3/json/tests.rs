@@ -106,9 +106,8 @@ fn zero_fields_are_omitted_except_in_oneof() {
     assert_eq!(grant.to_json(), r#"{"TTL":"-5"}"#);
 }
 
-/// A number.
+// Protobuf wire types.
 const VARINT: u64 = 0;
-/// Bytes with their length.
 const DELIMITED: u64 = 2;
 
 fn varint(number: u64) -> Vec<u8> {

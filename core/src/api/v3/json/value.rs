@@ -1,4 +1,4 @@
-//! The types of fields: how they are read, and how they are written.
+//! How each protobuf field type is parsed from and written to JSON.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -12,15 +12,15 @@ use super::Object;
 use super::read::{EnumNames, List, Slot};
 use crate::base::json::JsonWriter;
 
-/// The value of a field. `names` are those of an enum's values.
+/// The value of a field. For an enum, `names` holds the names of its values.
 pub(super) trait Value {
-    /// Its place, emptied, to read another value into.
+    /// Resets the value and returns it for parsing.
     fn slot(&mut self, names: EnumNames) -> Slot<'_>;
 
-    /// Whether it is left out.
+    /// Returns whether this is the default value, which the output omits.
     fn is_zero(&self) -> bool;
 
-    /// Writes it, even if it is zero.
+    /// Writes the value, even if it is the default.
     fn write(&self, writer: &mut JsonWriter, names: EnumNames);
 }
 
@@ -112,7 +112,7 @@ impl Value for u32 {
     }
 }
 
-/// An enum.
+/// prost represents enums as `i32`.
 impl Value for i32 {
     fn slot(&mut self, names: EnumNames) -> Slot<'_> {
         Slot::Enum(self, names)

@@ -4,10 +4,10 @@ use crate::api::v2::fixture::{head, text, view};
 use crate::interface::IndexStamp;
 use crate::state::v2::store::{Command, Store, Verb};
 
-/// A cluster of one whose log is instant.
+/// A single member that applies commands at once.
 struct TestServer {
     store: Store,
-    /// What another client writes just before the next write.
+    /// A write that another client makes just before the next one.
     racing_write: Option<(&'static str, &'static str)>,
 }
 
@@ -51,7 +51,7 @@ impl TestServer {
                 AuthStep::Compute(other) => panic!("{other:?}"),
             };
         }
-        panic!("it does not end");
+        panic!("the change did not finish");
     }
 
     fn put(&mut self, path: &str, body: &str) -> (u16, String) {
@@ -115,7 +115,7 @@ fn loser_of_a_race_gets_a_conflict() {
 #[test]
 fn concurrently_created_directories_are_accepted() {
     let mut server = server();
-    // A new key brings the directories above it.
+    // Creating a key also creates its parent directories.
     server.racing_write = Some(("/2/roles/other", r#"{"role":"other"}"#));
     assert_eq!(server.put("/roles/r", r#"{"role":"r"}"#).0, 201);
     let auth = Auth::from_image(server.store.as_image());
@@ -149,11 +149,11 @@ fn impossible_write_fails_after_retries() {
 
 #[test]
 fn proposal_timeout_returns_500() {
-    let mut change =
-        AuthChange::read(Method::Put, &AuthTarget::Enable, b"", [0; 32]).expect("it needs no body");
+    let mut change = AuthChange::read(Method::Put, &AuthTarget::Enable, b"", [0; 32])
+        .expect("no body is needed");
     let timed_out = Response::Failed(crate::interface::RequestFailure::TimedOut);
     let AuthStep::Answer(reply) = change.answered(&timed_out, &view()) else {
-        panic!("it has ended")
+        panic!("expected a reply")
     };
     assert_eq!(reply.status, 500);
 }

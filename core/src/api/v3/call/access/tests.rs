@@ -1,4 +1,4 @@
-//! Who may do what, for all states of the users of both APIs.
+//! Tests which client may make which call, for every auth state of the v2 and the v3 API.
 
 use alloc::format;
 use alloc::string::{String, ToString as _};
@@ -44,7 +44,7 @@ use crate::state::v3::auth::{Users, password};
 use crate::state::v3::keyspace::Keyspace;
 use crate::state::v3::keyspace::watch::WatchStream;
 
-/// What `guest` may do by default, in part, and not at all.
+/// Permissions for the role `guest`, from the default (everything) down to nothing.
 const ALLOW_ALL: &str = r#""read":["/*"],"write":["/*"]"#;
 const ALLOW_READ: &str = r#""read":["*"],"write":["/a*","/one"]"#;
 const ALLOW_WRITE: &str = r#""read":null,"write":["/*"]"#;
@@ -72,7 +72,7 @@ fn v2_auth(enabled: bool, guest: &str) -> Auth {
     Auth::from_image(store.as_image())
 }
 
-/// The v3 API has the user `root`.
+/// The v3 users: only `root`.
 fn v3_users(enabled: bool) -> Users {
     let mut users = Users::new();
     let name = "root".to_string();
@@ -96,7 +96,7 @@ fn view(v2: Auth, v3: &Users) -> View {
 /// - `basic NAME:PASSWORD`: a user of the v2 API,
 /// - `certificate NAME`: the same, by a certificate at the gateway,
 /// - `user NAME`: a user of the v3 API,
-/// - `token TOKEN`: a token of the v3 API, where a password may stand too.
+/// - `token TOKEN`: a v3 token, in the same header that would carry a password.
 fn client(credentials: &str, view: &View) -> Caller {
     let presented = |kind: &str| {
         let mut parts = credentials.split(", ");
@@ -121,14 +121,14 @@ fn client(credentials: &str, view: &View) -> Caller {
     }
 }
 
-/// Returns why a request is refused for lack of rights, if it is.
+/// Returns the authorization error of a request, if there is one.
 fn denial(request: &RpcRequest, caller: &Caller, view: &View) -> Option<RpcError> {
     let settings = V3Settings::default();
     let context = CallContext { view, settings: &settings, needs_leader: false, chance: 7, caller };
     let mut step = begin(request.clone(), context);
     loop {
         step = match step {
-            CallStep::Ask(ask, next) => match *ask {
+            CallStep::Ask(node_request, next) => match *node_request {
                 NodeRequest::Latest => next.answered(Response::V3(NodeResponse::Latest), context),
                 NodeRequest::TimeToLive(_) => {
                     next.answered(Response::V3(NodeResponse::Lease(None)), context)
@@ -151,7 +151,7 @@ fn denial(request: &RpcRequest, caller: &Caller, view: &View) -> Option<RpcError
     }
 }
 
-/// Requests of each kind.
+/// Sample requests, each with the kind of permission that it needs.
 fn requests() -> Vec<(&'static str, RpcRequest)> {
     let key = || Bytes::from_static(b"k");
     let range = |serializable| RangeRequest { key: key(), serializable, ..Default::default() };
@@ -241,7 +241,7 @@ fn permissions_follow_the_auth_state_of_both_apis() {
         (false, ALLOW_ALL, false, "", EVERYTHING),
         (false, ALLOW_NONE, false, "basic root:bad", EVERYTHING),
         (false, ALLOW_NONE, false, "token abc.5", EVERYTHING),
-        // Only the v2 API has it on: `guest` decides about clients without credentials.
+        // Only v2 auth is on: the role `guest` applies to clients without credentials.
         (true, ALLOW_ALL, false, "", KEYS),
         (true, ALLOW_READ, false, "", "status read"),
         (true, ALLOW_WRITE, false, "", "status write compact"),
@@ -250,7 +250,7 @@ fn permissions_follow_the_auth_state_of_both_apis() {
         (true, ALLOW_ALL, false, "token abc.5", KEYS),
         (true, ALLOW_NONE, false, "token abc.5", "status"),
         (true, ALLOW_NONE, false, "user root", "status"),
-        // Others have their own roles, as in the v2 API.
+        // Authenticated clients have their own roles, as in the v2 API.
         (true, ALLOW_ALL, false, "basic root:pw", EVERYTHING),
         (true, ALLOW_NONE, false, "basic root:pw", EVERYTHING),
         (true, ALLOW_NONE, false, "basic ops:pw", KEYS),
@@ -262,11 +262,11 @@ fn permissions_follow_the_auth_state_of_both_apis() {
         (true, ALLOW_ALL, false, "certificate app", "status"),
         (true, ALLOW_ALL, false, "certificate nobody", KEYS),
         (true, ALLOW_ALL, false, "certificate root, basic root:bad", ""),
-        // Only the v3 API has it on.
+        // Only v3 auth is on.
         (false, ALLOW_ALL, true, "", ""),
         (false, ALLOW_ALL, true, "user root", EVERYTHING),
         (false, ALLOW_ALL, true, "basic root:pw", ""),
-        // Both have it on: each protects its own, and the v2 API what both share.
+        // Both are on: each protects its own API, and v2 auth also protects the membership.
         (true, ALLOW_ALL, true, "", ""),
         (true, ALLOW_ALL, true, "user root", "status read write compact administer"),
         (true, ALLOW_ALL, true, "basic root:pw", "cluster"),
@@ -294,7 +294,8 @@ fn permissions_follow_the_auth_state_of_both_apis() {
             let case = format!("{v2_is_on} {guest} {v3_is_on} {credentials}: {request:?}");
             assert_eq!(denial.is_none(), expected, "{case}: {denial:?}");
         }
-        let (guard, watch) = (StreamGuard::new(caller), WatchCreateRequest::default());
+        let guard = StreamGuard::new(caller);
+        let watch = WatchCreateRequest::default();
         assert_eq!(guard.admit(&watch, &view).is_ok(), allows("read"), "{credentials}");
     }
 }
@@ -324,7 +325,7 @@ fn v2_denial_names_cause_and_remedy() {
     }
 }
 
-/// A stream lives longer than the check at its beginning.
+/// A stream outlives the check at its start.
 #[test]
 fn stream_is_canceled_when_v2_permission_is_lost() {
     let open = view(v2_auth(false, ALLOW_NONE), &v3_users(false));
@@ -336,8 +337,8 @@ fn stream_is_canceled_when_v2_permission_is_lost() {
         (&guarded, "basic root:pw", true),
         (&guarded, "basic ops:pw", true),
     ] {
-        let (mut guard, mut stream) =
-            (StreamGuard::new(client(credentials, initial)), WatchStream::new());
+        let mut guard = StreamGuard::new(client(credentials, initial));
+        let mut stream = WatchStream::new();
         let request = WatchCreateRequest { key: "k".into(), ..WatchCreateRequest::default() };
         guard.admit(&request, initial).unwrap();
         stream.create(&keys, &request);
@@ -347,7 +348,7 @@ fn stream_is_canceled_when_v2_permission_is_lost() {
         let ended = stream.next(&keys, ResponseHeader::default());
         assert_eq!(ended.is_none(), survives, "{credentials}: {ended:?}");
     }
-    // The password counts only until the user gets another one.
+    // A verified password is valid only until it is changed.
     let root = client("basic root:pw", &guarded);
     let mut changed = v2_auth(true, ALLOW_NONE);
     for user in changed.users.values_mut() {

@@ -1,4 +1,4 @@
-//! Users and their calls at a member that lags: it shows what was applied only when it must.
+//! Tests auth calls against a lagging member, which publishes a view only when asked for one.
 
 use alloc::format;
 use alloc::string::ToString as _;
@@ -6,11 +6,12 @@ use alloc::vec::Vec;
 
 use super::*;
 use crate::api::v2::fixture::{self, with_cluster};
+use crate::api::v3::RpcResponse;
 use crate::api::v3::call::{self, Caller, V3Settings};
 use crate::api::v3::caller::{Credentials, StreamGuard};
 use crate::base::time::{Duration, Instant, WallTime};
-use crate::interface::Response;
 use crate::interface::v3::{NodeError, NodeResponse, WriteOutcome};
+use crate::interface::{Response, View};
 use crate::proto::ResponseHeader;
 use crate::proto::auth::{
     EmptyRequest, Permission, PermissionType, RoleAddRequest, RoleGrantPermissionRequest,
@@ -36,7 +37,7 @@ struct TestServer {
     applied: u64,
     view: View,
     settings: V3Settings,
-    /// What somebody else changes before the next login is applied.
+    /// A change that another client makes just before the next login is applied.
     racing_change: Option<Proposal>,
 }
 
@@ -48,12 +49,12 @@ fn at(seconds: u64) -> Now {
     }
 }
 
-/// The hash is readable, so that tests are quick.
+/// A fake hash, to keep the tests fast.
 fn hash_of(password: &str) -> String {
     format!("hash of {password}")
 }
 
-/// The key is public, so that tests are quick.
+/// A fake signature, to keep the tests fast.
 fn sign(text: &str) -> Vec<u8> {
     text.bytes().rev().collect()
 }
@@ -62,8 +63,14 @@ impl TestServer {
     fn new() -> Self {
         let nonce = Some(Nonce::new(&[1; 32]));
         let view = with_cluster(&fixture::view(), |cluster| cluster.nonce = nonce);
-        let (users, keys, settings) = (Users::new(), Keyspace::new(), V3Settings::default());
-        Self { users, keys, applied: view.applied, view, settings, racing_change: None }
+        Self {
+            users: Users::new(),
+            keys: Keyspace::new(),
+            applied: view.applied,
+            view,
+            settings: V3Settings::default(),
+            racing_change: None,
+        }
     }
 
     fn publish(&mut self) {
@@ -77,8 +84,8 @@ impl TestServer {
         loop {
             step = match step {
                 CallStep::Done(outcome) => return outcome.map_err(|status| error_of(&status)),
-                CallStep::Ask(ask, next) => {
-                    let response = self.respond(*ask);
+                CallStep::Ask(node_request, next) => {
+                    let response = self.respond(*node_request);
                     next.answered(Response::V3(response), self.call_context(caller))
                 }
                 CallStep::Hash(password, next) => {
@@ -107,8 +114,8 @@ impl TestServer {
         CallContext { view, settings, needs_leader: false, chance: 77, caller }
     }
 
-    fn respond(&mut self, ask: NodeRequest) -> NodeResponse {
-        match ask {
+    fn respond(&mut self, node_request: NodeRequest) -> NodeResponse {
+        match node_request {
             NodeRequest::Latest => {
                 self.publish();
                 NodeResponse::Latest
@@ -187,21 +194,19 @@ fn error_of(status: &Status) -> RpcError {
 }
 
 fn login(name: &str, password: &str) -> RpcRequest {
-    let (name, password) = (name.to_string(), password.to_string());
-    RpcRequest::Authenticate(AuthenticateRequest { name, password })
+    RpcRequest::Authenticate(AuthenticateRequest { name: name.into(), password: password.into() })
 }
 
 fn add_user(name: &str) -> RpcRequest {
-    let (name, password) = (name.to_string(), format!("{name}pw"));
-    RpcRequest::UserAdd(UserAddRequest { name, password, ..UserAddRequest::default() })
+    let password = format!("{name}pw");
+    RpcRequest::UserAdd(UserAddRequest { name: name.into(), password, ..Default::default() })
 }
 
 fn grant_role(user: &str, role: &str) -> RpcRequest {
-    let (user, role) = (user.to_string(), role.to_string());
-    RpcRequest::UserGrantRole(UserGrantRoleRequest { user, role })
+    RpcRequest::UserGrantRole(UserGrantRoleRequest { user: user.into(), role: role.into() })
 }
 
-/// The role `r` may do everything with keys from here up to the next letter.
+/// Grants the role `r` read and write access to a range.
 fn permit(key: &'static str, range_end: &'static str) -> RpcRequest {
     let perm_type = PermissionType::Readwrite.into();
     let perm = Some(Permission { perm_type, key: key.into(), range_end: range_end.into() });
@@ -255,7 +260,8 @@ fn requests_are_authorized_by_role() {
     let bad_token = server.identify("abc.5");
     let user = |name: &str| RpcRequest::UserGet(UserRequest { name: name.to_string() });
     let role = |role: &str| RpcRequest::RoleGet(RoleRequest { role: role.to_string() });
-    let (denied, empty) = (Err(RpcError::PermissionDenied), Err(RpcError::EmptyUserName));
+    let denied = Err(RpcError::PermissionDenied);
+    let empty = Err(RpcError::EmptyUserName);
     let password = UserChangePasswordRequest { name: "bob".to_string(), ..Default::default() };
     for (request, by_anonymous, by_ann) in [
         (put("a", 0), empty, Ok(())),
@@ -293,7 +299,7 @@ fn requests_are_authorized_by_role() {
         (leases(&mut server, &root), leases(&mut server, &ann)),
         ([5, 6].into(), [6].into())
     );
-    // The member has not seen the change when the request comes.
+    // The member has not yet published the grant when the request arrives.
     server.call(&root, permit("b", "c")).unwrap();
     server.call(&ann, put("b", 0)).unwrap();
 }
@@ -316,7 +322,8 @@ fn login_accepts_only_the_current_password() {
     assert_eq!(server.call(&ann, put("a", 0)), Err(RpcError::OldAuthRevision));
     server.racing_change = Some(change);
     let new_token = server.log_in("ann", "new").unwrap();
-    let (old, new) = (server.identify(&token), server.identify(&new_token));
+    let old = server.identify(&token);
+    let new = server.identify(&new_token);
     assert_eq!(server.call(&old, put("a", 0)), Err(RpcError::InvalidAuthToken));
     server.call(&new, put("a", 0)).unwrap();
 }
@@ -331,7 +338,7 @@ fn signed_token_needs_no_log_entry() {
     let before = server.applied;
     let token = server.log_in("ann", "annpw").unwrap();
     assert_eq!(server.applied, before);
-    // Earlier sessions go on.
+    // Earlier sessions stay valid.
     for token in [&token, &session] {
         let ann = server.identify(token);
         server.call(&ann, put("a", 0)).unwrap();
@@ -385,13 +392,14 @@ fn certificate_identifies_stream_opened_before_auth_was_enabled() {
 fn watch_is_canceled_when_permission_is_revoked() {
     let mut server = server_with_auth();
     let token = server.log_in("ann", "annpw").unwrap();
-    let (ann, mut stream) = (server.identify(&token), WatchStream::new());
-    let mut guard = StreamGuard::new(ann);
-    let watch = |key: &'static str, range_end: &'static str| {
-        let (key, range_end) = (key.into(), range_end.into());
-        WatchCreateRequest { key, range_end, ..WatchCreateRequest::default() }
+    let mut guard = StreamGuard::new(server.identify(&token));
+    let mut stream = WatchStream::new();
+    let watch = |key: &'static str, range_end: &'static str| WatchCreateRequest {
+        key: key.into(),
+        range_end: range_end.into(),
+        ..Default::default()
     };
-    // That is every key from `a` on.
+    // This range is every key from `a` on.
     assert_eq!(
         guard.admit(&watch("a", "\0"), &server.view),
         Err(RpcError::PermissionDenied.into())
@@ -409,7 +417,7 @@ fn watch_is_canceled_when_permission_is_revoked() {
     assert!(poll(&mut server).iter().all(|message| message.created));
     server.keys.put(&PutRequest { key: "a".into(), ..PutRequest::default() }).unwrap();
     assert_eq!(poll(&mut server)[0].events.len(), 1);
-    // Only the key `a1` and those after it are left.
+    // Only the keys from `a1` on remain readable.
     for proposal in [
         Proposal::RoleRevokePermission(RoleRevokePermissionRequest {
             role: "r".to_string(),

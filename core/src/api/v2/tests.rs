@@ -1,9 +1,7 @@
-//! Replays what etcd answered.
+//! Replays the key scenarios of the transcripts recorded from etcd, with a simulated clock.
 //!
-//! `tests/v2_transcripts.rs` replays the whole recording against a real process. This test replays
-//! the part about keys, and takes no time, because a sleep only moves the clock. Requests go
-//! through the real router, parser, store and renderer. Only the log is missing: commands are
-//! applied at once.
+//! Requests go through the real router, parser, store and renderer, but commands are applied at
+//! once, without a log. `tests/v2_transcripts.rs` replays all scenarios against a real process.
 
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::format;
@@ -41,16 +39,16 @@ struct TranscriptStep {
     step: u32,
     #[serde(default)]
     op: String,
-    /// Which of the open watches.
+    /// The name of the watch that the step is about.
     #[serde(default)]
     id: String,
-    /// The events that it gets.
+    /// The events that the watch must receive.
     #[serde(default)]
     lines: Vec<String>,
     /// How long to sleep.
     #[serde(default)]
     ms: i64,
-    /// How often to repeat the request, with `{i}` counting from 1; the last answer is compared.
+    /// How often to repeat the request, with `{i}` counting from 1. The last reply is compared.
     #[serde(default)]
     count: u32,
     /// The status to wait for.
@@ -79,7 +77,7 @@ struct TranscriptStep {
 struct TestServer {
     store: Store,
     hub: WatchHub<usize>,
-    /// The events of each watch that were not compared yet. Watches are numbered as they come.
+    /// The events not compared yet, indexed by watch in order of creation.
     events: Vec<VecDeque<Bytes>>,
     /// The watches that are open.
     open: BTreeMap<String, usize>,
@@ -87,7 +85,7 @@ struct TestServer {
 }
 
 impl TestServer {
-    /// The state after the three writes by which a new member makes itself known.
+    /// Starts with the three writes by which a new member registers itself.
     fn new() -> Self {
         let mut server = Self { now: START_NANOS, ..Self::default() };
         for path in ["/0/members/1/raftAttributes", "/0/members/1/attributes", "/0/version"] {
@@ -103,7 +101,9 @@ impl TestServer {
         for change in &applied.changes {
             self.hub.notify(change, |watch, event, _| {
                 let rendered = render(&Response::Event(event.clone()), context);
-                let Rendered::Part(line) = rendered else { unreachable!("an event is a part") };
+                let Rendered::Part(line) = rendered else {
+                    unreachable!("events render as chunks")
+                };
                 self.events[watch].push_back(line);
             });
         }
@@ -128,7 +128,8 @@ impl TestServer {
 
     fn handle(&mut self, step: &TranscriptStep, round: u32) -> Reply {
         let expand = |text: &str| text.replace("{i}", &round.to_string());
-        let (path, body) = (expand(&step.path), expand(&step.body));
+        let path = expand(&step.path);
+        let body = expand(&step.body);
         let mut head = fixture::head(method(&step.method), &path);
         let sent = step.sent.iter();
         head.headers.extend(sent.map(|(name, value)| (name.to_lowercase(), value.clone())));
@@ -159,7 +160,7 @@ impl TestServer {
         into_reply(render(&response, self.context(no_value_on_success)))
     }
 
-    /// The head of the reply. If the event has happened already, it is the body.
+    /// Starts a watch and returns the reply's head. An event from the history becomes the body.
     fn watch(&mut self, watch: &Watch, stamp: IndexStamp) -> Reply {
         let context = self.context(false);
         let history = self.store.as_image().history();
@@ -172,7 +173,7 @@ impl TestServer {
         if let WatchStart::Found(event) = begun {
             let event = Response::Event(StoreEvent::clone(&event));
             let Rendered::Part(line) = render(&event, context) else {
-                unreachable!("an event is a part")
+                unreachable!("events render as chunks")
             };
             self.events.last_mut().unwrap().push_back(line.clone());
             reply.body = line;
@@ -180,7 +181,7 @@ impl TestServer {
         reply
     }
 
-    /// The next event of a watch. Time passes until it comes.
+    /// Advances the clock until the watch has an event, and returns it.
     fn event(&mut self, watch: usize) -> Option<String> {
         for _ in 0..100 {
             if let Some(line) = self.events[watch].pop_front() {
@@ -211,7 +212,7 @@ fn method(name: &str) -> Method {
     }
 }
 
-/// The text with a placeholder for every expiration.
+/// Replaces every expiration time with a placeholder.
 fn masked(text: &str) -> String {
     const FIELD: &str = "\"expiration\":\"";
     let mut parts = text.split(FIELD);
@@ -246,7 +247,7 @@ fn differences(step: &TranscriptStep, reply: &Reply) -> Vec<String> {
     found
 }
 
-/// The differences between the reply to a step and the recorded one.
+/// Runs a step, and returns the differences from the recorded reply.
 fn replay(server: &mut TestServer, step: &TranscriptStep) -> Vec<String> {
     let reply = match step.op.as_str() {
         "" => server.handle(step, 0),
@@ -296,7 +297,8 @@ fn replay(server: &mut TestServer, step: &TranscriptStep) -> Vec<String> {
 fn responses_match_etcd_transcripts() {
     let mut server = TestServer::new();
     let mut scenario = String::new();
-    let (mut steps, mut failures) = (0, Vec::new());
+    let mut steps = 0;
+    let mut failures = Vec::new();
     for line in TRANSCRIPTS.lines() {
         let line = line.replace("{long}", &"x".repeat(LONG_LEN));
         let step: TranscriptStep = serde_json::from_str(&line).unwrap();
@@ -304,7 +306,8 @@ fn responses_match_etcd_transcripts() {
             continue;
         }
         if step.scenario != scenario {
-            (server, scenario) = (TestServer::new(), step.scenario.clone());
+            server = TestServer::new();
+            scenario.clone_from(&step.scenario);
         }
         steps += 1;
         let found = replay(&mut server, &step);
