@@ -1,4 +1,4 @@
-//! The file of a backup, valid or not.
+//! Fuzzes the reader of backup files, and the restore from them.
 
 use quorate_core::Config;
 use quorate_core::config::Settings;
@@ -7,7 +7,7 @@ use quorate_core::tools::backup::{BackupReader, BackupWriter, CHUNK_BYTES, resto
 use crate::assert_explained;
 use crate::memory::with_alloc_limit;
 
-/// The head without its checksum.
+/// The length of the header without its checksum.
 const HEADER_LEN: usize = 88;
 const CRC_LEN: usize = 4;
 
@@ -27,23 +27,22 @@ fn check_file(file: &[u8]) {
     });
     let (head, snapshot) = match read {
         Ok(read) => read,
-        Err(damage) => return assert_explained(&damage.of("backup")),
+        Err(corruption) => return assert_explained(&corruption.of("backup")),
     };
     let rewritten: Vec<u8> = BackupWriter::new(head, snapshot.clone()).flatten().collect();
-    assert_eq!(rewritten.len(), file.len(), "what is read can be written again");
+    assert_eq!(rewritten.len(), file.len(), "rewriting must give the same length");
     let settings = Settings::new().flag("initial-cluster", "default=http://a:1,b=http://b:1");
-    let config = Config::validate(settings, [1; 32]).expect("the flags are in order");
+    let config = Config::validate(settings, [1; 32]).expect("valid flags");
     match restore(&head, &snapshot, &config) {
         Err(refusal) => assert_explained(&refusal),
         Ok(restored) => {
-            assert_ne!(restored.content.owner.cluster, head.cluster, "it is another one");
-            assert!(restored.store_index >= head.store_index, "indexes go on");
+            assert_ne!(restored.content.owner.cluster, head.cluster, "a restore is a new cluster");
+            assert!(restored.store_index >= head.store_index, "indexes must not go back");
         }
     }
 }
 
-/// Corrects each checksum. One follows the head and each piece, and covers all that comes before
-/// it.
+/// Corrects the checksums after the header and each chunk. Each covers all preceding bytes.
 fn fix_checksums(file: &mut [u8]) {
     let mut start = 0;
     let mut len = HEADER_LEN;

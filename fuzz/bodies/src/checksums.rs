@@ -1,18 +1,14 @@
-//! Corrects the checksums of a log that the fuzzer has changed.
+//! Corrects the checksums of a mutated WAL segment, so that the fuzzer gets past the CRC checks.
 //!
-//! A changed byte breaks a CRC, so the fuzzer would never get past the CRCs. This module reads the
-//! format of `core/src/storage/wal` a second time, and corrects each checksum.
+//! This duplicates the format of `core/src/storage/wal`.
 
-/// The length of the header of a segment, whose last four bytes are its CRC.
+/// The last four bytes of a segment's header are its CRC.
 const SEGMENT_HEADER_LEN: usize = 256;
-/// The length of the header of a batch.
 const BATCH_HEADER_LEN: usize = 32;
-/// The length of the header of a record.
 const RECORD_HEADER_LEN: usize = 12;
 
-/// Corrects the checksums of a segment, and all fields that must match others: the salt of each
-/// batch, the number of its records, its chain, its padding. Ends at the first batch whose lengths
-/// do not fit.
+/// Corrects a segment's checksums, and each batch's salt, record count, chain and padding. Stops at
+/// the first batch whose lengths do not fit.
 pub(crate) fn fix_checksums(file: &mut [u8]) {
     let Some((header, _)) = file.split_at_mut_checked(SEGMENT_HEADER_LEN) else { return };
     let salt: [u8; 8] = header[40..48].try_into().unwrap_or_default();
@@ -22,7 +18,8 @@ pub(crate) fn fix_checksums(file: &mut [u8]) {
     while let Some((crc, len)) =
         file.get_mut(at..).and_then(|bytes| fix_batch(bytes, at as u64, salt, chain))
     {
-        (chain, at) = (crc, at + len);
+        chain = crc;
+        at += len;
     }
 }
 
@@ -37,7 +34,8 @@ fn fix_batch(bytes: &mut [u8], at: u64, salt: [u8; 8], chain: u32) -> Option<(u3
     header[24..28].copy_from_slice(&chain.to_le_bytes());
     let mark = header[16..24].try_into().map_or(0, u64::from_le_bytes);
     header[16..24].copy_from_slice(&mark.clamp(SEGMENT_HEADER_LEN as u64, at).to_le_bytes());
-    let (mut records, mut start) = (0_u32, 0);
+    let mut records = 0_u32;
+    let mut start = 0;
     let mut headers = Vec::new();
     while start < body.len() {
         let content = start.checked_add(RECORD_HEADER_LEN)?;
@@ -45,7 +43,8 @@ fn fix_batch(bytes: &mut [u8], at: u64, salt: [u8; 8], chain: u32) -> Option<(u3
         let crc = crc32fast::hash(body.get(content..end)?);
         body[start + 4..start + 8].copy_from_slice(&crc.to_le_bytes());
         headers.extend_from_slice(&body[start..content]);
-        (records, start) = (records + 1, end);
+        records += 1;
+        start = end;
     }
     header[12..16].copy_from_slice(&records.to_le_bytes());
     let mut hasher = crc32fast::Hasher::new();

@@ -1,26 +1,30 @@
-//! A whole cluster in the simulator, in a scenario made from the input.
+//! Fuzzes a whole simulated cluster, in a scenario that is derived from the input.
 
 use sim::options::Options;
-use sim::plan::{Plan, TimedFault};
+use sim::plan::Plan;
 use sim::scenario::Scenario;
 use sim::worlds::WorldKind;
 
 /// How long faults last, in milliseconds: short, so that many scenarios are tried.
 const SAFETY_MS: u64 = 5000;
 
-/// The first eight bytes are the seed, and the next is the number of options to change. Each change
-/// takes two bytes: which option, and the seed that gives its new value. The rest changes faults of
-/// the plan, by two bytes each: which fault, and whether to drop or move it.
+/// The input is an eight-byte seed, a count of option changes, and then byte pairs. The first
+/// `count` pairs select an option and the seed that supplies its new value. The remaining pairs
+/// select a fault, and whether to drop or move it.
 pub fn run(input: &[u8]) {
     let Some((seed, rest)) = input.split_first_chunk::<8>() else { return };
     let seed = u64::from_le_bytes(*seed);
     let (count, rest) = rest.split_first().unwrap_or((&0, &[]));
     let (changes, faults) = rest.split_at(usize::from(*count).saturating_mul(2).min(rest.len()));
     let mut options = WorldKind::Lockstep.options(seed);
-    pairs(changes).for_each(|(index, donor)| copy_option(&mut options, index, donor));
+    for (index, donor) in pairs(changes) {
+        copy_option(&mut options, index, donor);
+    }
     options.safety_ms = SAFETY_MS;
     let mut scenario = Scenario::with(seed, options);
-    pairs(faults).for_each(|(index, mutation)| mutate_fault(&mut scenario.plan, index, mutation));
+    for (index, mutation) in pairs(faults) {
+        mutate_fault(&mut scenario.plan, index, mutation);
+    }
     scenario.plan.faults.sort_by_key(|planned| planned.at_us);
     let report = WorldKind::Lockstep.run(&scenario, false);
     if let Some((_, violation)) = report.violation {
@@ -38,7 +42,7 @@ fn copy_option(options: &mut Options, index: usize, donor: u8) {
     let donor = WorldKind::Lockstep.options(u64::from(donor));
     let borrowed = donor.values().nth(index % Options::NAMES.len());
     if let Some((name, value)) = borrowed {
-        options.set(name, &value.to_string()).expect("a value that was drawn can be set");
+        options.set(name, &value.to_string()).expect("a generated value is valid");
     }
 }
 
@@ -50,9 +54,6 @@ fn mutate_fault(plan: &mut Plan, index: usize, mutation: u8) {
     let index = index % plan.faults.len();
     match mutation.checked_sub(128) {
         None => drop(plan.faults.remove(index)),
-        Some(fraction) => {
-            let TimedFault { at_us, .. } = &mut plan.faults[index];
-            *at_us = SAFETY_MS * 1000 * u64::from(fraction) / 128;
-        }
+        Some(fraction) => plan.faults[index].at_us = SAFETY_MS * 1000 * u64::from(fraction) / 128,
     }
 }

@@ -1,4 +1,4 @@
-//! The database of etcd, from which keys, leases and users are imported and restored.
+//! Fuzzes the reader of etcd's bbolt database, which imports and restores use.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,7 +17,7 @@ use crate::memory::with_alloc_limit;
 const BUCKETS: [&str; 8] =
     ["alarm", "auth", "authRoles", "authUsers", "key", "lease", "meta", "test"];
 
-/// The first byte selects what the rest is: a file, or the rows of one.
+/// The first byte selects whether the rest is a raw file, or rows from which to build one.
 pub fn run(input: &[u8]) {
     let Some((kind, rest)) = input.split_first() else { return };
     if kind % 2 == 0 {
@@ -30,7 +30,7 @@ pub fn run(input: &[u8]) {
     }
 }
 
-/// What was read must read the same once etcd could start from it.
+/// Asserts that a readable file has the same contents after it is exported and read again.
 fn check_file(file: &[u8]) {
     let file = Bytes::copy_from_slice(file);
     let found = match with_alloc_limit(file.len(), || etcd::read(&file)) {
@@ -38,18 +38,19 @@ fn check_file(file: &[u8]) {
         Err(cause) => return assert!(!cause.is_empty()),
     };
     let V3State { keys, users, alarms } = found.v3.clone();
-    let (alarms, cluster) = (Arc::new(alarms), Arc::default());
-    let contents = DatabaseContents { keys, users, alarms, cluster, index: found.index };
+    let alarms = Arc::new(alarms);
+    let contents =
+        DatabaseContents { keys, users, alarms, cluster: Arc::default(), index: found.index };
     let written: Vec<Bytes> = contents.lay_out().write().collect();
-    let reparsed = etcd::read(&written.concat().into()).expect("what is written can be read");
+    let reparsed = etcd::read(&written.concat().into()).expect("an exported file is readable");
     assert_eq!(reparsed.index, found.index);
     assert_eq!(encode_state(reparsed.v3), encode_state(found.v3));
 }
 
 fn encode_state(v3: V3State) -> Bytes {
-    let dump = StateSnapshot { store: Store::new().image(), v3: Some(v3) }.encode();
-    StateSnapshot::decode(&dump).expect("what is printed can be read");
-    dump
+    let snapshot = StateSnapshot { store: Store::new().image(), v3: Some(v3) }.encode();
+    StateSnapshot::decode(&snapshot).expect("an encoded snapshot decodes");
+    snapshot
 }
 
 /// Corrects the checksums of both meta pages.
@@ -77,11 +78,10 @@ fn fix_checksums(file: &mut [u8]) {
 
 fn read_le(bytes: &[u8], at: usize, len: usize) -> Option<usize> {
     let bytes = bytes.get(at..at.checked_add(len)?)?;
-    Some(bytes.iter().rev().fold(0, |read_le, byte| read_le << 8 | usize::from(*byte)))
+    Some(bytes.iter().rev().fold(0, |number, byte| number << 8 | usize::from(*byte)))
 }
 
-/// A file with these rows. Each is a byte that selects the bucket, the lengths of the key and of the
-/// value, a byte each, and both.
+/// Builds a file from rows. A row is a bucket byte, two length bytes, the key and the value.
 fn build_file(mut rows: &[u8]) -> Vec<u8> {
     let mut buckets = BUCKETS.map(|_| BTreeMap::new());
     while let Some((&[bucket, key, value], rest)) = rows.split_first_chunk() {
@@ -90,27 +90,29 @@ fn build_file(mut rows: &[u8]) -> Vec<u8> {
         buckets[usize::from(bucket) % BUCKETS.len()].insert(key.to_vec(), value.to_vec());
         rows = rest;
     }
-    let rows = buckets.into_iter().map(|rows| Vec::from_iter(rows.into_iter().map(KeyValue)));
-    let buckets = BUCKETS
-        .into_iter()
-        .zip(rows)
-        .map(|(name, rows)| BucketSource { name, rows: rows.into_iter() });
+    let buckets = BUCKETS.into_iter().zip(buckets).map(|(name, rows)| {
+        let rows: Vec<Row> = rows.into_iter().map(|(key, value)| Row { key, value }).collect();
+        BucketSource { name, rows: rows.into_iter() }
+    });
     FileLayout::new(buckets.collect()).write().collect::<Vec<_>>().concat()
 }
 
 #[derive(Clone)]
-struct KeyValue((Vec<u8>, Vec<u8>));
+struct Row {
+    key: Vec<u8>,
+    value: Vec<u8>,
+}
 
-impl BucketRow for KeyValue {
+impl BucketRow for Row {
     fn key(&self) -> &[u8] {
-        &self.0.0
+        &self.key
     }
 
     fn value_len(&self) -> usize {
-        self.0.1.len()
+        self.value.len()
     }
 
     fn write_value(&self, out: &mut Vec<u8>) {
-        out.extend_from_slice(&self.0.1);
+        out.extend_from_slice(&self.value);
     }
 }

@@ -1,4 +1,4 @@
-//! The URL of a discovery token, and the answers of its service.
+//! Fuzzes the discovery client with a token URL and the responses of its service.
 
 use bytes::Bytes;
 use quorate_core::base::http::{Call, CallResponse};
@@ -12,35 +12,28 @@ use quorate_core::state::cluster::list::InitialCluster;
 use crate::assert_explained;
 use crate::memory::with_alloc_limit;
 
-/// The first line is the URL, and the second is what this member registers. Each further line is
-/// the result of a call: the status, a blank, a header's value, a blank, the body. A line without a
-/// status is a failed call.
+/// The first line is the URL, and the second is this member's entry. Each further line is a
+/// response: status, header value and body, separated by spaces. Without a status, the call fails.
 pub fn run(input: &[u8]) {
     let text = String::from_utf8_lossy(input);
     let mut lines = text.lines();
-    let (url, self_entry) = (lines.next().unwrap_or_default(), lines.next().unwrap_or_default());
+    let url = lines.next().unwrap_or_default();
+    let self_entry = lines.next().unwrap_or_default();
     let Ok(token) = with_alloc_limit(url.len(), || DiscoveryToken::parse(url)) else { return };
-    assert_eq!(
-        DiscoveryToken::parse(token.as_str()).as_ref(),
-        Ok(&token),
-        "what is printed reads the same"
-    );
+    assert_eq!(DiscoveryToken::parse(token.as_str()).as_ref(), Ok(&token), "must round-trip");
     let printed = DiscoveryToken::parse(&token.to_string());
     let is_redacted = printed.is_ok_and(|printed| printed.server().credentials.is_none());
-    assert!(is_redacted, "{token} shows no credentials");
+    assert!(is_redacted, "{token} must not show credentials");
     let rng = Rng::new([0; 32], RngStream::Boot);
     let client = DiscoveryClient::new(token, None, "data".into(), rng, Instant::default());
-    let client = match InitialCluster::parse(self_entry) {
-        Ok(list) => client.member(&list, None),
-        Err(refusal) => return assert_explained(&refusal),
-    };
-    match client {
+    let list = InitialCluster::parse(self_entry);
+    match list.and_then(|list| client.member(&list, None)) {
         Ok(client) => with_alloc_limit(input.len(), || drive_client(client, self_entry, lines)),
         Err(refusal) => assert_explained(&refusal),
     }
 }
 
-/// Gives the client one answer after the other, until it has what it needs.
+/// Feeds responses to the client until discovery finishes.
 fn drive_client<'a>(
     mut client: DiscoveryClient,
     self_entry: &str,
@@ -48,10 +41,10 @@ fn drive_client<'a>(
 ) {
     let mut last = None;
     for (line, id) in lines.zip(1..) {
-        let now = client.deadline().expect("who waits for nothing has come to an end");
-        assert!(last <= Some(now), "time goes on");
+        let now = client.deadline().expect("an unfinished client has a deadline");
+        assert!(last <= Some(now), "deadlines must not go back");
         last = Some(now);
-        let request = client.ask(now, || CallId(id)).expect("what is due is asked");
+        let request = client.ask(now, || CallId(id)).expect("a request is due at the deadline");
         assert_credentials_scoped(&client, &request.1);
         assert_eq!(client.ask(now, || CallId(0)), None, "one call at a time");
         let verdict =
@@ -61,29 +54,29 @@ fn drive_client<'a>(
         match verdict {
             Ok(DiscoveryStatus::Wait) => continue,
             Ok(DiscoveryStatus::Register) => {
-                assert!(client.to_record().is_some(), "it is recorded first");
+                assert!(client.to_record().is_some(), "the registration is persisted first");
                 client.register(now);
                 continue;
             }
             Ok(DiscoveryStatus::Complete(list)) => {
-                let self_entry = InitialCluster::parse(self_entry).expect("it was read before");
-                let (name, urls) = self_entry.iter().next().expect("it has a member");
-                assert_eq!(list.urls(name), Some(urls), "who goes on is one of them");
+                let self_entry = InitialCluster::parse(self_entry).expect("parsed before");
+                let (name, urls) = self_entry.iter().next().expect("one member");
+                assert_eq!(list.urls(name), Some(urls), "the list must contain this member");
             }
             Ok(DiscoveryStatus::Full(_, refusal)) | Err(refusal) => assert_explained(&refusal),
         }
-        assert_eq!(client.deadline(), None, "this is the end");
+        assert_eq!(client.deadline(), None, "a finished client has no deadline");
         return;
     }
 }
 
 fn assert_credentials_scoped(client: &DiscoveryClient, call: &Call) {
-    let place = client.token().server();
+    let server = client.token().server();
     let same = ServerUrl::parse(&call.url).is_ok_and(|(other, _)| {
-        (other.scheme, &other.host, other.port) == (place.scheme, &place.host, place.port)
+        (other.scheme, &other.host, other.port) == (server.scheme, &server.host, server.port)
     });
     let has_credentials = call.headers.iter().any(|(name, _)| name == "Authorization");
-    assert_eq!(has_credentials, same && place.credentials.is_some(), "{call:?}");
+    assert_eq!(has_credentials, same && server.credentials.is_some(), "{call:?}");
 }
 
 fn parse_response(line: &str) -> Option<CallResponse> {

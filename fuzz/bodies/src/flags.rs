@@ -1,4 +1,4 @@
-//! Command lines and environments, up to the decision how to start.
+//! Fuzzes command lines and environment variables, up to the decision of how to start.
 
 use quorate_core::base::error::Refusal;
 use quorate_core::config::arguments::{self, Arguments};
@@ -49,7 +49,7 @@ fn assert_round_trip(given: &[(&'static str, String)]) {
     assert_eq!(reparsed, Ok(Arguments::Flags(given.to_vec())));
 }
 
-/// Checks a first start, as far as it needs no other machine.
+/// Runs the checks of a first start that need no other machine.
 fn check_first_start(settings: &Settings) -> Result<(), Refusal> {
     let config = Config::validate(settings.clone(), [0; 32])?;
     decide(&DiskState::Empty, &config)?;

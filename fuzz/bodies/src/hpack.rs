@@ -1,4 +1,4 @@
-//! The rewriter of the `:authority` header in HTTP/2 frames.
+//! Fuzzes the rewriter of the `:authority` header in HTTP/2 frames.
 
 use quorate_shell::fuzzing::rewrite_authorities;
 
@@ -8,8 +8,8 @@ use crate::memory::with_alloc_limit;
 /// The longest frame that the rewriter may hold back, with its header.
 const MAX_FRAME_LEN: usize = 9 + (16 << 10);
 
-/// The first byte is the size of the pieces, and the rest are frames. The output must not depend on the pieces,
-/// must keep the position of every byte, and must need no second rewrite.
+/// The first byte is the chunk size, and the rest are frames. The output must not depend on the
+/// chunk size, must keep every byte's position, and must be unchanged by a second rewrite.
 pub fn run(input: &[u8]) {
     let Some((size, frames)) = input.split_first() else { return };
     let bytes = [PREFACE, frames].concat();

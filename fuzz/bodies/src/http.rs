@@ -1,9 +1,10 @@
-//! Requests to the client port, and to the discovery service.
+//! Fuzzes the HTTP request parsers of the client port and of the discovery service.
 
+use quorate_core::api::discovery_service::{self, ServiceRequest};
 use quorate_core::api::v2::members::change;
 use quorate_core::api::v2::{auth, keys};
-use quorate_core::api::{Route, discovery_service as service, log_level, route};
-use quorate_core::base::http::{Method, RequestHead};
+use quorate_core::api::{Route, log_level, route};
+use quorate_core::base::http::{Method, Reply, RequestHead};
 use quorate_core::interface::View;
 
 use crate::memory::with_alloc_limit;
@@ -25,8 +26,8 @@ const CONTENT_TYPES: [&str; 4] = [
     "multipart/form-data; boundary=x",
 ];
 
-/// The first byte selects the method, and the second the type of the body. The rest of the first
-/// line is path and query, and what follows is the body.
+/// The first byte selects the method, and the second the Content-Type. The rest of the first line
+/// is the path and query, and the remaining lines are the body.
 pub fn run(input: &[u8]) {
     let [method, kind, rest @ ..] = input else { return };
     let end = rest.iter().position(|byte| *byte == b'\n').unwrap_or(rest.len());
@@ -44,35 +45,35 @@ pub fn run(input: &[u8]) {
             .into_iter()
             .collect(),
     };
-    if let service::ServiceRequest::Answer(reply) =
-        with_alloc_limit(input.len(), || service::parse(&head, body))
+    let len = input.len();
+    let assert_4xx = |refusal: Option<Reply>| {
+        assert!(
+            refusal.iter().all(|reply| (400..500).contains(&reply.status)),
+            "{head:?}: {refusal:?}"
+        );
+    };
+    if let ServiceRequest::Answer(reply) =
+        with_alloc_limit(len, || discovery_service::parse(&head, body))
     {
-        assert!((400..500).contains(&reply.status), "{head:?}: {reply:?}");
+        assert_4xx(Some(reply));
     }
-    match with_alloc_limit(input.len(), || route(&head)) {
+    match with_alloc_limit(len, || route(&head)) {
         Route::Keys(target) => {
-            let parsed = with_alloc_limit(input.len(), || keys::parse(&head, &target, body, None));
-            if let Err(reply) = parsed {
-                assert!((400..500).contains(&reply.status), "{head:?}: {reply:?}");
-            }
+            assert_4xx(with_alloc_limit(len, || keys::parse(&head, &target, body, None)).err());
         }
         Route::Members(target) => {
-            let parsed =
-                with_alloc_limit(input.len(), || change::parse(&head, &target, body, None));
-            if let Err(reply) = parsed {
-                assert!((400..500).contains(&reply.status), "{head:?}: {reply:?}");
-            }
+            assert_4xx(with_alloc_limit(len, || change::parse(&head, &target, body, None)).err());
         }
         Route::Reply(reply) => assert!((200..500).contains(&reply.status), "{head:?}: {reply:?}"),
         Route::LogLevel => {
-            if let Err(reply) = with_alloc_limit(input.len(), || log_level::parse(body)) {
+            if let Err(reply) = with_alloc_limit(len, || log_level::parse(body)) {
                 assert_eq!(reply.status, 400, "{head:?}: {reply:?}");
             }
         }
         Route::Auth(target) => {
             let view = View::new([]);
             let parsed =
-                with_alloc_limit(input.len(), || auth::parse(&head, &target, body, &view, [0; 32]));
+                with_alloc_limit(len, || auth::parse(&head, &target, body, &view, [0; 32]));
             if let auth::AuthAction::Read(reply) = parsed {
                 assert!((200..=500).contains(&reply.status), "{head:?}: {reply:?}");
             }
@@ -84,7 +85,7 @@ pub fn run(input: &[u8]) {
         | Route::Progress
         | Route::Page(_)
         | Route::Backup => {}
-        // The target `v3` has the messages.
+        // The fuzz target `v3` covers these messages.
         Route::V3(_) => {}
     }
 }

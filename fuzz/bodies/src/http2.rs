@@ -1,7 +1,6 @@
-//! Whole HTTP/2 connections to a real member.
+//! Fuzzes whole HTTP/2 connections to a real member.
 //!
-//! The input is a script. Each step has four bytes and a payload: what to do, a stream, an argument, and the
-//! length of the payload.
+//! The input is a script. Each step is an opcode, a stream, an argument, a length and a payload.
 
 use std::sync::Once;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -13,7 +12,7 @@ use quorate_shell::fuzzing::FuzzMember;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream};
 use tokio::time::{sleep, timeout};
 
-/// What a client sends first.
+/// The HTTP/2 client preface.
 pub(crate) const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
 const DATA: u8 = 0;
@@ -32,14 +31,13 @@ const PATHS: [&str; 6] = [
     "/quorate/backup",
 ];
 
-/// The most simulated time that a script may take, in milliseconds. The member has work at every heartbeat.
+/// The most simulated time that a script may take. Each heartbeat in it costs real time.
 const MAX_SLEEP_MS: u64 = 8000;
 
-/// Whether any task has panicked. The runtime would hide that.
+/// Set when any task panics, which the runtime would otherwise swallow.
 static PANICKED: AtomicBool = AtomicBool::new(false);
 
-/// Whatever the client does, no task panics, the member keeps serving, and the client's memory is returned once
-/// it has gone.
+/// Asserts that no task panics, the member keeps serving, and the client's memory is released.
 pub fn run(input: &[u8]) {
     static HOOK: Once = Once::new();
     HOOK.call_once(|| {
@@ -56,7 +54,7 @@ pub fn run(input: &[u8]) {
         sleep(Duration::from_millis(50)).await;
         run_script(member.connect().await, input).await;
         sleep(Duration::from_millis(50)).await;
-        // Only the connection that asks is left.
+        // Only the metrics connection itself still holds memory.
         let metrics = metrics(&member).await;
         assert!(metrics.contains("\nquorate_client_memory_bytes 8192\n"), "{metrics}");
     });
@@ -89,18 +87,14 @@ async fn run_script(mut connection: DuplexStream, mut script: &[u8]) {
         match step % 8 {
             0 => pending.extend(payload),
             1 => pending.extend(frame(argument % 11, step >> 3, stream, payload)),
-            2 => pending.extend(frame(
-                HEADERS,
-                END_HEADERS | end,
-                stream | 1,
-                &request_head(argument, payload),
-            )),
-            3 | 4 => pending.extend(frame(
-                DATA,
-                end,
-                stream | 1,
-                &[&[0; 4], &[len][..], payload].concat(),
-            )),
+            2 => {
+                let head = request_head(argument, payload);
+                pending.extend(frame(HEADERS, END_HEADERS | end, stream | 1, &head));
+            }
+            3 | 4 => {
+                let message = [&[0; 4], &[len][..], payload].concat();
+                pending.extend(frame(DATA, end, stream | 1, &message));
+            }
             5 => {
                 // A put with a long value.
                 let value = vec![b'x'; 128 * usize::from(argument % 120 + 1)];
@@ -126,7 +120,7 @@ async fn run_script(mut connection: DuplexStream, mut script: &[u8]) {
     sleep(Duration::from_millis(10)).await;
 }
 
-/// The member may have closed the connection, or stopped reading.
+/// Ignores errors and timeouts, because the member may have closed the connection or stalled.
 async fn send(connection: &mut DuplexStream, pending: &mut Vec<u8>) {
     drop(timeout(Duration::from_millis(10), connection.write_all(pending)).await);
     pending.clear();
@@ -137,7 +131,7 @@ fn frame(kind: u8, flags: u8, stream: u8, payload: &[u8]) -> Vec<u8> {
     [&[a, b, c, kind, flags, 0, 0, 0, stream], payload].concat()
 }
 
-/// The HPACK of a request for one of the paths, with `more` after it.
+/// Encodes a request head for one of the paths as HPACK, followed by `more`.
 fn request_head(path: u8, more: &[u8]) -> Vec<u8> {
     let paths = RpcMethod::ALL.iter().map(|method| method.path()).chain(PATHS);
     let path = paths.cycle().nth(path.into()).unwrap_or_default();
@@ -151,7 +145,8 @@ fn request_head(path: u8, more: &[u8]) -> Vec<u8> {
 }
 
 async fn metrics(member: &FuzzMember) -> String {
-    let (mut connection, mut text) = (member.connect().await, String::new());
+    let mut connection = member.connect().await;
+    let mut text = String::new();
     let request = b"GET /metrics HTTP/1.0\r\n\r\n";
     connection.write_all(request).await.expect("the member reads");
     connection.read_to_string(&mut text).await.expect("the member responds");

@@ -1,16 +1,15 @@
-//! The dump of a store, which a snapshot holds.
+//! Fuzzes the decoder of the v2 store in a snapshot.
 
 use quorate_core::state::v2::store::StoreImage;
 
 use crate::memory::with_alloc_limit;
 
-/// The input is a dump. Each directory in it needs a table of its own in memory, so the input may
-/// cost more than others.
+/// Each decoded directory needs its own table, so this target has a higher memory limit.
 pub fn run(input: &[u8]) {
     if let Ok(image) = with_alloc_limit(8 * input.len(), || StoreImage::decode(input)) {
-        let printed = image.encode();
-        let reparsed = StoreImage::decode(&printed).expect("what is printed can be read");
-        assert_eq!(reparsed.encode(), printed, "what is printed reads the same");
+        let encoded = image.encode();
+        let reparsed = StoreImage::decode(&encoded).expect("an encoded store decodes");
+        assert_eq!(reparsed.encode(), encoded, "must round-trip");
         assert_eq!(reparsed.digest(), image.digest());
     }
 }

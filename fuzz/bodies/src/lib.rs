@@ -1,9 +1,7 @@
-//! The fuzz targets.
+//! The bodies of the fuzz targets, which cargo-fuzz and the corpus replay test both call.
 //!
-//! Each module has one `run`, which takes any bytes and panics if a promise is broken. The promises
-//! are that the code itself does not panic, that what was read reads the same once it is printed,
-//! that refusals say what to do, and that memory stays in proportion to the input. The targets of
-//! cargo-fuzz only call `run`, and ordinary tests run it over the corpus in the tree.
+//! Each module's `run` takes any bytes and panics if an invariant is violated: the code does not
+//! panic, parsed values round-trip, refusals have a hint, and memory is proportional to the input.
 
 pub mod backup;
 mod checksums;
@@ -45,7 +43,7 @@ pub const TARGETS: [Target; 14] = [
     ("database", database::run),
 ];
 
-/// Every refusal names its cause and a remedy.
+/// Asserts that a refusal names its cause and a remedy.
 fn assert_explained(refusal: &Refusal) {
     assert!(!refusal.message.is_empty() && !refusal.hints.is_empty(), "{refusal:?}");
     assert!(refusal.hints.iter().all(|hint| !hint.is_empty()), "{refusal:?}");

@@ -1,4 +1,4 @@
-//! A segment of the write-ahead log, valid or not.
+//! Fuzzes the reader of write-ahead log segments.
 
 use bytes::Bytes;
 use quorate_core::base::disk::DirEntry;
@@ -35,8 +35,11 @@ fn check_segment(name: String, bytes: &Bytes) {
         Ok(Some(log)) => {
             let indexes: Vec<u64> = log.entries.iter().map(|entry| entry.index).collect();
             let expected = (1..).map(|n| log.base.index + n).take(indexes.len());
-            assert!(expected.eq(indexes.iter().copied()), "one entry after the other: {indexes:?}");
-            assert!(log.entries.is_sorted_by_key(|entry| entry.term), "terms do not go back");
+            assert!(
+                expected.eq(indexes.iter().copied()),
+                "indexes must be contiguous: {indexes:?}"
+            );
+            assert!(log.entries.is_sorted_by_key(|entry| entry.term), "terms must not decrease");
         }
     }
 }

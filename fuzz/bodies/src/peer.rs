@@ -1,4 +1,4 @@
-//! What other members send: messages, entries, and the streams that carry them.
+//! Fuzzes the decoders of the peer protocol: messages, entries and streams.
 
 use bytes::Bytes;
 use quorate_core::base::id::MemberId;
@@ -16,8 +16,7 @@ use quorate_core::state::v2::store::Command;
 
 use crate::memory::with_alloc_limit;
 
-/// The first byte selects how the rest is read. For a stream, the second byte is the size of the
-/// pieces in which it arrives.
+/// The first byte selects the decoder. For a stream, the second byte is the chunk size.
 pub fn run(input: &[u8]) {
     let [kind, rest @ ..] = input else { return };
     let data = Bytes::copy_from_slice(rest);
@@ -44,7 +43,11 @@ pub fn run(input: &[u8]) {
         }
         8 => {
             let mut decoder = SnapshotDecoder::new();
-            with_alloc_limit(rest.len(), || chunks(rest).for_each(|chunk| decoder.push(chunk)));
+            with_alloc_limit(rest.len(), || {
+                for chunk in chunks(rest) {
+                    decoder.push(chunk);
+                }
+            });
             // The body may end anywhere.
             drop(decoder.finish());
         }
@@ -52,7 +55,6 @@ pub fn run(input: &[u8]) {
     }
 }
 
-/// What was read must read the same once it is printed.
 fn assert_round_trip<T: PartialEq + std::fmt::Debug, E: std::fmt::Debug>(
     data: Bytes,
     decode: impl Fn(Bytes) -> Result<T, E>,
@@ -60,7 +62,7 @@ fn assert_round_trip<T: PartialEq + std::fmt::Debug, E: std::fmt::Debug>(
 ) {
     let len = data.len();
     if let Ok(read) = with_alloc_limit(len, || decode(data)) {
-        let reparsed = decode(encode(&read)).expect("what is printed can be read");
+        let reparsed = decode(encode(&read)).expect("an encoded value decodes");
         assert_eq!(reparsed, read);
     }
 }
@@ -75,14 +77,14 @@ fn check_message(data: Bytes) {
 
 fn check_members(text: &[u8]) {
     if let Ok(mut read) = with_alloc_limit(text.len(), || json::decode_members(text)) {
-        // They are printed in this order, whatever order they came in.
+        // The encoder sorts members by ID.
         read.sort_by_key(|member| member.id);
         let reparsed = json::decode_members(json::encode_members(&read).as_bytes());
-        assert_eq!(reparsed.expect("what is printed can be read"), read);
+        assert_eq!(reparsed.expect("encoded members decode"), read);
     }
 }
 
-/// Feeds a stream piece by piece. A broken stream must stay broken.
+/// Feeds a stream chunk by chunk. After an error, the decoder must keep returning that error.
 fn check_stream(input: &[u8], mut feed: impl FnMut(&[u8]) -> Result<Option<PeerFrame>, WireError>) {
     with_alloc_limit(input.len(), || {
         let mut first_error = None;
@@ -99,7 +101,7 @@ fn check_stream(input: &[u8], mut feed: impl FnMut(&[u8]) -> Result<Option<PeerF
     });
 }
 
-/// The input after its first byte, in pieces of the size that this byte gives.
+/// Splits the input after its first byte into chunks of the size that this byte gives.
 fn chunks(input: &[u8]) -> impl Iterator<Item = &[u8]> {
     let (size, rest) = input.split_first().unwrap_or((&1, &[]));
     rest.chunks(usize::from(*size).max(1))

@@ -1,4 +1,4 @@
-//! What clients show to be a user of the v3 API, and the flag that says how tokens are signed.
+//! Fuzzes the parsers of v3 auth tokens and of the `-auth-token` flag.
 
 use quorate_core::api::v3::caller::strip_bearer;
 use quorate_core::config::JwtConfig;
@@ -8,7 +8,7 @@ use quorate_core::state::v3::auth::login_index;
 
 use crate::memory::with_alloc_limit;
 
-/// The input is a header, and also the value of the flag.
+/// The input serves both as an authorization header and as the flag's value.
 pub fn run(input: &[u8]) {
     let text = String::from_utf8_lossy(input);
     with_alloc_limit(text.len(), || {
@@ -24,9 +24,9 @@ pub fn run(input: &[u8]) {
     check_jwt(strip_bearer(&text));
 }
 
-/// A token has one form, and its claims read the same once they are written.
+/// Asserts that a token has only one encoding, and that its claims round-trip.
 fn check_jwt(token: &str) {
-    let algorithm = JwtAlgorithm::named("HS256").expect("it is known");
+    let algorithm = JwtAlgorithm::named("HS256").expect("a known algorithm");
     let Some(read) = with_alloc_limit(token.len(), || UnverifiedJwt::read(token, algorithm)) else {
         return;
     };

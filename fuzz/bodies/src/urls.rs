@@ -1,4 +1,4 @@
-//! URLs, and lists of members.
+//! Fuzzes the parsers of URLs and of `-initial-cluster` lists.
 
 use quorate_core::base::url::Url;
 use quorate_core::state::cluster::list::{InitialCluster, ResolvedHosts};
@@ -12,7 +12,7 @@ pub fn run(input: &[u8]) {
     let urls: Vec<Url> = text.lines().filter_map(|line| Url::parse(line).ok()).collect();
     for url in &urls {
         let reparsed = Url::parse(url.as_str());
-        assert_eq!(reparsed.as_ref(), Ok(url), "what is printed reads the same");
+        assert_eq!(reparsed.as_ref(), Ok(url), "must round-trip");
         assert_eq!(reparsed.map(|url| url.canonical()), Ok(url.canonical()));
     }
     let list = text.replace('\n', ",");
@@ -24,13 +24,10 @@ pub fn run(input: &[u8]) {
 
 fn check_list(list: &InitialCluster, text: &str, urls: &[Url]) {
     let reparsed = InitialCluster::parse(&list.expose());
-    assert_eq!(reparsed.as_ref(), Ok(list), "what is printed reads the same");
-    let mut entries: Vec<&str> = text.split(',').collect();
-    entries.reverse();
-    let reversed = InitialCluster::parse(&entries.join(","));
+    assert_eq!(reparsed.as_ref(), Ok(list), "must round-trip");
+    let reversed = InitialCluster::parse(&text.rsplit(',').collect::<Vec<_>>().join(","));
     assert_eq!(reversed.as_ref(), Ok(list), "the order does not matter");
-    let names: Vec<&str> = list.iter().map(|(name, _)| name).collect();
-    for name in names {
+    for (name, _) in list.iter() {
         let id = list.member_id(name, "t");
         assert!(id.is_some() && id == reparsed.as_ref().ok().and_then(|a| a.member_id(name, "t")));
         // A member that advertises exactly the listed URLs is always accepted.
@@ -43,10 +40,7 @@ fn check_list(list: &InitialCluster, text: &str, urls: &[Url]) {
         }
         match list.check(name, "t") {
             Err(refusal) => assert_explained(&refusal),
-            Ok(()) => {
-                let entries = list.bootstrap_entries("t");
-                assert_eq!(entries.len(), list.len(), "one entry for each member");
-            }
+            Ok(()) => assert_eq!(list.bootstrap_entries("t").len(), list.len(), "one per member"),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Requests of the v3 API, and the streams that carry them.
+//! Fuzzes the decoders of v3 requests and of their gRPC and JSON streams.
 
 use bytes::Bytes;
 use quorate_core::api::v3::json::Splitter;
@@ -6,11 +6,9 @@ use quorate_core::api::v3::{RpcMethod, RpcRequest, Status, check, frame};
 
 use crate::memory::with_alloc_limit;
 
-/// Bytes that a message in a stream may have.
 const MAX_MESSAGE_BYTES: usize = 1 << 20;
 
-/// The first byte selects how the rest is read. The second selects the method, or for a stream the
-/// size of the pieces in which it arrives.
+/// The first byte selects the decoder. The second is the method, or a stream's chunk size.
 pub fn run(input: &[u8]) {
     let [kind, selector, rest @ ..] = input else { return };
     let method = RpcMethod::ALL[usize::from(*selector) % RpcMethod::ALL.len()];
@@ -23,7 +21,7 @@ pub fn run(input: &[u8]) {
                 let mut reader = frame::FrameReader::new(MAX_MESSAGE_BYTES);
                 with_alloc_limit(rest.len(), || read_messages(rest, size, |data| reader.read(data)))
             };
-            assert_eq!(messages(size), messages(usize::MAX), "pieces make no difference");
+            assert_eq!(messages(size), messages(usize::MAX), "the chunk size must not matter");
         }
         _ => {
             let mut splitter = Splitter::new(MAX_MESSAGE_BYTES);
@@ -34,7 +32,7 @@ pub fn run(input: &[u8]) {
     }
 }
 
-/// What was read must read the same once it is printed, in both forms.
+/// Asserts that a decoded request round-trips through protobuf and JSON.
 fn check_request(len: usize, read: impl FnOnce() -> Result<RpcRequest, Status>) {
     let Ok(request) = with_alloc_limit(len, read) else { return };
     let method = request.method();
@@ -42,11 +40,11 @@ fn check_request(len: usize, read: impl FnOnce() -> Result<RpcRequest, Status>) 
     assert_eq!(encoded.len(), request.encoded_len());
     assert_eq!(RpcRequest::decode(method, encoded.into()).as_ref(), Ok(&request));
     assert_eq!(RpcRequest::from_json(method, &request.to_json()).as_ref(), Ok(&request));
-    // It may be refused, but at a bounded cost.
+    // Validation may fail, but only with bounded memory.
     drop(with_alloc_limit(len, || check::fields(&request, &check::RequestLimits::default())));
 }
 
-/// All messages in a stream, up to an error.
+/// Reads all messages in a stream, up to the first error.
 fn read_messages(
     stream: &[u8],
     size: usize,
@@ -62,7 +60,7 @@ fn read_messages(
                 Err(status) => return (messages, Some(status)),
             }
         }
-        assert!(data.is_empty(), "all is taken");
+        assert!(data.is_empty(), "the chunk must be consumed");
     }
     (messages, None)
 }

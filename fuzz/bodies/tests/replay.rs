@@ -1,11 +1,11 @@
-//! Runs all targets over the corpus in the tree, and over changed copies of it, without a fuzzer.
+//! Runs all targets over the committed corpus and over mutations of it, without a fuzzer.
 
 use std::fs;
 use std::path::Path;
 
 use fuzz_bodies::TARGETS;
 
-/// Changed copies of each input; more, if `FUZZ_COPIES` says so.
+/// Mutations of each input, unless `FUZZ_COPIES` overrides the number.
 const MUTATIONS: u64 = 300;
 
 /// One test for all targets, because allocations are counted for the whole process.
@@ -38,7 +38,7 @@ fn corpus(name: &str) -> Vec<(String, Vec<u8>)> {
     inputs
 }
 
-/// A copy with a few bytes changed, cut off, repeated or moved, the same each time.
+/// Returns a deterministic mutation: a few bytes are changed, cut off, repeated or swapped.
 fn mutate(input: &[u8], copy: u64) -> Vec<u8> {
     let mut state = copy.wrapping_mul(0x9e37_79b9_7f4a_7c15) ^ input.len() as u64;
     let mut below = |limit: usize| {
@@ -48,7 +48,8 @@ fn mutate(input: &[u8], copy: u64) -> Vec<u8> {
     };
     let mut bytes = input.to_vec();
     for _ in 0..=below(3) {
-        let (at, to) = (below(bytes.len() + 1), below(bytes.len() + 1));
+        let at = below(bytes.len() + 1);
+        let to = below(bytes.len() + 1);
         match below(5) {
             0 => bytes.truncate(at),
             1 => bytes.insert(at, u8::try_from(below(256)).unwrap_or(0)),
