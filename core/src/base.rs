@@ -1,5 +1,5 @@
-//! The vocabulary of all other folders: IDs, URLs and time; HTTP, DNS, TLS and disk operations as
-//! data; and notes, the events for the log and the metrics.
+//! Basic types that the rest of the core builds on: IDs, URLs and time; HTTP, DNS, TLS and disk
+//! operations as plain data; and the events for logs and metrics.
 
 pub use crate::compat::base::*;
 

@@ -1,6 +1,4 @@
-//! A fast digest of what a node does, and of log entries.
-//!
-//! Equal input gives an equal digest on every machine. It does not resist attacks.
+//! A fast, portable, non-cryptographic digest of a node's outputs and of log entries.
 
 /// A running 64-bit digest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -13,21 +11,21 @@ impl Default for Digest {
 }
 
 impl Digest {
-    /// Adds a number.
+    /// Feeds a number into the digest.
     pub const fn add(&mut self, word: u64) {
         let mixed = (self.0.rotate_left(23) ^ word).wrapping_mul(0xd6e8_feb8_6659_fd93);
         self.0 = mixed ^ (mixed >> 32);
     }
 
-    /// Adds bytes and their number.
+    /// Feeds the length of `bytes` into the digest, and then the bytes.
     pub fn add_bytes(&mut self, bytes: &[u8]) {
         self.add(bytes.len() as u64);
-        let mut chunks = bytes.chunks_exact(8);
-        for chunk in &mut chunks {
-            self.add(u64::from_le_bytes(chunk.try_into().unwrap_or_default()));
+        let (chunks, remainder) = bytes.as_chunks();
+        for chunk in chunks {
+            self.add(u64::from_le_bytes(*chunk));
         }
         let mut rest = [0; 8];
-        rest[..chunks.remainder().len()].copy_from_slice(chunks.remainder());
+        rest[..remainder.len()].copy_from_slice(remainder);
         self.add(u64::from_le_bytes(rest));
     }
 

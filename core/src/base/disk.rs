@@ -1,15 +1,12 @@
-//! The disk as data.
+//! Disk operations as data: the core emits them in order, and the driver returns [`OpResult`]s.
 //!
-//! The core emits low-level operations, in the order in which they must be carried out, and gets
-//! their results as [`OpResult`]. So a simulated disk can attack the file protocols themselves: write,
-//! sync, rename, sync the directory.
-//!
-//! Paths are relative to the data directory and use `/`.
+//! The operations are low-level, so a simulated disk can inject a fault into every step of a file
+//! protocol: write, sync, rename, sync the directory. Paths are relative to the data directory and
+//! use `/`.
 
 mod atomic_write;
 #[cfg(test)]
 pub(crate) mod mock;
-mod ops;
 mod small_file;
 
 use alloc::string::String;
@@ -21,29 +18,27 @@ use serde::{Deserialize, Serialize};
 
 pub use crate::compat::base::disk::*;
 pub use atomic_write::AtomicWrite;
-pub use ops::DiskOps;
 pub use small_file::SmallFile;
 
-/// Identifies an operation whose result the core waits for. Tickets are handed out in ascending
-/// order.
+/// Identifies an operation whose result the core waits for. Tickets are issued in ascending order.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Ticket(pub u64);
 
-/// Identifies an open file. The core chooses it, and never reuses it while the process lives.
+/// Identifies an open file. The core chooses the ID, and never reuses it within a process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct FileId(pub u64);
 
-/// One disk operation. The executor carries out operations one after the other, in the order given.
-/// It may merge waiting syncs of one file into one, but must answer each of them.
+/// One disk operation. The executor runs operations sequentially, in the order given. It may merge
+/// queued syncs of one file, but must report a result for each of them.
 ///
-/// If an operation without a ticket fails, it poisons its file or path: the next operation there
-/// that has a ticket reports the error.
+/// A failed operation without a ticket poisons its file or path: the next operation on it that has
+/// a ticket reports the error.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Op {
-    /// Create the data directory (mode 0700) if it is absent, and lock it until the process ends.
-    /// Answered [`OpOutput::Nothing`].
+    /// Create the data directory (mode 0700) if it is absent, and lock it until the process exits.
+    /// Yields [`OpOutput::Nothing`].
     Lock {
-        /// The ticket of the answer.
+        /// Identifies the result.
         ticket: Ticket,
     },
     /// Create a directory and its parents, mode 0700; no error if it exists.
@@ -51,66 +46,66 @@ pub enum Op {
         /// The directory.
         path: Arc<str>,
     },
-    /// List a directory. Answered [`OpOutput::Entries`], empty if the directory is absent.
+    /// List a directory. Yields [`OpOutput::Entries`], which is empty if the directory is absent.
     List {
         /// The directory; empty for the data directory itself.
         path: Arc<str>,
-        /// The ticket of the answer.
+        /// Identifies the result.
         ticket: Ticket,
     },
-    /// Read a whole file. Answered [`OpOutput::Bytes`], which may be a memory mapping if the file
+    /// Read a whole file. Yields [`OpOutput::Bytes`], which may be a memory mapping if the file
     /// [is immutable](crate::storage::checkpoint::is_immutable).
     Read {
         /// The file.
         path: Arc<str>,
-        /// The ticket of the answer.
+        /// Identifies the result.
         ticket: Ticket,
     },
     /// Create a file, which must not exist, with mode 0600, and open it for writing.
     Create {
-        /// The ID of the file from now on.
+        /// The ID by which later operations refer to the file.
         file: FileId,
         /// The file.
         path: Arc<str>,
     },
     /// Open an existing file for writing.
     Open {
-        /// The ID of the file from now on.
+        /// The ID by which later operations refer to the file.
         file: FileId,
         /// The file.
         path: Arc<str>,
     },
-    /// Reserve space and extend the file to `len` bytes; the added bytes read as zero. Answered
+    /// Reserve space and extend the file to `len` bytes; the added bytes read as zero. Yields
     /// [`OpOutput::Nothing`]. A failure for lack of space does not poison the file.
     Preallocate {
         /// The file.
         file: FileId,
         /// The new length in bytes.
         len: u64,
-        /// The ticket of the answer.
+        /// Identifies the result.
         ticket: Ticket,
     },
     /// Write at an offset.
     Write {
         /// The file.
         file: FileId,
-        /// Bytes from the start of the file.
+        /// The offset in bytes.
         at: u64,
-        /// What to write.
+        /// The data to write.
         bytes: Bytes,
     },
-    /// Cut the file at `len` bytes.
+    /// Truncate the file to `len` bytes.
     Truncate {
         /// The file.
         file: FileId,
         /// The new length in bytes.
         len: u64,
     },
-    /// Make all that was written to the file durable (fdatasync). Answered [`OpOutput::Nothing`].
+    /// Make all writes to the file durable (fdatasync). Yields [`OpOutput::Nothing`].
     Sync {
         /// The file.
         file: FileId,
-        /// The ticket of the answer.
+        /// Identifies the result.
         ticket: Ticket,
     },
     /// Close a file; its `FileId` is not used again.
@@ -130,14 +125,53 @@ pub enum Op {
         /// The file.
         path: Arc<str>,
     },
-    /// Make the entries of a directory durable: files created, renamed and removed in it. Answered
+    /// Make the entries of a directory durable: files created, renamed and removed in it. Yields
     /// [`OpOutput::Nothing`].
     SyncDir {
         /// The directory; empty for the data directory itself.
         path: Arc<str>,
-        /// The ticket of the answer.
+        /// Identifies the result.
         ticket: Ticket,
     },
+}
+
+/// The queued disk operations of a node, and its counters for tickets and file IDs. All components
+/// that write files share one instance.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct DiskOps {
+    #[serde(skip)]
+    ops: Vec<Op>,
+    last_ticket: u64,
+    last_file: u64,
+}
+
+impl DiskOps {
+    /// Allocates a new ticket.
+    pub fn ticket(&mut self) -> Ticket {
+        self.last_ticket += 1;
+        Ticket(self.last_ticket)
+    }
+
+    /// Allocates a new file ID.
+    pub fn file(&mut self) -> FileId {
+        self.last_file += 1;
+        FileId(self.last_file)
+    }
+
+    /// Queues an operation.
+    pub fn push(&mut self, op: Op) {
+        self.ops.push(op);
+    }
+
+    /// Queues several operations, in order.
+    pub fn extend(&mut self, ops: impl IntoIterator<Item = Op>) {
+        self.ops.extend(ops);
+    }
+
+    /// Removes and returns all queued operations.
+    pub fn drain(&mut self) -> impl Iterator<Item = Op> + '_ {
+        self.ops.drain(..)
+    }
 }
 
 /// The result of an operation that had a ticket.
@@ -145,11 +179,11 @@ pub enum Op {
 pub struct OpResult {
     /// The ticket of the operation.
     pub ticket: Ticket,
-    /// What it found, or why it failed.
+    /// The output of the operation, or its error.
     pub result: Result<OpOutput, DiskError>,
 }
 
-/// What an operation found.
+/// The output of a successful operation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum OpOutput {
     /// The operation succeeded, and has nothing to return.
@@ -163,11 +197,11 @@ pub enum OpOutput {
 /// An entry of a directory.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DirEntry {
-    /// Its name, without the directory.
+    /// The file name, without the directory.
     pub name: String,
-    /// Whether it is a directory itself.
+    /// Whether the entry is a directory.
     pub is_dir: bool,
-    /// Its length in bytes; 0 for a directory.
+    /// The file size in bytes; 0 for a directory.
     pub len: u64,
 }
 
@@ -180,7 +214,7 @@ pub struct DiskError {
     pub message: String,
 }
 
-/// The failures that the core tells apart.
+/// The kinds of disk failure that the core handles differently.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum DiskErrorKind {
     /// No space is left, or a quota is used up.
@@ -189,7 +223,7 @@ pub enum DiskErrorKind {
     NoFiles,
     /// The file or directory is absent.
     NotFound,
-    /// Permission was refused, or the file system is read-only.
+    /// Permission was denied, or the file system is read-only.
     Permission,
     /// Another process holds the lock of the data directory.
     Locked,
@@ -198,8 +232,7 @@ pub enum DiskErrorKind {
 }
 
 impl DiskErrorKind {
-    /// Whether only space or file descriptors have run out. The disk is sound, and the operation
-    /// may succeed later.
+    /// Whether space or file descriptors are exhausted, so that a later retry may succeed.
     pub const fn is_lack(self) -> bool {
         matches!(self, Self::NoSpace | Self::NoFiles)
     }

@@ -1,7 +1,6 @@
-//! DNS as data: queries and answers.
+//! DNS queries and their results as data.
 //!
-//! An absent name and a failed look-up are different results. The first is an answer that decisions
-//! can rest on. After the second, the question is still open.
+//! A name that does not exist differs from a failed lookup: only the former is a definitive result.
 
 pub mod resolv_conf;
 
@@ -14,17 +13,17 @@ pub use crate::compat::base::dns::*;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-/// A query.
+/// A DNS query.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum DnsQuery {
     /// The addresses of a host: A and AAAA. An IP address resolves to itself.
     Addresses(Arc<str>),
-    /// The servers of a service: SRV (RFC 2782). A dot at the end marks the name as complete;
-    /// without it, the search domains of the machine apply too.
+    /// The servers of a service: SRV (RFC 2782). A trailing dot marks the name as fully qualified;
+    /// without it, the machine's search domains apply too.
     Services(Arc<str>),
 }
 
-/// An answer.
+/// The records that a query returned.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum DnsRecords {
     /// Addresses; at least one.
@@ -36,24 +35,23 @@ pub enum DnsRecords {
 /// One SRV record.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct SrvRecord {
-    /// The host as the record spells it, without a dot at its end. Empty if the record says that
-    /// there is no such service.
+    /// The host, without the trailing dot. Empty if the record says that there is no such service.
     pub target: String,
     /// The port.
     pub port: u16,
-    /// Servers with a lower priority are asked first.
+    /// Servers with a lower priority are tried first.
     pub priority: u16,
     /// The share of this server among those of the same priority.
     pub weight: u16,
 }
 
-/// Why there is no answer.
+/// Why a query returned no records.
 #[derive(Clone, Debug, PartialEq, Eq, Error, Serialize, Deserialize)]
 pub enum DnsError {
     /// There is no such name, or it has no record of that type.
     #[error("no such name")]
     Absent,
-    /// The look-up failed, with the cause in words: SERVFAIL, a timeout, no resolver.
+    /// The lookup failed. The message names the cause: SERVFAIL, a timeout, no resolver.
     #[error("{0}")]
     Failed(String),
 }
@@ -61,10 +59,10 @@ pub enum DnsError {
 /// The result of a query.
 pub type DnsResult = Result<DnsRecords, DnsError>;
 
-/// The addresses of `host` in an answer, as text.
+/// Returns the addresses in the result of a query for `host`, as text.
 ///
 /// # Errors
-/// The answer has no addresses. The text says why.
+/// The result has no addresses; the message says why.
 pub fn addresses(host: &str, result: DnsResult) -> Result<Vec<String>, String> {
     match result {
         Ok(DnsRecords::Addresses(found)) => Ok(found.iter().map(IpAddr::to_string).collect()),

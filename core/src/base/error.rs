@@ -1,41 +1,41 @@
-//! Refusals: what an operator reads when the server will not go on.
+//! The fatal errors that the server reports to its operator, with hints.
 
 use alloc::string::String;
 use alloc::vec::Vec;
 
-/// Why the server will not start, or stops. Printed as `quorate: <message>`, then one `  hint:`
-/// line for each hint.
+/// Why the server refuses to start, or exits. Printed as `quorate: <message>`, followed by one
+/// `  hint:` line for each hint.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Refusal {
-    /// The cause, in the words of etcd's clustering guide where it has some.
+    /// The cause, worded as in etcd's clustering guide where the guide covers it.
     pub message: String,
-    /// Both sides of the comparison, and the remedy.
+    /// Details, such as the expected and the actual value, and the remedy.
     pub hints: Vec<String>,
     /// Whether the command line itself is malformed, which has its own exit status.
     pub syntax: bool,
 }
 
 impl Refusal {
-    /// A refusal without hints.
+    /// Creates a refusal without hints.
     pub fn new(message: impl Into<String>) -> Self {
         Self { message: message.into(), hints: Vec::new(), syntax: false }
     }
 
-    /// The same refusal with one more hint.
+    /// Appends a hint.
     #[must_use]
     pub fn hint(mut self, hint: impl Into<String>) -> Self {
         self.hints.push(hint.into());
         self
     }
 
-    /// The same refusal, marked as caused by a malformed command line.
+    /// Marks the refusal as caused by a malformed command line.
     #[must_use]
     pub const fn of_syntax(mut self) -> Self {
         self.syntax = true;
         self
     }
 
-    /// The same refusal, with the remedy for a data directory that cannot be trusted.
+    /// Appends the remedy for a corrupt data directory.
     #[must_use]
     pub fn of_data(self) -> Self {
         self.hint("nothing was changed; replace the member, or put back an intact copy of its data")

@@ -1,12 +1,9 @@
-//! Happy Eyeballs (RFC 8305): when to try which address of a host.
+//! Happy Eyeballs (RFC 8305): staggered connection attempts to the addresses of a host.
 //!
-//! A name often has several addresses, and some may be dead: IPv6 that leads nowhere, or a machine
-//! that is gone while its record stays. A dead address does not refuse a connection; it is silent.
-//! So the next attempt begins a short time after the last one, or at once if that one fails. The
-//! first connection wins.
-//!
-//! [`ConnectRace`] is one such race. [`AddressCache`] remembers the winning addresses, so that the next
-//! connection does not wait for the same dead address again.
+//! Some addresses of a host may be dead, for example because of broken IPv6 routing or a stale DNS
+//! record. An attempt on such an address hangs, so the next attempt starts after a short delay, or
+//! as soon as one fails. The first connection wins. [`AddressCache`] remembers the winner, so that
+//! later connections do not wait for the same dead address.
 
 use alloc::collections::VecDeque;
 use alloc::string::String;
@@ -21,10 +18,10 @@ const ATTEMPT_DELAY: Duration = Duration::from_millis(250);
 /// The shortest delay that RFC 8305 allows.
 const MIN_ATTEMPT_DELAY: Duration = Duration::from_millis(10);
 
-/// Attempts to connect to one host.
+/// The schedule of connection attempts to one host.
 ///
-/// The driver starts an attempt for each address that [`ConnectRace::next`] returns, reports failures with
-/// [`ConnectRace::failed`], and calls [`ConnectRace::next`] again at the [`deadline`](ConnectRace::deadline).
+/// The driver connects to each address that [`next`](Self::next) returns, reports failures with
+/// [`failed`](Self::failed), and calls `next` again at the [`deadline`](Self::deadline).
 #[derive(Clone, Debug)]
 pub struct ConnectRace {
     untried: VecDeque<SocketAddr>,
@@ -34,11 +31,10 @@ pub struct ConnectRace {
 }
 
 impl ConnectRace {
-    /// A race that begins `now` and must be won within `timeout`. The addresses are in the resolver's
-    /// order of preference.
+    /// Starts a race that must be won within `timeout`. `addresses` is in the resolver's order.
     pub fn new(addresses: &[SocketAddr], now: Instant, timeout: Duration) -> Self {
         let untried = interleaved(addresses);
-        // All attempts begin within the first half of the limit.
+        // All attempts start within the first half of the timeout.
         let share = timeout / u32::try_from(2 * untried.len().max(1)).unwrap_or(u32::MAX);
         let delay = share.clamp(MIN_ATTEMPT_DELAY, ATTEMPT_DELAY);
         Self { untried, running: 0, delay, next_at: now }
@@ -55,7 +51,7 @@ impl ConnectRace {
         Some(address)
     }
 
-    /// An attempt has failed: the next is due at once.
+    /// Records a failed attempt, which makes the next one due immediately.
     pub const fn failed(&mut self, now: Instant) {
         self.running = self.running.saturating_sub(1);
         self.next_at = now;
@@ -72,7 +68,7 @@ impl ConnectRace {
     }
 }
 
-/// Each address once. IPv4 and IPv6 take turns, beginning with the family of the first address.
+/// Removes duplicates and alternates IPv4 and IPv6, starting with the family of the first address.
 fn interleaved(addresses: &[SocketAddr]) -> VecDeque<SocketAddr> {
     let is_v4 = |address: &SocketAddr| address.ip().to_canonical().is_ipv4();
     let Some(first) = addresses.first() else { return VecDeque::new() };
@@ -93,10 +89,9 @@ fn interleaved(addresses: &[SocketAddr]) -> VecDeque<SocketAddr> {
     }
 }
 
-/// How many hosts are remembered. The oldest is forgotten first.
+/// The capacity of the cache. The oldest entry is evicted first.
 const MAX_HOSTS: usize = 64;
-/// How long a winner is preferred. Afterwards the resolver's order counts again: the address that it
-/// prefers may be back.
+/// How long a winner is preferred. After that, the resolver's first choice may have recovered.
 const PREFERENCE_TTL: Duration = Duration::from_secs(600);
 
 /// The addresses that won the last races, by host and port.
@@ -114,11 +109,7 @@ impl AddressCache {
     /// Moves the last winner to the front of the addresses of `host`.
     pub fn prefer(&self, host: &str, addresses: &mut [SocketAddr], now: Instant) {
         let won = |address: &SocketAddr| {
-            self.0.iter().any(|cached| {
-                cached.matches(host, address.port())
-                    && cached.address == *address
-                    && now.since(cached.since) < PREFERENCE_TTL
-            })
+            self.0.iter().any(|cached| cached.host == host && cached.is_fresh(*address, now))
         };
         if let Some(at) = addresses.iter().position(won) {
             addresses[..=at].rotate_right(1);
@@ -127,10 +118,10 @@ impl AddressCache {
 
     /// Records that `address` has won the race for `host`.
     pub fn won(&mut self, host: &str, address: SocketAddr, now: Instant) {
-        let known = self.0.iter().position(|cached| cached.matches(host, address.port()));
-        if let Some(at) = known {
-            let cached = &self.0[at];
-            if cached.address == address && now.since(cached.since) < PREFERENCE_TTL {
+        let is_same_server =
+            |cached: &CachedAddress| cached.host == host && cached.address.port() == address.port();
+        if let Some(at) = self.0.iter().position(is_same_server) {
+            if self.0[at].is_fresh(address, now) {
                 return;
             }
             self.0.remove(at);
@@ -142,8 +133,8 @@ impl AddressCache {
 }
 
 impl CachedAddress {
-    fn matches(&self, host: &str, port: u16) -> bool {
-        self.host == host && self.address.port() == port
+    fn is_fresh(&self, address: SocketAddr, now: Instant) -> bool {
+        self.address == address && now.since(self.since) < PREFERENCE_TTL
     }
 }
 

@@ -1,8 +1,8 @@
-//! HTTP as data.
+//! HTTP requests and responses as data.
 //!
-//! The core never holds a connection. Pure functions turn a [`Head`] and a body into a typed
-//! request, and a typed result into a [`Reply`]. A request to another server is a [`Call`], and its
-//! answer comes back as an input.
+//! The core never holds a connection. Pure functions turn a [`RequestHead`] and a body into a typed
+//! request, and a typed result into a [`Reply`]. An outgoing request is a [`Call`], whose response
+//! comes back as an input.
 
 pub mod framing;
 pub mod gate;
@@ -42,7 +42,7 @@ pub enum Method {
 }
 
 impl Method {
-    /// The method as written in a request; empty for a method that no resource supports.
+    /// The method as written in a request; empty for [`Method::Other`].
     pub const fn name(self) -> &'static str {
         match self {
             Self::Get => "GET",
@@ -55,7 +55,7 @@ impl Method {
         }
     }
 
-    /// The method that a request names.
+    /// Parses a method name.
     pub fn named(name: &str) -> Self {
         match name {
             "GET" => Self::Get,
@@ -68,7 +68,7 @@ impl Method {
         }
     }
 
-    /// Whether a request with this method changes nothing.
+    /// Whether the method is safe, that is, read-only.
     pub const fn is_safe(self) -> bool {
         matches!(self, Self::Get | Self::Head | Self::Options)
     }
@@ -94,8 +94,7 @@ impl RequestHead {
     }
 }
 
-/// A whole response. The server adds `Content-Length` and `Date`, so they are not among the
-/// headers.
+/// A complete response, except for `Content-Length` and `Date`, which the server adds.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Reply {
     /// The status code.
@@ -117,7 +116,7 @@ pub struct Call {
     pub headers: Vec<(String, String)>,
     /// The body.
     pub body: Bytes,
-    /// The timeout for connecting and answering together.
+    /// The total timeout for connecting and receiving the response.
     pub timeout: Duration,
     /// The role in which to connect, if the URL has TLS.
     pub role: TlsRole,
@@ -125,26 +124,26 @@ pub struct Call {
     pub via: Option<HttpProxy>,
 }
 
-/// An HTTP proxy. Connections to it have no TLS.
+/// An HTTP proxy. The connection to the proxy itself does not use TLS.
 #[derive(Clone, PartialEq, Eq)]
 pub struct HttpProxy {
     /// A name or an address, without brackets.
     pub host: String,
-    /// Its port.
+    /// The port.
     pub port: u16,
-    /// The value of the header `Proxy-Authorization`, if the proxy wants one.
+    /// The value of the `Proxy-Authorization` header, if the proxy requires one.
     pub credentials: Option<String>,
 }
 
 impl core::fmt::Debug for HttpProxy {
     fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
-        let mut via = f.debug_struct("Via");
-        via.field("host", &self.host).field("port", &self.port).finish_non_exhaustive()
+        let mut debug = f.debug_struct("HttpProxy");
+        debug.field("host", &self.host).field("port", &self.port).finish_non_exhaustive()
     }
 }
 
 impl Call {
-    /// A GET without headers, body and proxy.
+    /// Creates a GET request without headers or a proxy.
     pub const fn get(url: String, role: TlsRole, timeout: Duration) -> Self {
         Self {
             method: Method::Get,
@@ -158,7 +157,7 @@ impl Call {
     }
 }
 
-/// The answer to a [`Call`].
+/// The response to a [`Call`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CallResponse {
     /// The status code.
@@ -171,7 +170,7 @@ pub struct CallResponse {
 }
 
 impl CallResponse {
-    /// The status and the first line of the body, for messages. Many servers name the cause there.
+    /// Returns the status and the first line of the body, which often names the cause of an error.
     pub fn outline(&self) -> String {
         let text = String::from_utf8_lossy(&self.body);
         let line: String = text.lines().next().unwrap_or_default().chars().take(200).collect();

@@ -1,8 +1,7 @@
-//! The IDs of members and clusters.
+//! The IDs of members, clusters, log entries and requests.
 //!
-//! Both are 64-bit numbers, printed in lower-case hexadecimal without leading zeros, as in every
-//! release of etcd. They are not random but derived, so members with the same list agree on them
-//! without talking to each other.
+//! As in etcd, member and cluster IDs are 64-bit numbers, printed in lower-case hexadecimal without
+//! leading zeros. They are hashes, so members with the same list agree on them without a protocol.
 
 use alloc::string::ToString;
 use alloc::vec::Vec;
@@ -20,34 +19,33 @@ pub use crate::compat::base::id::*;
 )]
 pub struct MemberId(pub u64);
 
-/// Identifies a cluster. Its initial members determine the ID for as long as the cluster lives.
+/// Identifies a cluster. The ID is derived from the initial members, and never changes.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
 pub struct ClusterId(pub u64);
 
 impl MemberId {
-    /// The ID of an initial member: SHA-1 over its peer URLs, sorted by text and joined without
-    /// separator, followed by the token of the cluster. The name is not hashed.
+    /// Derives the ID of an initial member: SHA-1 over its peer URLs, sorted by text and joined
+    /// without separator, followed by the cluster token. The name is not hashed.
     pub fn derive(urls: &[Url], token: &str) -> Self {
         Self(hash_urls(urls, token.as_bytes()))
     }
 
-    /// The ID of a member that is added to a running cluster. Instead of the token, it hashes the
-    /// Unix time of the addition, in decimal seconds.
+    /// Derives the ID of a member that is added to a running cluster. The Unix time of the
+    /// addition, in decimal seconds, replaces the token.
     pub fn derive_added(urls: &[Url], unix_seconds: i64) -> Self {
         Self(hash_urls(urls, unix_seconds.to_string().as_bytes()))
     }
 
-    /// Parses the text form: up to 64 bits in hexadecimal digits of either case, with any number of
-    /// leading zeros, and nothing else.
+    /// Parses up to 64 bits of hexadecimal digits in either case. Leading zeros are allowed.
     pub fn parse_hex(text: &str) -> Option<Self> {
         parse_hex(text).map(Self)
     }
 }
 
 impl ClusterId {
-    /// The ID of the cluster with these initial members, in any order.
+    /// Derives the ID of the cluster with these initial members, in any order.
     pub fn derive(members: impl IntoIterator<Item = MemberId>) -> Self {
         let mut ids: Vec<MemberId> = members.into_iter().collect();
         ids.sort_unstable();
@@ -89,22 +87,17 @@ fn parse_hex(text: &str) -> Option<u64> {
 
 impl fmt::Display for MemberId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write_hex(self.0, f)
+        f.write_str(hex(self.0, &mut [0; 16]))
     }
 }
 
 impl fmt::Display for ClusterId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write_hex(self.0, f)
+        f.write_str(hex(self.0, &mut [0; 16]))
     }
 }
 
-fn write_hex(number: u64, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-    f.write_str(hex(number, &mut [0; 16]))
-}
-
-/// A number in hexadecimal. Every answer names the cluster, and this takes a fraction of the time of
-/// `{:x}`.
+/// Formats a number much faster than `{:x}`. Every response carries the cluster ID.
 pub(crate) fn hex(mut number: u64, digits: &mut [u8; 16]) -> &str {
     let mut start = digits.len();
     while number != 0 || start == digits.len() {
@@ -115,8 +108,7 @@ pub(crate) fn hex(mut number: u64, digits: &mut [u8; 16]) -> &str {
     str::from_utf8(&digits[start..]).unwrap_or_default()
 }
 
-/// A position in the log together with the term of the entry there. Term 0, index 0 is the
-/// position before the first entry.
+/// The term and index of a log entry. Term 0, index 0 is the position before the first entry.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct LogId {
     /// The term of the entry.
@@ -125,21 +117,20 @@ pub struct LogId {
     pub index: u64,
 }
 
-/// The owner of a log, written at the head of every segment.
+/// The member that owns a write-ahead log, as recorded in the header of every segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LogOwner {
     /// The member.
     pub member: MemberId,
-    /// Its cluster.
+    /// The member's cluster.
     pub cluster: ClusterId,
 }
 
-/// Identifies a client request while it waits for its answer. The driver chooses it, and never
-/// reuses it while the process lives.
+/// Identifies a pending client request. The driver never reuses an ID within a process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct ClientId(pub u64);
 
-/// Identifies a call to another server, a DNS look-up or a computation that the driver carries out.
+/// Identifies an HTTP call, a DNS lookup or a computation that the driver executes for the core.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct CallId(pub u64);
 
@@ -164,7 +155,7 @@ mod tests {
     #[test]
     fn member_id_depends_on_urls_and_token_but_not_on_order() {
         let url = |text| Url::parse(text).unwrap();
-        let (a, b) = (url("http://a:1"), url("http://b:1"));
+        let [a, b] = ["http://a:1", "http://b:1"].map(url);
         let id = MemberId::derive(&[a.clone(), b.clone()], "1");
         assert_eq!(MemberId::derive(&[b.clone(), a.clone()], "1"), id);
         assert_eq!(MemberId::derive_added(&[b.clone(), a.clone()], 1), id);

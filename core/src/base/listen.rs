@@ -1,5 +1,4 @@
-//! Where a member listens: whether two of its own URLs conflict, and whether other machines can
-//! connect.
+//! Checks a member's listen URLs for conflicts and for reachability from other machines.
 
 use alloc::format;
 use alloc::string::String;
@@ -11,33 +10,32 @@ use super::tls::TlsRole;
 use super::url::Url;
 pub use crate::compat::base::listen::*;
 
-/// One address on which a member listens, or wants to.
+/// An address on which a member listens.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ListenAddr {
     /// The URL in the flag.
     pub url: Url,
-    /// Whether it is for peers or for clients.
+    /// Whether the address serves peers or clients.
     pub role: TlsRole,
     /// The address. The unspecified address of either family stands for all addresses of both.
     pub at: SocketAddr,
 }
 
-/// Whether a place is still free, given the places that are bound already.
+/// Whether an address can be bound, given the addresses that this member has already bound.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Availability {
-    /// It is free, and must be bound.
+    /// The address is free, and must be bound.
     Free,
-    /// A bound place already accepts its connections, by the same rules.
+    /// A bound socket with the same role and scheme already accepts connections to the address.
     Covered,
-    /// It conflicts with another URL of this member. The text names both.
+    /// The address conflicts with another URL of this member. The message names both.
     Taken(String),
 }
 
 impl ListenAddr {
-    /// Compares this place with those that this member has bound.
+    /// Checks this address against those that this member has already bound.
     pub fn availability<'a>(&self, bound: impl IntoIterator<Item = &'a Self>) -> Availability {
-        let mut overlapping = bound.into_iter().filter(|other| self.overlaps(other));
-        match overlapping.next() {
+        match bound.into_iter().find(|other| self.overlaps(other)) {
             None => Availability::Free,
             Some(other) if other.covers(self) => Availability::Covered,
             Some(other) => Availability::Taken(format!(
@@ -51,7 +49,7 @@ impl ListenAddr {
     }
 
     fn overlaps(&self, other: &Self) -> bool {
-        // The system chooses a different port for each 0.
+        // For port 0, the system picks a different free port each time.
         self.at.port() == other.at.port()
             && self.at.port() != 0
             && (self.is_wildcard() || other.is_wildcard() || self.has_same_ip(other))
@@ -84,17 +82,15 @@ const fn flag(role: TlsRole) -> &'static str {
     }
 }
 
-/// The URLs in the order of binding. Those that mean all addresses come first, since they cover the
-/// others.
+/// Sorts URLs for binding. Wildcard addresses come first, since they cover the others.
 pub fn bind_order(urls: &[Url]) -> Vec<&Url> {
     let mut urls: Vec<&Url> = urls.iter().collect();
     urls.sort_by_key(|url| !url.is_unspecified());
     urls
 }
 
-/// A warning if a listening URL has a name that is only a loopback address here. Debian and Ubuntu
-/// map the machine's own name to 127.0.1.1 in `/etc/hosts`. If a member listens on that name, no
-/// other machine can reach it, and the others see a refused connection.
+/// Returns a warning if the host name in a listen URL resolves only to loopback addresses, so that
+/// other machines cannot connect. Debian and Ubuntu map the machine's own name to 127.0.1.1.
 pub fn loopback_warning(url: &Url, role: TlsRole, addresses: &[IpAddr]) -> Option<Note> {
     let is_loopback = |address: &IpAddr| address.to_canonical().is_loopback();
     let is_explicit = url.is_loopback() || url.ip().is_some();

@@ -1,4 +1,4 @@
-//! One member of a cluster.
+//! The record of one cluster member.
 
 use alloc::format;
 use alloc::string::{String, ToString as _};
@@ -13,21 +13,20 @@ pub use crate::compat::base::member::*;
 /// One member, as the v2 store records it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Member {
-    /// Its ID.
+    /// The member ID.
     pub id: MemberId,
-    /// Its name; empty until it has published itself.
+    /// The name; empty until the member has started and published it.
     pub name: String,
-    /// Its advertised peer URLs, sorted.
+    /// The advertised peer URLs, sorted.
     pub peer_urls: Vec<Url>,
-    /// Its advertised client URLs, sorted; empty until it has published itself. Text, because
-    /// etcd does not validate them.
+    /// The advertised client URLs, sorted; empty until published. etcd does not validate them.
     pub client_urls: Vec<String>,
-    /// Whether it is a learner: it receives the log, but has no vote.
+    /// Whether the member is a learner, which receives the log but does not vote.
     pub learner: bool,
 }
 
 impl Member {
-    /// An initial member, as the list of the cluster has it. It has not published anything yet.
+    /// Creates an initial member from its entry in `-initial-cluster`, without client URLs.
     pub fn listed(name: &str, peer_urls: &[Url], token: &str) -> Self {
         Self {
             id: MemberId::derive(peer_urls, token),
@@ -39,7 +38,7 @@ impl Member {
     }
 }
 
-/// The name, if there is one yet, and the ID, for messages.
+/// Formats a member for messages: `name (id)`, or only the ID if it has no name yet.
 pub fn display_name(name: &str, id: MemberId) -> String {
     if name.is_empty() { id.to_string() } else { format!("{name} ({id})") }
 }

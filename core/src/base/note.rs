@@ -1,11 +1,8 @@
-//! Notes: what happened, as typed events.
+//! The typed events that a node emits for logs, metrics, the simulator's oracles and recordings.
 //!
-//! Logs, metrics, oracles and recordings all read the same notes. The core formats no log line.
-
-mod readiness;
+//! The core never formats a log line itself.
 
 pub use crate::compat::base::note::*;
-pub use readiness::Readiness;
 
 use alloc::boxed::Box;
 use alloc::string::String;
@@ -18,7 +15,7 @@ use super::time::Duration;
 use super::transfer::{TransferDirection, TransferStatus};
 use super::url::Url;
 
-/// An event for the log and the metrics.
+/// An event for logs and metrics.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Note {
     /// The node has decided how to start.
@@ -37,10 +34,9 @@ pub enum Note {
         /// The data directory, as given.
         data_dir: String,
     },
-    /// The flags give a member with data other peer URLs than the cluster has for it.
+    /// The peer URLs in the flags differ from those that the cluster has for this member.
     PeerUrlsDiffer(Box<PeerUrlMismatch>),
-    /// This member is the only one of its cluster, but the flags list members that the cluster
-    /// never had.
+    /// This member is alone in its cluster, but the flags list members that the cluster never had.
     AloneDespiteList {
         /// Those members, as `NAME=URL`.
         listed: Vec<String>,
@@ -56,15 +52,14 @@ pub enum Note {
         /// Whether there is a quorum.
         quorum: bool,
     },
-    /// An HTTP proxy is set in the environment. etcd would reach other members through it; this
-    /// member connects to them directly.
+    /// The environment sets an HTTP proxy. Unlike etcd, this member does not use it for peers.
     ProxyNotUsed {
-        /// The variable.
+        /// The name of the environment variable.
         variable: &'static str,
         /// A peer URL to which the proxy would apply.
         url: Url,
     },
-    /// A listening URL has no TLS, although there is a certificate.
+    /// A listen URL does not use TLS, although a certificate is configured.
     CertificateUnused {
         /// The flag with the certificate, without dashes.
         flag: &'static str,
@@ -76,7 +71,7 @@ pub enum Note {
         /// The URL.
         url: Url,
     },
-    /// A listening URL has a name that only this machine can connect to.
+    /// The host name in a listen URL resolves to loopback, so other machines cannot connect.
     NameIsLoopback {
         /// The URL with the name.
         url: Url,
@@ -89,41 +84,39 @@ pub enum Note {
     WaitingForRecords {
         /// The domain.
         domain: String,
-        /// What is missing, or a table of what is there, by lines.
+        /// Lines that describe the missing records, or a table of the records that were found.
         missing: Vec<String>,
     },
-    /// The cluster cannot form yet: some members have not confirmed that they have no data and the
-    /// same list.
+    /// The cluster cannot form until all members confirm that they have no data and the same list.
     WaitingToForm {
-        /// The name of each such member, and the reason.
+        /// The name of each member that has not confirmed, and the reason.
         missing: Vec<(String, String)>,
     },
-    /// The others on the list have formed the cluster already. Before this member takes its place
-    /// in it, every voter must confirm that it has never seen this member, and some have not yet.
+    /// The other listed members have already formed the cluster. This member may join only after
+    /// every voter has confirmed that it has never seen this member.
     WaitingToComeLate {
-        /// The name of each such member, and the reason.
+        /// The name of each voter that has not confirmed, and the reason.
         missing: Vec<(String, String)>,
     },
-    /// This member cannot join yet: the members of the cluster have not all answered, or no quorum
-    /// has confirmed their answers.
+    /// This member cannot join until the members respond, and a quorum confirms their responses.
     WaitingToJoin {
-        /// The name of each such member, and the reason.
+        /// The name of each member whose response is missing, and the reason.
         missing: Vec<(String, String)>,
     },
     /// The members that have registered with the discovery service so far.
     Discovered {
-        /// Their registrations, in order.
+        /// The registrations, in order.
         registered: Vec<String>,
-        /// How many are missing.
+        /// How many members have yet to register.
         missing: usize,
     },
-    /// The discovery service gave no usable answer. This member will ask it again.
+    /// A request to the discovery service failed, and will be retried.
     DiscoveryFailed {
         /// The service.
         service: String,
-        /// Why.
+        /// The cause.
         cause: String,
-        /// The time until then.
+        /// The delay before the retry.
         pause: Duration,
     },
     /// The cluster of the discovery token is full, so this member becomes a proxy.
@@ -143,38 +136,36 @@ pub enum Note {
         /// Client URLs of members.
         found: Vec<Url>,
     },
-    /// A proxy has asked all members that it knows, and none has returned a list of the members.
+    /// None of the members that a proxy knows has returned a member list.
     ProxySilence {
-        /// The members that it has asked, each with the cause.
+        /// The members that were queried, each with its error.
         cause: String,
     },
-    /// A proxy cannot forward requests, because members advertise client URLs that do not lead to
-    /// them.
+    /// A proxy cannot forward requests: the advertised client URLs do not reach the members.
     ProxyMisled {
-        /// What they advertise, and the remedy.
+        /// The advertised URLs, and the remedy.
         cause: String,
     },
-    /// The user root has the new password that was left in the data directory.
+    /// The root password was reset from the password file in the data directory.
     RootChanged {
-        /// Whether authentication is on.
+        /// Whether authentication is enabled.
         enabled: bool,
     },
-    /// The new password for root in the data directory cannot be read.
+    /// The file with the new root password in the data directory cannot be read.
     RootUnchanged {
-        /// Why.
+        /// The cause.
         cause: String,
     },
-    /// This member advertises client URLs that mean the client's own machine, although its cluster
-    /// has members on other machines.
+    /// This member advertises loopback or wildcard client URLs, but its cluster spans machines.
     AdvertisedLocally {
         /// The URLs.
         urls: Vec<Url>,
     },
-    /// Every listed member is there, so the cluster is formed.
+    /// All listed members have confirmed, so the cluster is formed.
     Formed,
     /// This member joins a running cluster, and waits for its log.
     Joined,
-    /// This member becomes a cluster of its own, because of `-force-new-cluster`.
+    /// This member becomes a single-member cluster, because of `-force-new-cluster`.
     Forced {
         /// The members that are removed.
         removed: Vec<MemberId>,
@@ -186,14 +177,14 @@ pub enum Note {
         /// The leader, if it is known.
         leader: Option<MemberId>,
     },
-    /// This member campaigns for an election.
+    /// This member started an election.
     Campaigned {
         /// The term of the election.
         term: u64,
         /// Whether this is only a pre-vote.
         pre: bool,
     },
-    /// This member gave its vote.
+    /// This member granted its vote.
     Voted {
         /// The term.
         term: u64,
@@ -204,85 +195,85 @@ pub enum Note {
     BecameLeader {
         /// The term.
         term: u64,
-        /// The last entry of its log before the first one of its term.
+        /// The last entry of its log at the time of the election.
         last: LogId,
     },
-    /// The leader stepped down, because no quorum answered.
+    /// The leader stepped down, because it lost contact with a quorum.
     QuorumLost {
         /// The term.
         term: u64,
     },
     /// There has been no leader for longer than an election takes.
     NoQuorum {
-        /// The voters that do not answer. If a quorum answers, elections fail for another reason.
+        /// The unresponsive voters. If a quorum responds, elections fail for another reason.
         missing: Vec<Member>,
         /// How many voters there are.
         voters: usize,
-        /// Whether this member has served since it was started.
+        /// Whether this member has served clients since it started.
         served: bool,
     },
     /// There is a leader again, after [`Note::NoQuorum`].
     QuorumBack,
     /// The leader began a leadership transfer.
     Transferring {
-        /// The member that is to lead.
+        /// The transfer target.
         to: MemberId,
     },
-    /// Entries up to here are committed as far as this member knows.
+    /// The commit index has advanced.
     Committed {
-        /// The last of them.
+        /// The last committed entry.
         last: LogId,
     },
-    /// Entries up to here are applied.
+    /// Entries were applied.
     Applied {
-        /// The last of them.
+        /// The last applied entry.
         last: LogId,
-        /// The store index afterwards.
+        /// The index of the v2 store afterwards.
         store_index: u64,
     },
     /// A snapshot of the applied state is durable.
     SnapshotSaved {
-        /// The entry it stands for.
+        /// The last entry that the snapshot covers.
         last: LogId,
     },
-    /// A snapshot could not be written. This member will try again.
+    /// A snapshot could not be written, and will be retried.
     SnapshotFailed {
-        /// Why.
+        /// The cause.
         cause: String,
     },
-    /// A snapshot that the log names is missing or damaged; an older one is used.
+    /// A snapshot that the log names is missing or corrupt; an older one is used.
     SnapshotSkipped {
-        /// The entry it stands for.
+        /// The last entry that the snapshot covers.
         last: LogId,
     },
     /// The state was replaced by a snapshot from the leader.
     SnapshotInstalled {
-        /// The entry it stands for.
+        /// The last entry that the snapshot covers.
         last: LogId,
     },
-    /// The end of the log was incomplete, and was never acknowledged, so it was cut.
+    /// The write-ahead log ended in a torn write that was never acknowledged, so it was truncated.
     TornTail {
         /// The segment.
         file: String,
-        /// Bytes from its start that were kept.
+        /// The offset at which the segment was truncated, in bytes.
         at: u64,
-        /// Bytes that were cut.
+        /// The number of bytes removed.
         cut: u64,
     },
-    /// The disk is full: proposals are refused until space is found.
+    /// The disk is full: proposals are refused until space is available.
     DiskFull {
         /// The system's error message.
         cause: String,
     },
-    /// No file could be opened for the log. Proposals are refused until one can be opened.
+    /// File descriptors are exhausted: proposals are refused until a log file can be opened.
     NoFiles {
         /// The system's error message.
         cause: String,
     },
     /// The log has space again.
     DiskRecovered,
-    /// The store has reached a limit: writes that would make it larger are refused. If the limit is not
-    /// the quota, both numbers are about the part of the store that stays in memory.
+    /// The store has reached a limit, so writes that would grow it are refused. Unless the limit is
+    /// the quota, both numbers refer to the part of the store that stays in memory.
     StoreFull {
         /// Its approximate size in bytes.
         bytes: u64,
@@ -291,42 +282,41 @@ pub enum Note {
     },
     /// The store is well below its limit again.
     StoreHasRoom,
-    /// The store has reached a limit, or most of it. The numbers are as in [`Note::StoreFull`].
+    /// The store is at or near a limit. The numbers are as in [`Note::StoreFull`].
     StoreFilling {
         /// Its approximate size in bytes.
         bytes: u64,
         /// The limit in bytes.
         limit: u64,
-        /// The prefixes whose keys take the most space, each with their approximate size in bytes.
+        /// The prefixes whose keys take the most space, each with its approximate size in bytes.
         largest: Vec<(String, u64)>,
     },
     /// A peer was refused.
     PeerRefused {
         /// The peer, if it is known.
         peer: Option<MemberId>,
-        /// Why.
+        /// The cause.
         cause: String,
     },
-    /// This member has lost acknowledged data. It neither votes nor counts until the leader has
-    /// brought it back.
+    /// This member has lost acknowledged data. It does not vote or count until it is restored.
     Behind {
-        /// How that is known.
+        /// The evidence of the loss.
         cause: String,
     },
-    /// The leader has brought this member back: it votes and counts again.
+    /// The leader has restored this member's data, so the member votes and counts again.
     BroughtBack,
-    /// A committed membership change contradicts the membership, so it has no effect.
+    /// A committed membership change is invalid for the current membership, so it has no effect.
     ChangeRefused {
         /// The member that would have changed.
         member: MemberId,
-        /// Why.
+        /// The cause.
         cause: String,
     },
     /// A member published its name and client URLs.
     Published {
         /// The member.
         member: MemberId,
-        /// Its name.
+        /// The published name.
         name: String,
     },
     /// The version of the cluster was decided or raised.
@@ -334,36 +324,65 @@ pub enum Note {
         /// For instance `3.4.0`.
         version: String,
     },
-    /// The cluster has agreed, for ever, that all its members are Quorate.
+    /// The cluster has left mixed mode permanently: all its members run Quorate.
     AllQuorate,
-    /// This member has applied everything that it may have shown before it stopped, and now serves
-    /// reads.
+    /// This member has applied everything that it may have served before its restart, and now
+    /// serves reads.
     Ready,
-    /// A checkpoint transfer has begun, made progress, or failed.
+    /// A checkpoint transfer has started, made progress, or failed.
     CheckpointTransfer {
         /// Whether this member sends or receives.
         direction: TransferDirection,
         /// The other member.
         peer: MemberId,
-        /// How far it is.
+        /// The progress of the transfer.
         status: TransferStatus,
     },
-    /// A segment is missing or damaged. The start uses an older snapshot, or the log.
+    /// A segment is missing or corrupt, so the member starts from an older snapshot or the log.
     SegmentDamaged {
         /// The file, relative to the data directory.
         path: String,
     },
 }
 
-/// A member with data, to which the flags give other peer URLs than the cluster has for it.
+/// A restarted member's flags have other peer URLs than its record in the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PeerUrlMismatch {
     /// The member, as the cluster knows it.
     pub member: Member,
-    /// Its peer URLs in the flags.
+    /// The peer URLs in the flags.
     pub flags: Vec<Url>,
     /// A client URL of the member, if it has one.
     pub client: Option<Url>,
-    /// Whether there is a quorum that could agree on a change.
+    /// Whether there is a quorum that could commit a change of the URLs.
     pub quorum: bool,
+}
+
+/// Whether a node serves clients, as reported to its service manager.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Readiness {
+    /// The node waits for something external: other members, a discovery service or DNS.
+    Waits,
+    /// The node serves clients.
+    Serves,
+}
+
+impl Note {
+    /// The readiness that the note reports; `None` if it reports no change.
+    pub const fn readiness(&self) -> Option<Readiness> {
+        match self {
+            Self::WaitingToForm { .. }
+            | Self::WaitingToComeLate { .. }
+            | Self::WaitingToJoin { .. }
+            | Self::WaitingForRecords { .. }
+            | Self::DiscoveryFailed { .. }
+            | Self::Discovered { missing: 1.., .. }
+            | Self::ProxySilence { .. }
+            | Self::ProxyMisled { .. }
+            | Self::NoQuorum { .. } => Some(Readiness::Waits),
+            Self::ProxyEndpoints { found } if found.is_empty() => Some(Readiness::Waits),
+            Self::Ready | Self::QuorumBack | Self::ProxyEndpoints { .. } => Some(Readiness::Serves),
+            _ => None,
+        }
+    }
 }

@@ -1,26 +1,26 @@
-//! How content is left out of recordings, for the parts that write it.
+//! The interface through which encoders redact keys, values and secrets for recordings.
 
 use alloc::borrow::Cow;
 use alloc::string::String;
 
-/// Replaces content by other content of the same length. Equal contents get equal replacements, and
-/// different ones get different ones. What need not be hidden is returned as it is.
+/// Replaces content with other content of the same length. Equal inputs get equal replacements, and
+/// different inputs get different ones. Content that needs no redaction is returned unchanged.
 pub(crate) trait Redact {
-    /// The value of a key.
+    /// Redacts the value of a key.
     fn value<'a>(&self, value: &'a [u8]) -> Cow<'a, [u8]>;
 
-    /// A key of the v3 API.
+    /// Redacts a v3 key.
     fn key<'a>(&self, key: &'a [u8]) -> Cow<'a, [u8]>;
 
-    /// The end of a range that begins with `key`.
+    /// Redacts the end of a range that starts at `key`.
     fn range_end<'a>(&self, key: &[u8], end: &'a [u8]) -> Cow<'a, [u8]>;
 
-    /// A path in the store of the v2 API.
+    /// Redacts a path in the v2 store.
     fn path<'a>(&self, path: &'a str) -> Cow<'a, str>;
 
-    /// The value at a path in that store.
+    /// Redacts the value at a path in the v2 store.
     fn value_at<'a>(&self, path: &str, value: &'a [u8]) -> Cow<'a, [u8]>;
 
-    /// A secret, which is always hidden.
+    /// Redacts a secret, even if keys and values are not redacted.
     fn secret(&self, text: &str) -> String;
 }

@@ -1,7 +1,6 @@
-//! Chance as an argument.
+//! Deterministic random numbers, derived from the seed given to [`Node::new`](crate::Node::new).
 //!
-//! One seed comes in with [`Node::new`](crate::node::Node::new). Each subsystem draws from its own
-//! stream, so that one more draw in one of them does not change the numbers of the others.
+//! Each subsystem has its own stream, so an extra draw in one does not affect the others.
 
 pub use crate::compat::base::rng::*;
 use rand_chacha::ChaCha8Rng;
@@ -11,7 +10,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 /// The subsystems that draw numbers. The discriminant is the stream number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RngStream {
-    /// Randomised election timeouts.
+    /// Randomized election timeouts.
     Election = 1,
     /// Jitter of retries while booting.
     Boot = 2,
@@ -19,33 +18,32 @@ pub enum RngStream {
     Proxy = 3,
 }
 
-/// A deterministic source of numbers for one subsystem. It is never used for secrets: those come
-/// from the platform's entropy, through the configuration.
+/// A deterministic generator for one subsystem. Secrets come from the platform's entropy instead.
 #[derive(Clone, Debug)]
 pub struct Rng(ChaCha8Rng);
 
 impl Rng {
-    /// The stream that belongs to `stream` under `seed`.
+    /// Creates the generator for `stream` from `seed`.
     pub fn new(seed: [u8; 32], stream: RngStream) -> Self {
         let mut rng = ChaCha8Rng::from_seed(seed);
         rng.set_stream(stream as u64);
         Self(rng)
     }
 
-    /// A number in `0..bound`.
+    /// Returns a random number in `0..bound`.
     ///
     /// # Panics
     /// If `bound` is 0.
     pub fn below(&mut self, bound: u64) -> u64 {
         assert!(bound > 0, "the bound must not be 0");
-        // The widening multiplication maps 64 random bits on 0..bound; the bias is below 2^-32 for
-        // every bound that a timer can ask for.
+        // Multiply-shift maps 64 random bits to 0..bound. The bias is below 2^-32 for every bound
+        // that a timer uses.
         let wide = u128::from(self.0.next_u64()) * u128::from(bound);
         u64::try_from(wide >> 64).unwrap_or(0)
     }
 }
 
-// The same with `rand_chacha` needs the standard library.
+// The serde support of `rand_chacha` requires `std`.
 impl Serialize for Rng {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
         let Self(rng) = self;

@@ -1,14 +1,13 @@
-//! Searches text for bytes, eight at a time.
+//! Searches for bytes eight at a time (SWAR).
 //!
-//! A dump of the store is megabytes of JSON, and nearly all of it needs no escapes. Writing and
-//! reading it spend most of their time on finding the next byte that does.
+//! Encoding and decoding a v2 snapshot spend most of their time looking for the next byte that
+//! needs a JSON escape.
 
 const LOW_BITS: u64 = u64::MAX / 0xff;
 const HIGH_BITS: u64 = LOW_BITS << 7;
 
-/// The number of bytes in `text` before the first match. `mask` gets words of eight bytes, with
-/// the first byte lowest, and sets the top bit of each byte that matches. Its marks after the first
-/// match are ignored.
+/// Returns the offset of the first match, or the length of `text`. `mask` gets little-endian words,
+/// and sets the top bit of each matching byte. Bits after the first match are ignored.
 pub(crate) fn first_match(text: &[u8], mask: impl Fn(u64) -> u64) -> usize {
     let first = |word| (mask(word).trailing_zeros() / 8) as usize;
     let (words, rest) = text.as_chunks::<8>();
@@ -22,7 +21,7 @@ pub(crate) fn first_match(text: &[u8], mask: impl Fn(u64) -> u64) -> usize {
         return text.len();
     }
     if let Some(last) = text.last_chunk() {
-        // Its first bytes were looked at before, and do not match.
+        // This word overlaps bytes that were already scanned, and did not match.
         return text.len() - 8 + first(u64::from_le_bytes(*last));
     }
     let mut last = [0; 8];
@@ -30,23 +29,20 @@ pub(crate) fn first_match(text: &[u8], mask: impl Fn(u64) -> u64) -> usize {
     first(u64::from_le_bytes(last)).min(rest.len())
 }
 
-/// Where a byte is for the first time.
 pub(crate) fn find(text: &[u8], byte: u8) -> Option<usize> {
     let at = first_match(text, |word| mask_eq(word, byte));
     (at < text.len()).then_some(at)
 }
 
-/// Whether any byte is special.
-///
-/// Without a way out in the middle of a piece, the compiler looks at all its bytes at once. So this is
-/// faster than [`first_match`] if there is mostly none, and the text is long.
+/// Whether any byte satisfies `is_special`. There is no early exit within a chunk, so the loop is
+/// vectorized, and beats [`first_match`] on long text without a match.
 pub(crate) fn any_byte(text: &[u8], is_special: impl Fn(u8) -> bool) -> bool {
     let any = |chunk: &[u8]| chunk.iter().fold(false, |found, byte| found | is_special(*byte));
     let (chunks, rest) = text.as_chunks::<32>();
     chunks.iter().any(|chunk| any(chunk)) || any(rest)
 }
 
-/// Marks the bytes that are `byte`.
+/// Marks the bytes that equal `byte`.
 pub(crate) const fn mask_eq(word: u64, byte: u8) -> u64 {
     mask_lt(word ^ (LOW_BITS * byte as u64), 1)
 }

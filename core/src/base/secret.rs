@@ -1,16 +1,16 @@
-//! Secrets in settings: a type that cannot be printed, and the redacted form of values that hold one.
+//! Keeps the passwords in settings and URLs out of messages.
 //!
-//! A value is redacted where it is read, while it is still known to be an address. So no message can have
-//! the secret, and nothing searches the program's output for one.
+//! A value is redacted where it is parsed, while it is still known to be an address. So the output
+//! of the binary never has to be searched for secrets.
 
 use alloc::borrow::Cow;
 use alloc::string::String;
 use core::fmt;
 
-/// What is shown instead of a secret.
+/// The placeholder for a secret.
 pub const REDACTED: &str = "***";
 
-/// Text that holds a secret. It implements neither `Display` nor `Serialize`, and `Debug` redacts it.
+/// Text that holds a secret. It has no `Display` or `Serialize`, and its `Debug` is redacted.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct Secret(String);
 
@@ -19,7 +19,7 @@ impl Secret {
         Self(text)
     }
 
-    /// The text, for a parser or a protocol. It must not get into a message.
+    /// Returns the text, for a parser or a protocol. Never put it into a message.
     pub(crate) fn expose(&self) -> &str {
         &self.0
     }
@@ -31,10 +31,10 @@ impl fmt::Debug for Secret {
     }
 }
 
-/// An address, or a list of addresses, without user names and passwords. The scheme is optional.
+/// Redacts user names and passwords in an address or a list of addresses. The scheme is optional.
 ///
-/// The value may be malformed, and a password may have any character. So everything up to the last `@` of
-/// each address is redacted.
+/// The value may be malformed, and a password may contain any character. So everything up to the
+/// last `@` of each address is redacted.
 pub fn redact(addresses: &str) -> Cow<'_, str> {
     const SCHEME_END: &str = "://";
     if !addresses.contains('@') {
@@ -55,8 +55,8 @@ pub fn redact(addresses: &str) -> Cow<'_, str> {
     redacted.into()
 }
 
-/// Parses addresses so that the error quotes no password: it is the error of the redacted text. If only the
-/// redacted part is malformed, `invalid_user` makes the error from that text.
+/// Parses addresses so that no error quotes a password: on failure, it returns the error for the
+/// redacted text. If only the userinfo is malformed, `invalid_user` builds the error instead.
 pub(crate) fn parse_redacting<T, E>(
     text: &str,
     parse: impl Fn(&str) -> Result<T, E>,
@@ -102,7 +102,7 @@ mod tests {
                     Url::parse(&text),
                     Url::parse(&text).map(|url| format!("{url}")),
                     Url::parse_list(&text),
-                    ServerUrl::parse(&text).map(|(place, _)| place),
+                    ServerUrl::parse(&text).map(|(server, _)| server),
                     ServerUrl::parse_all(&text),
                 );
                 // The second is `user:hunter` in base64.

@@ -1,5 +1,5 @@
-//! The place of an HTTP server, from a URL that may have a path and credentials, and may lack a
-//! port.
+//! The URL of an HTTP server, such as a discovery service. Unlike a member URL, it may have a path,
+//! and may omit the port.
 
 use alloc::borrow::ToOwned as _;
 use alloc::format;
@@ -32,7 +32,7 @@ impl ServerUrl {
     /// Parses a URL. Also returns what follows the authority.
     ///
     /// # Errors
-    /// The cause in words.
+    /// A message that names the cause, without any password.
     pub fn parse(text: &str) -> Result<(Self, &str), String> {
         let with_rest_len =
             |text: &str| Self::parse_unredacted(text).map(|(server, rest)| (server, rest.len()));
@@ -40,17 +40,12 @@ impl ServerUrl {
         Ok((server, &text[text.len() - rest..]))
     }
 
-    /// As [`Self::parse`], but the error may quote a password.
+    /// Like [`Self::parse`], but the error may quote a password.
     fn parse_unredacted(text: &str) -> Result<(Self, &str), String> {
         let malformed = |cause: &str| format!("parse {text:?}: {cause}");
-        let Some((scheme, rest)) = text.split_once("://") else {
-            return Err(format!("URL scheme must be http or https: {text}"));
-        };
-        let scheme = match scheme.to_ascii_lowercase().as_str() {
-            "http" => Scheme::Http,
-            "https" => Scheme::Https,
-            _ => return Err(format!("URL scheme must be http or https: {text}")),
-        };
+        let invalid_scheme = || format!("URL scheme must be http or https: {text}");
+        let (scheme, rest) = text.split_once("://").ok_or_else(invalid_scheme)?;
+        let Some(scheme) = Scheme::parse(scheme) else { return Err(invalid_scheme()) };
         if text.chars().any(|c| c.is_whitespace() || c.is_control()) {
             return Err(malformed("spaces and control characters must be percent-encoded"));
         }
@@ -80,10 +75,10 @@ impl ServerUrl {
         Ok((server, path))
     }
 
-    /// Parses servers, separated by commas, without paths.
+    /// Parses a comma-separated list of servers without paths.
     ///
     /// # Errors
-    /// The cause in words.
+    /// A message that names the cause, without any password.
     pub fn parse_all(text: &str) -> Result<Vec<Self>, String> {
         let server = |url: &str| match Self::parse_unredacted(url)? {
             (server, "" | "/") => Ok(server),
@@ -92,14 +87,13 @@ impl ServerUrl {
         parse_redacting(text, |text| text.split(',').map(server).collect(), invalid_user)
     }
 
-    /// Whether both are the same server.
     pub(crate) fn is_same_server(&self, other: &Self) -> bool {
         (self.scheme, &self.host, self.port) == (other.scheme, &other.host, other.port)
     }
 }
 
 impl core::fmt::Display for ServerUrl {
-    /// The URL without the credentials.
+    /// Writes the URL without its credentials.
     fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
         write!(f, "{}://{}", self.scheme.as_str(), self.authority)
     }
@@ -107,7 +101,7 @@ impl core::fmt::Display for ServerUrl {
 
 impl core::fmt::Debug for ServerUrl {
     fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
-        write!(f, "Place({self})")
+        write!(f, "ServerUrl({self})")
     }
 }
 
@@ -115,7 +109,7 @@ fn invalid_user(text: &str) -> String {
     format!("parse {text:?}: invalid userinfo")
 }
 
-/// Host, without its brackets, and port.
+/// Returns the host without brackets, and the port if there is one.
 fn split_host_port(authority: &str) -> Option<(&str, Option<&str>)> {
     if let Some(rest) = authority.strip_prefix('[') {
         let (host, rest) = rest.split_once(']')?;
@@ -133,7 +127,7 @@ fn split_host_port(authority: &str) -> Option<(&str, Option<&str>)> {
     host.chars().all(plain).then_some((host, port))
 }
 
-/// The value `Basic …` for user information, after decoding its escapes.
+/// Builds the `Basic …` header value from percent-encoded userinfo.
 fn basic_auth(user: &str) -> Option<String> {
     let (name, password) = user.split_once(':').unwrap_or((user, ""));
     let plain = |text: &str| percent_decode_str(text).decode_utf8().ok().map(String::from);

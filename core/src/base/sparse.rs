@@ -1,20 +1,18 @@
-//! Bytes in a recording, of which a long end of zeros takes no space.
+//! A serde adapter that stores bytes without their trailing zeros.
 //!
-//! Recordings leave content out by writing zeros for it, so that all lengths stay the same.
+//! Recordings redact content by zeroing it, so that all lengths stay the same.
 
 use bytes::{Bytes, BytesMut};
 use serde::{Deserialize as _, Deserializer, Serialize as _, Serializer};
 
-/// The longest content that is read. It is above all that a member takes.
+/// An upper bound on the decoded length, larger than any input that a member accepts.
 const MAX_LEN: usize = 1 << 32;
 
-/// Writes the length and what comes before the zeros.
 pub(crate) fn serialize<S: Serializer>(bytes: &Bytes, to: S) -> Result<S::Ok, S::Error> {
     let end = bytes.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
     (bytes.len(), bytes.slice(..end)).serialize(to)
 }
 
-/// Reads what [`serialize`] has written.
 pub(crate) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Bytes, D::Error> {
     let (len, content) = <(usize, Bytes)>::deserialize(from)?;
     if len == content.len() {

@@ -1,8 +1,7 @@
-//! Time as an argument.
+//! Time as an input. The core has no clock: the driver passes the time with every input.
 //!
-//! The core has no clock: the driver passes the time with every input. There are two clocks, which
-//! may be trusted with different things. The monotonic clock runs every timer. The wall clock only
-//! gives request IDs, and the start from which times to live are [counted](ExpiryClock).
+//! The monotonic clock drives all timers. The wall clock only seeds request IDs and the
+//! [clock for TTLs](ExpiryClock).
 
 mod expiry;
 pub mod rfc3339;
@@ -16,8 +15,7 @@ pub use expiry::ExpiryClock;
 
 pub use core::time::Duration;
 
-/// A point on the driver's monotonic clock, in nanoseconds since an origin of its choice that does
-/// not change while the process lives.
+/// A point on the driver's monotonic clock, in nanoseconds since an origin fixed for the process.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Instant(u64);
 
@@ -32,7 +30,7 @@ impl Instant {
         self.0
     }
 
-    /// The time from `earlier` to here; zero if `earlier` is later.
+    /// The time elapsed since `earlier`; zero if `earlier` is later.
     pub const fn since(self, earlier: Self) -> Duration {
         Duration::from_nanos(self.0.saturating_sub(earlier.0))
     }
@@ -46,8 +44,7 @@ impl Add<Duration> for Instant {
     }
 }
 
-/// The driver's wall clock, in nanoseconds since the Unix epoch. It may jump, so only request IDs
-/// and the start of an [`ExpiryClock`] come from it.
+/// A point on the driver's wall clock, in nanoseconds since the Unix epoch. This clock may jump.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct WallTime(i64);
 
@@ -66,8 +63,8 @@ impl WallTime {
 /// The time on both clocks when an input is handled.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Now {
-    /// The clock of the timers.
+    /// The monotonic clock, for timers.
     pub mono: Instant,
-    /// The clock of expiry times.
+    /// The wall clock, for expiry times.
     pub wall: WallTime,
 }

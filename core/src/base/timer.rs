@@ -1,21 +1,21 @@
-//! Why a node wants to be woken.
+//! The reasons why a node asks its driver to wake it.
 
 /// The timers of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Timer {
-    /// Collected effects wait for the next wake.
+    /// Buffered work is waiting for the next wake-up.
     Flush,
-    /// The election timeout passes without a leader, or a candidate asks the voters again.
+    /// The election timeout expires, or a candidate resends its vote requests.
     Election,
     /// The leader's next heartbeat.
     Heartbeat,
-    /// The leader checks whether a quorum still answers.
+    /// The leader checks whether a quorum still responds.
     CheckQuorum,
-    /// The leader proposes the end of expired keys, leases and history.
+    /// The leader proposes to remove expired keys, leases and history.
     Expire,
-    /// A starting member asks again: other members, DNS or a discovery service.
+    /// A starting member retries a request to other members, DNS or a discovery service.
     Ask,
-    /// A proxy asks for the members again, or retries a failed member.
+    /// A proxy refreshes its member list, or retries a failed member.
     Refresh,
     /// This member proposes its name and client URLs again.
     Publish,
@@ -23,10 +23,10 @@ pub enum Timer {
     Request,
     /// The leader asks the other members for their versions.
     Version,
-    /// This member saves what it remembers of its peers.
+    /// This member persists its records of its peers.
     Remember,
     /// This member checks whether a full disk has space again.
     DiskRetry,
-    /// A leadership transfer, or the end of this member, has waited long enough.
+    /// A leadership transfer, or the shutdown of this member, times out.
     Stop,
 }

@@ -1,29 +1,57 @@
-//! TLS as data: the role in which a connection is made, the certificate of the other end, and the
-//! cause of a failed handshake.
+//! TLS policy as data: connection roles, peer certificates, cipher suites and handshake errors.
 //!
-//! The shell makes the handshake itself, while it connects or accepts. The core decides what
-//! follows from it. So a simulated network needs no cryptography.
+//! The shell performs the handshake, and the core only decides what follows from it. So the
+//! simulated network needs no cryptography.
 
 mod allowed;
 mod certificate;
 mod cipher;
-mod error;
+
+use alloc::string::String;
 
 pub use crate::compat::base::tls::*;
 pub use allowed::AllowedCerts;
 pub use certificate::Certificate;
 pub use cipher::{CipherSuite, CipherSuites, SuiteSupport, TlsVersion};
-pub use error::HandshakeError;
 
-/// The role in which a connection is made or accepted. It decides which certificate is shown, and
-/// which authorities are trusted.
+/// The role of a connection, which selects the certificate to present and the CAs to trust.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum TlsRole {
-    /// A member that talks to other members: the flags that begin with `-peer-`.
+    /// Between members, configured by the `-peer-*` flags.
     Peer,
-    /// A member that talks to clients: `-cert-file` and the flags beside it.
+    /// Between a member and its clients, configured by `-cert-file` and the related flags.
     Client,
-    /// A client of an outside server, such as a discovery service. It shows no certificate, and
-    /// trusts the authorities of `-discovery-ca-file` or of the system.
+    /// To an external server, such as a discovery service. No certificate is presented, and the CAs
+    /// of `-discovery-ca-file` or of the system are trusted.
     Public,
+}
+
+/// Why a TLS handshake failed. Each message says which check failed and what to change, because
+/// "bad certificate" does not help an operator.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum HandshakeError {
+    /// A TLS port received a plain HTTP request.
+    #[error("it sent a plain HTTP request to a port with TLS: it must use an https:// URL")]
+    PlainRequest,
+    /// A plain port received a TLS handshake.
+    #[error(
+        "it began a TLS handshake on a port without TLS: it must use an http:// URL, or this \
+         member must listen on an https:// URL"
+    )]
+    TlsHello,
+    /// The server does not speak TLS.
+    #[error("it does not speak TLS: use an http:// URL, or make it listen on an https:// URL")]
+    NotTls,
+    /// The remote side presented no certificate, but one is required.
+    #[error("it sent no certificate, but -client-cert-auth or -peer-client-cert-auth requires one")]
+    NoCertificate,
+    /// The local side rejected the remote certificate.
+    #[error("its certificate was refused here: {0}")]
+    Theirs(String),
+    /// The remote side aborted the handshake with this alert.
+    #[error("it refused the handshake: {0}")]
+    Alert(String),
+    /// Any other error, with its message.
+    #[error("{0}")]
+    Other(String),
 }

@@ -1,4 +1,4 @@
-//! The checkpoint transfers of a member, as its operators and its peers see them.
+//! The status of a member's checkpoint transfers, as reported to operators and peers.
 
 use alloc::collections::BTreeMap;
 use alloc::string::String;
@@ -12,28 +12,28 @@ use serde::{Deserialize, Serialize};
 use super::id::MemberId;
 pub use crate::compat::base::transfer::*;
 
-/// The part of a member in a transfer.
+/// The role of a member in a transfer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TransferDirection {
-    /// It leads, and a follower fetches its checkpoint.
+    /// The member leads, and a follower fetches its checkpoint.
     Sending,
-    /// It fetches the leader's checkpoint.
+    /// The member fetches the leader's checkpoint.
     Receiving,
 }
 
-/// How far a follower is with fetching the leader's checkpoint. Its text is a phrase such as
-/// `120 of 2048 MB (5 %)`, followed by the cause of a failure.
+/// A follower's progress in fetching the leader's checkpoint. It is displayed as
+/// `120 of 2048 MB (5 %)`, followed by the cause of a failure, if any.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 #[non_exhaustive]
 pub struct TransferStatus {
-    /// The last entry that the checkpoint covers. 0 before the follower has got an offer.
+    /// The last entry that the checkpoint covers; 0 until the follower has received an offer.
     pub index: u64,
     /// Bytes that the follower has, including those from an earlier attempt.
     pub received: u64,
-    /// Bytes of the checkpoint.
+    /// The size of the checkpoint in bytes.
     pub total: u64,
-    /// Why the transfer makes no progress, if it does not. It is retried.
+    /// Why the transfer is stalled, if it is. The follower keeps retrying.
     pub failure: Option<String>,
 }
 
@@ -42,12 +42,12 @@ impl fmt::Display for TransferStatus {
         const MB: u64 = 1_000_000;
         match self.received.saturating_mul(100).checked_div(self.total) {
             Some(percent) => {
-                let (received, total) = (self.received.div_ceil(MB), self.total.div_ceil(MB));
+                let [received, total] = [self.received, self.total].map(|bytes| bytes.div_ceil(MB));
                 write!(f, "{received} of {total} MB ({percent} %)")?;
             }
             None => f.write_str("not started")?,
         }
-        self.failure.iter().try_for_each(|failure| write!(f, ": {failure}"))
+        self.failure.as_ref().map_or(Ok(()), |failure| write!(f, ": {failure}"))
     }
 }
 
@@ -55,7 +55,7 @@ impl fmt::Display for TransferStatus {
 #[derive(Clone, Debug, Default)]
 pub struct Transfers {
     pub(crate) incoming: Option<TransferStatus>,
-    /// The offered file whose damage has ended the incoming transfer.
+    /// The name of the corrupt file that aborted the incoming transfer.
     pub(crate) damaged: Option<String>,
     pub(crate) outgoing: Vec<(MemberId, TransferStatus)>,
     /// The files that the followers in `outgoing` may fetch, by name.
@@ -65,7 +65,6 @@ pub struct Transfers {
 }
 
 impl Transfers {
-    /// Those of a member that takes part in none.
     pub(crate) const NONE: &Self = &Self {
         incoming: None,
         damaged: None,
@@ -74,7 +73,7 @@ impl Transfers {
         applied_bytes: 0,
     };
 
-    /// The transfer from the leader to this member. One that has failed stays until the next begins.
+    /// The transfer from the leader to this member. A failed one is kept until the next starts.
     pub const fn incoming(&self) -> Option<&TransferStatus> {
         self.incoming.as_ref()
     }

@@ -1,10 +1,9 @@
-//! URLs of members, as etcd reads and prints them.
+//! Member URLs, parsed and printed as etcd does.
 //!
-//! Member IDs are hashes of URLs, so the text of a URL must equal, byte for byte, what etcd's
-//! (Go's) parser prints. Blanks around it are dropped, the scheme becomes lower case, and a host
-//! beyond ASCII is percent-encoded. Everything else stays as written: the case of the host, the
-//! spelling of an IPv6 address, the digits of the port, user information and a query.
-//! [`Url::canonical`] tells whether two URLs mean the same place.
+//! Member IDs are hashes of URLs, so the text of a URL must match Go's output byte for byte.
+//! Surrounding whitespace is dropped, the scheme is lower-cased, and a non-ASCII host is
+//! percent-encoded. Everything else stays as written: the case of the host, the spelling of an IPv6
+//! address, the digits of the port, userinfo and a query. Compare URLs with [`Url::canonical`].
 
 mod parse;
 
@@ -33,6 +32,11 @@ pub enum Scheme {
 }
 
 impl Scheme {
+    /// Parses a scheme, ignoring case.
+    pub(super) fn parse(text: &str) -> Option<Self> {
+        [Self::Http, Self::Https].into_iter().find(|it| text.eq_ignore_ascii_case(it.as_str()))
+    }
+
     /// The scheme as written in a URL.
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -44,9 +48,8 @@ impl Scheme {
 
 /// A URL of the form `scheme://host:port`.
 ///
-/// User information and a query do not belong to an address. But etcd accepts them, keeps them in
-/// the text and hashes them, so they are kept here too. `Display` and `Debug` redact the user
-/// information; protocols need [`Url::as_str`].
+/// etcd also accepts userinfo and a query, and hashes them into IDs, so both are preserved.
+/// `Display` and `Debug` redact the userinfo; protocols must use [`Url::as_str`].
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Url {
     text: String,
@@ -59,18 +62,16 @@ impl Url {
     /// Parses one URL.
     ///
     /// # Errors
-    /// The messages are etcd's. Two things that etcd accepts are refused, because nothing could
-    /// ever connect there: a port that is empty or above 65535, and brackets around something other
-    /// than an IPv6 address.
+    /// The messages are etcd's. Unlike etcd, this also rejects URLs that cannot be connected to: a
+    /// port that is empty or above 65535, and brackets around anything but an IPv6 address.
     pub fn parse(text: &str) -> Result<Self, UrlError> {
         parse_redacting(text, parse::parse, invalid_user)
     }
 
-    /// Parses the value of a flag: URLs separated by commas. Returns them sorted by text, as etcd
-    /// keeps them.
+    /// Parses a comma-separated list of URLs, and sorts them by text as etcd does.
     ///
     /// # Errors
-    /// The error of the first invalid URL. An empty piece is invalid too.
+    /// The error of the first invalid URL. An empty item is invalid too.
     pub fn parse_list(text: &str) -> Result<Vec<Self>, UrlError> {
         let all = |text: &str| text.split(',').map(parse::parse).collect::<Result<Vec<_>, _>>();
         let mut urls = parse_redacting(text, all, invalid_user)?;
@@ -93,7 +94,7 @@ impl Url {
         self.port
     }
 
-    /// The text that is hashed into IDs, and sent to other members. It may have a password.
+    /// The text that is hashed into IDs and sent to other members. It may contain a password.
     pub fn as_str(&self) -> &str {
         &self.text
     }
@@ -104,13 +105,12 @@ impl Url {
         address.parse().ok()
     }
 
-    /// A form that is equal for two URLs of the same place: the host in lower case, an IPv6 address
-    /// as in RFC 5952, the port without leading zeros. Only for comparisons: IDs hash
-    /// [`Url::as_str`]. It may have a password.
+    /// Returns a normalized form for comparisons: the host in lower case, IPv6 as in RFC 5952, the
+    /// port without leading zeros. It may contain a password. IDs hash [`Url::as_str`] instead.
     pub fn canonical(&self) -> String {
         let (userinfo, tail) = self.userinfo_and_tail();
         let host = self.canonical_host();
-        let host = if host.contains(':') { Cow::from(format!("[{host}]")) } else { host.into() };
+        let host = bracket_ipv6(&host);
         format!("{}://{userinfo}{host}:{}{tail}", self.scheme.as_str(), self.port)
     }
 
@@ -124,38 +124,32 @@ impl Url {
         }
     }
 
-    /// Whether the host means every address of this machine (`0.0.0.0`, `::`, or empty). A member
-    /// can listen on it, but others cannot connect to it.
+    /// Whether the host is a wildcard (`0.0.0.0`, `::` or empty), which is only good for listening.
     pub fn is_unspecified(&self) -> bool {
         self.host.is_empty() || self.ip().is_some_and(|ip| ip.to_canonical().is_unspecified())
     }
 
-    /// Whether only this machine itself can connect to it.
+    /// Whether the host is a loopback address or `localhost`.
     pub fn is_loopback(&self) -> bool {
         let address = self.ip().map(|ip| ip.to_canonical().is_loopback());
         address.unwrap_or_else(|| self.canonical_host() == "localhost")
     }
 
-    /// Whether the URL means the machine that connects, so that other machines cannot reach this
-    /// one by it.
+    /// Whether the host is a wildcard or loopback, so that other machines cannot use the URL.
     pub fn is_local(&self) -> bool {
         self.is_unspecified() || self.is_loopback()
     }
 
-    /// The text without user information, which may have a password.
     pub(crate) fn without_userinfo(&self) -> String {
         self.text.replacen(self.userinfo_and_tail().0, "", 1)
     }
 
     /// The URL of another port on the same host.
     pub(crate) fn with_port(&self, scheme: Scheme, port: u16) -> String {
-        let host = &self.host;
-        let (open, close) = if host.contains(':') { ("[", "]") } else { ("", "") };
-        format!("{}://{open}{host}{close}:{port}", scheme.as_str())
+        format!("{}://{}:{port}", scheme.as_str(), bracket_ipv6(&self.host))
     }
 
-    /// The parts before the host (user information with its `@`) and after the port (query and
-    /// fragment with their marks). Mostly both are empty.
+    /// Returns the userinfo with its `@`, and the query and fragment with their delimiters.
     pub(crate) fn userinfo_and_tail(&self) -> (&str, &str) {
         let rest = self.text.split_once("://").map_or("", |(_, rest)| rest);
         let end = rest.find(['?', '#']).unwrap_or(rest.len());
@@ -165,9 +159,9 @@ impl Url {
     }
 }
 
-/// Splits an absolute URL whose host has percent-escapes, as IPv6 zones (RFC 6874) and names beyond
-/// ASCII do: the text before the host, the decoded host without brackets, and the text after it.
-/// Some URL parsers refuse such hosts.
+/// Splits an absolute URL around a percent-encoded host, such as an IPv6 zone (RFC 6874) or a
+/// non-ASCII name, which some URL parsers reject. Returns the text before the host, the decoded
+/// host without brackets, and the text after it.
 pub fn split_escaped_host(url: &str) -> Option<(&str, String, &str)> {
     let start = url.find("://")? + 3;
     let end = url[start..].find(['/', '?', '#']).map_or(url.len(), |at| start + at);
@@ -182,11 +176,12 @@ pub fn split_escaped_host(url: &str) -> Option<(&str, String, &str)> {
     Some((&url[..start], decoded.into_owned(), &url[start + len..]))
 }
 
+fn bracket_ipv6(host: &str) -> Cow<'_, str> {
+    if host.contains(':') { format!("[{host}]").into() } else { host.into() }
+}
+
 fn split_zone(host: &str) -> (&str, Option<&str>) {
-    match host.split_once('%') {
-        Some((address, zone)) => (address, Some(zone)),
-        None => (host, None),
-    }
+    host.split_once('%').map_or((host, None), |(address, zone)| (address, Some(zone)))
 }
 
 impl fmt::Display for Url {

@@ -1,4 +1,4 @@
-//! Users, roles and permissions.
+//! The messages of the v3 Auth service: users, roles and permissions.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -22,7 +22,7 @@ pub enum PermissionType {
 /// A permission for a range of keys.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Permission {
-    /// What it allows.
+    /// The kind of access.
     #[prost(enumeration = "PermissionType", tag = "1")]
     pub perm_type: i32,
     /// The first key.
@@ -41,8 +41,7 @@ pub struct UserAddOptions {
     pub no_password: bool,
 }
 
-/// A request that has no parameters: to switch authentication on or off, to ask whether it is on,
-/// or to list users or roles.
+/// An auth request without parameters: enable, disable, status, or list users or roles.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, prost::Message)]
 pub struct EmptyRequest {}
 
@@ -57,24 +56,24 @@ pub struct AuthenticateRequest {
     pub password: String,
 }
 
-/// The answer to that.
+/// The response to an [`AuthenticateRequest`].
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct AuthenticateResponse {
-    /// The head.
+    /// The response header.
     #[prost(message, optional, tag = "1")]
     pub header: Option<ResponseHeader>,
-    /// Proof of the login.
+    /// The token for later requests.
     #[prost(string, tag = "2")]
     pub token: String,
 }
 
-/// Whether authentication is on.
+/// The status of authentication.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
 pub struct AuthStatusResponse {
-    /// The head.
+    /// The response header.
     #[prost(message, optional, tag = "1")]
     pub header: Option<ResponseHeader>,
-    /// Whether it is.
+    /// Whether authentication is enabled.
     #[prost(bool, tag = "2")]
     pub enabled: bool,
     /// The revision of users, roles and permissions.
@@ -121,7 +120,7 @@ pub struct UserChangePasswordRequest {
     pub hashed_password: String,
 }
 
-/// Gives a role to a user. In JSON, the user is `user`.
+/// Grants a role to a user. In JSON, the user's field is `user`.
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
 pub struct UserGrantRoleRequest {
     /// The user.
@@ -132,7 +131,7 @@ pub struct UserGrantRoleRequest {
     pub role: String,
 }
 
-/// Takes a role from a user. In JSON, the user is `name`.
+/// Revokes a role from a user. In JSON, the user's field is `name`.
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
 pub struct UserRevokeRoleRequest {
     /// The user.
@@ -146,7 +145,7 @@ pub struct UserRevokeRoleRequest {
 /// The roles of a user.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct UserGetResponse {
-    /// The head.
+    /// The response header.
     #[prost(message, optional, tag = "1")]
     pub header: Option<ResponseHeader>,
     /// The roles.
@@ -157,7 +156,7 @@ pub struct UserGetResponse {
 /// All users.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct UserListResponse {
-    /// The head.
+    /// The response header.
     #[prost(message, optional, tag = "1")]
     pub header: Option<ResponseHeader>,
     /// The users.
@@ -168,7 +167,7 @@ pub struct UserListResponse {
 /// All roles.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct RoleListResponse {
-    /// The head.
+    /// The response header.
     #[prost(message, optional, tag = "1")]
     pub header: Option<ResponseHeader>,
     /// The roles.
@@ -176,7 +175,7 @@ pub struct RoleListResponse {
     pub roles: Vec<String>,
 }
 
-/// Adds a role. In JSON, the role is `name`.
+/// Adds a role. In JSON, the role's field is `name`.
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
 pub struct RoleAddRequest {
     /// The role.
@@ -184,7 +183,7 @@ pub struct RoleAddRequest {
     pub name: String,
 }
 
-/// Reads or deletes a role. In JSON, the role is `role`.
+/// Reads or deletes a role. In JSON, the role's field is `role`.
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
 pub struct RoleRequest {
     /// The role.
@@ -195,7 +194,7 @@ pub struct RoleRequest {
 /// The permissions of a role.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct RoleGetResponse {
-    /// The head.
+    /// The response header.
     #[prost(message, optional, tag = "1")]
     pub header: Option<ResponseHeader>,
     /// The permissions.
@@ -203,7 +202,7 @@ pub struct RoleGetResponse {
     pub perm: Vec<Permission>,
 }
 
-/// Gives a permission to a role.
+/// Grants a permission to a role.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct RoleGrantPermissionRequest {
     /// The role.
@@ -214,7 +213,7 @@ pub struct RoleGrantPermissionRequest {
     pub perm: Option<Permission>,
 }
 
-/// Takes a permission from a role.
+/// Revokes a permission from a role.
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
 pub struct RoleRevokePermissionRequest {
     /// The role.
@@ -223,7 +222,7 @@ pub struct RoleRevokePermissionRequest {
     /// The first key of the permission.
     #[prost(bytes = "bytes", tag = "2")]
     pub key: Bytes,
-    /// The end of its range.
+    /// The end of the permission's range.
     #[prost(bytes = "bytes", tag = "3")]
     pub range_end: Bytes,
 }

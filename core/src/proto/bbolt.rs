@@ -1,6 +1,4 @@
-//! Files of bbolt, the database in which etcd keeps the data of the v3 API.
-//!
-//! [`page`] has the format. Nothing here knows what etcd stores.
+//! Reads and writes files of bbolt, etcd's v3 database, independently of etcd's schema.
 
 pub mod page;
 pub mod read;

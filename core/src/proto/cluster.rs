@@ -1,4 +1,4 @@
-//! The members.
+//! The messages of the v3 Cluster service: membership.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -8,19 +8,19 @@ use super::ResponseHeader;
 /// A member.
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
 pub struct Member {
-    /// Its ID.
+    /// The member ID.
     #[prost(uint64, tag = "1")]
     pub id: u64,
-    /// Its name; empty before it has started.
+    /// The name; empty until the member has started.
     #[prost(string, tag = "2")]
     pub name: String,
-    /// Where peers reach it.
+    /// The peer URLs.
     #[prost(string, repeated, tag = "3")]
     pub peer_ur_ls: Vec<String>,
-    /// Where clients reach it.
+    /// The client URLs.
     #[prost(string, repeated, tag = "4")]
     pub client_ur_ls: Vec<String>,
-    /// Whether it has no vote yet.
+    /// Whether the member is a learner.
     #[prost(bool, tag = "5")]
     pub is_learner: bool,
 }
@@ -28,18 +28,18 @@ pub struct Member {
 /// Adds a member.
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
 pub struct MemberAddRequest {
-    /// Where peers reach it.
+    /// The peer URLs of the new member.
     #[prost(string, repeated, tag = "1")]
     pub peer_ur_ls: Vec<String>,
-    /// Whether it begins without a vote.
+    /// Whether to add the member as a learner.
     #[prost(bool, tag = "2")]
     pub is_learner: bool,
 }
 
-/// The answer to that.
+/// The response to a [`MemberAddRequest`].
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct MemberAddResponse {
-    /// The head.
+    /// The response header.
     #[prost(message, optional, tag = "1")]
     pub header: Option<ResponseHeader>,
     /// The new member.
@@ -58,18 +58,18 @@ pub struct MemberRemoveRequest {
     pub id: u64,
 }
 
-/// Changes where peers reach a member.
+/// Changes the peer URLs of a member.
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
 pub struct MemberUpdateRequest {
     /// The member.
     #[prost(uint64, tag = "1")]
     pub id: u64,
-    /// Where peers reach it from now on.
+    /// The new peer URLs.
     #[prost(string, repeated, tag = "2")]
     pub peer_ur_ls: Vec<String>,
 }
 
-/// Gives a learner its vote.
+/// Promotes a learner to a voter.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, prost::Message)]
 pub struct MemberPromoteRequest {
     /// The member.
@@ -77,7 +77,7 @@ pub struct MemberPromoteRequest {
     pub id: u64,
 }
 
-/// Asks for the members.
+/// Lists the members.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, prost::Message)]
 pub struct MemberListRequest {
     /// Whether a quorum must confirm the list.
@@ -85,10 +85,10 @@ pub struct MemberListRequest {
     pub linearizable: bool,
 }
 
-/// All members: the answer to a list, a removal, an update and a promotion.
+/// The response to listing, removing, updating or promoting a member.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct MembersResponse {
-    /// The head.
+    /// The response header.
     #[prost(message, optional, tag = "1")]
     pub header: Option<ResponseHeader>,
     /// The members.

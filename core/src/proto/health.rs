@@ -1,4 +1,4 @@
-//! gRPC's own protocol for health checks, `grpc.health.v1`.
+//! The standard gRPC health checking protocol, `grpc.health.v1`.
 
 use alloc::string::String;
 
@@ -13,7 +13,7 @@ pub struct HealthCheckRequest {
     pub service: String,
 }
 
-/// The answer to that.
+/// The response to a [`HealthCheckRequest`].
 #[derive(Clone, Copy, PartialEq, Eq, Hash, prost::Message)]
 pub struct HealthCheckResponse {
     /// The state of the service.

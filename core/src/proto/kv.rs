@@ -1,4 +1,4 @@
-//! Keys: ranges, writes, transactions, compaction.
+//! The messages of the v3 KV service: ranges, puts, deletes, transactions and compaction.
 
 use alloc::vec::Vec;
 
@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use super::ResponseHeader;
 
-/// A key with its value and its place in the history.
+/// A key with its value and its revisions.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct KeyValue {
     /// The key.
@@ -15,10 +15,10 @@ pub struct KeyValue {
     /// The revision of the write that created the key.
     #[prost(int64, tag = "2")]
     pub create_revision: i64,
-    /// The revision of its last write.
+    /// The revision of the last write.
     #[prost(int64, tag = "3")]
     pub mod_revision: i64,
-    /// How many writes there were since it was created.
+    /// The number of writes since the key was created.
     #[prost(int64, tag = "4")]
     pub version: i64,
     /// The value.
@@ -32,13 +32,13 @@ pub struct KeyValue {
 /// A change of a key.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Event {
-    /// Written or deleted.
+    /// Whether the key was written or deleted.
     #[prost(enumeration = "EventType", tag = "1")]
     pub r#type: i32,
-    /// The key after the change. A deleted one has only its key and its `mod_revision`.
+    /// The key after the change. After a delete, only `key` and `mod_revision` are set.
     #[prost(message, optional, tag = "2")]
     pub kv: Option<KeyValue>,
-    /// The key before the change, if it was asked for.
+    /// The key before the change, if requested.
     #[prost(message, optional, tag = "3")]
     pub prev_kv: Option<KeyValue>,
 }
@@ -49,15 +49,15 @@ pub struct Event {
 pub enum EventType {
     /// Written.
     Put = 0,
-    /// Deleted, or its lease has ended.
+    /// Deleted, possibly because its lease expired or was revoked.
     Delete = 1,
 }
 
-/// The order of the keys in an answer.
+/// The order of the keys in a response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, prost::Enumeration)]
 #[repr(i32)]
 pub enum SortOrder {
-    /// Any order. Unless another target than the key is set, it is that of the keys.
+    /// No order requested. With the default sort target, the keys ascend.
     None = 0,
     /// Ascending.
     Ascend = 1,
@@ -65,7 +65,7 @@ pub enum SortOrder {
     Descend = 2,
 }
 
-/// What an answer is sorted by.
+/// The field by which a response is sorted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, prost::Enumeration)]
 #[repr(i32)]
 pub enum SortTarget {
@@ -73,9 +73,9 @@ pub enum SortTarget {
     Key = 0,
     /// The number of writes.
     Version = 1,
-    /// The revision of its creation.
+    /// The creation revision.
     Create = 2,
-    /// The revision of its last write.
+    /// The revision of the last write.
     Mod = 3,
     /// The value.
     Value = 4,
@@ -87,22 +87,22 @@ pub struct RangeRequest {
     /// The first key.
     #[prost(bytes = "bytes", tag = "1")]
     pub key: Bytes,
-    /// The key after the last one. Empty for a single key, a zero byte for all keys from `key` on.
+    /// The exclusive end. Empty for a single key; a zero byte for all keys from `key` on.
     #[prost(bytes = "bytes", tag = "2")]
     pub range_end: Bytes,
-    /// The most keys to return; 0 for no limit.
+    /// The maximum number of keys to return; 0 for no limit.
     #[prost(int64, tag = "3")]
     pub limit: i64,
     /// The revision to read at; 0 for the current one.
     #[prost(int64, tag = "4")]
     pub revision: i64,
-    /// The order of the keys in the answer.
+    /// The order of the keys in the response.
     #[prost(enumeration = "SortOrder", tag = "5")]
     pub sort_order: i32,
-    /// What they are sorted by.
+    /// The field to sort by.
     #[prost(enumeration = "SortTarget", tag = "6")]
     pub sort_target: i32,
-    /// Whether the member may answer from its own state, which may be old.
+    /// Whether the member may serve the read from its local state, which may be stale.
     #[prost(bool, tag = "7")]
     pub serializable: bool,
     /// Whether the values are left out.
@@ -111,16 +111,16 @@ pub struct RangeRequest {
     /// Whether only the number of keys is returned.
     #[prost(bool, tag = "9")]
     pub count_only: bool,
-    /// The least `mod_revision`; 0 for any. So are the next three.
+    /// The minimum `mod_revision`. Here and in the next three fields, 0 means no bound.
     #[prost(int64, tag = "10")]
     pub min_mod_revision: i64,
-    /// The greatest `mod_revision`.
+    /// The maximum `mod_revision`.
     #[prost(int64, tag = "11")]
     pub max_mod_revision: i64,
-    /// The least `create_revision`.
+    /// The minimum `create_revision`.
     #[prost(int64, tag = "12")]
     pub min_create_revision: i64,
-    /// The greatest `create_revision`.
+    /// The maximum `create_revision`.
     #[prost(int64, tag = "13")]
     pub max_create_revision: i64,
 }
@@ -128,13 +128,13 @@ pub struct RangeRequest {
 /// The keys of a range.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct RangeResponse {
-    /// The head.
+    /// The response header.
     #[prost(message, optional, tag = "1")]
     pub header: Option<ResponseHeader>,
     /// The keys.
     #[prost(message, repeated, tag = "2")]
     pub kvs: Vec<KeyValue>,
-    /// Whether the limit has cut keys off.
+    /// Whether the limit has truncated the result.
     #[prost(bool, tag = "3")]
     pub more: bool,
     /// How many keys the range has, before the filters and the limit.
@@ -142,10 +142,10 @@ pub struct RangeResponse {
     pub count: i64,
 }
 
-/// A part of the keys of a range, in an answer that is streamed.
+/// One chunk of a streamed range response.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct RangeStreamResponse {
-    /// The part.
+    /// The chunk.
     #[prost(message, optional, tag = "1")]
     pub range_response: Option<RangeResponse>,
 }
@@ -162,7 +162,7 @@ pub struct PutRequest {
     /// The lease to attach the key to; 0 for none.
     #[prost(int64, tag = "3")]
     pub lease: i64,
-    /// Whether the answer has the key before the write.
+    /// Whether to return the key as it was before the write.
     #[prost(bool, tag = "4")]
     pub prev_kv: bool,
     /// Whether the key keeps its value.
@@ -173,13 +173,13 @@ pub struct PutRequest {
     pub ignore_lease: bool,
 }
 
-/// The answer to a write.
+/// The response to a [`PutRequest`].
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct PutResponse {
-    /// The head.
+    /// The response header.
     #[prost(message, optional, tag = "1")]
     pub header: Option<ResponseHeader>,
-    /// The key before the write, if it existed and was asked for.
+    /// The key before the write, if it existed and was requested.
     #[prost(message, optional, tag = "2")]
     pub prev_kv: Option<KeyValue>,
 }
@@ -193,21 +193,21 @@ pub struct DeleteRangeRequest {
     /// As in [`RangeRequest`].
     #[prost(bytes = "bytes", tag = "2")]
     pub range_end: Bytes,
-    /// Whether the answer has the deleted keys.
+    /// Whether to return the deleted keys.
     #[prost(bool, tag = "3")]
     pub prev_kv: bool,
 }
 
-/// The answer to a deletion.
+/// The response to a [`DeleteRangeRequest`].
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct DeleteRangeResponse {
-    /// The head.
+    /// The response header.
     #[prost(message, optional, tag = "1")]
     pub header: Option<ResponseHeader>,
     /// How many keys were deleted.
     #[prost(int64, tag = "2")]
     pub deleted: i64,
-    /// The deleted keys, if they were asked for.
+    /// The deleted keys, if requested.
     #[prost(message, repeated, tag = "3")]
     pub prev_kvs: Vec<KeyValue>,
 }
@@ -223,68 +223,68 @@ pub struct RequestOp {
 /// The kinds of operations.
 #[derive(Clone, PartialEq, Eq, prost::Oneof)]
 pub enum Operation {
-    /// Reads.
+    /// A read.
     #[prost(message, tag = "1")]
     Range(RangeRequest),
-    /// Writes.
+    /// A write.
     #[prost(message, tag = "2")]
     Put(PutRequest),
-    /// Deletes.
+    /// A delete.
     #[prost(message, tag = "3")]
     DeleteRange(DeleteRangeRequest),
-    /// A transaction within this one.
+    /// A nested transaction.
     #[prost(message, tag = "4")]
     Txn(TxnRequest),
 }
 
-/// The answer to an operation of a transaction.
+/// The response to an operation of a transaction.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct ResponseOp {
-    /// The answer.
+    /// The response.
     #[prost(oneof = "OpResponse", tags = "1, 2, 3, 4")]
     pub response: Option<OpResponse>,
 }
 
-/// The answers by kind of operation.
+/// The response for each kind of [`Operation`].
 #[derive(Clone, PartialEq, Eq, prost::Oneof)]
 pub enum OpResponse {
-    /// Of a read.
+    /// The result of a read.
     #[prost(message, tag = "1")]
     Range(RangeResponse),
-    /// Of a write.
+    /// The result of a write.
     #[prost(message, tag = "2")]
     Put(PutResponse),
-    /// Of a deletion.
+    /// The result of a delete.
     #[prost(message, tag = "3")]
     DeleteRange(DeleteRangeResponse),
-    /// Of a transaction within this one.
+    /// The result of a nested transaction.
     #[prost(message, tag = "4")]
     Txn(TxnResponse),
 }
 
-/// How a comparison must turn out.
+/// The operator of a comparison.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, prost::Enumeration)]
 #[repr(i32)]
 pub enum CompareResult {
-    /// The key's is equal.
+    /// The target equals the operand.
     Equal = 0,
-    /// The key's is greater.
+    /// The target is greater than the operand.
     Greater = 1,
-    /// The key's is less.
+    /// The target is less than the operand.
     Less = 2,
-    /// The key's is another.
+    /// The target differs from the operand.
     NotEqual = 3,
 }
 
-/// What is compared.
+/// The field of a key that is compared.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, prost::Enumeration)]
 #[repr(i32)]
 pub enum CompareTarget {
     /// The number of writes.
     Version = 0,
-    /// The revision of its creation.
+    /// The creation revision.
     Create = 1,
-    /// The revision of its last write.
+    /// The revision of the last write.
     Mod = 2,
     /// The value.
     Value = 3,
@@ -295,17 +295,16 @@ pub enum CompareTarget {
 /// A condition of a transaction.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Compare {
-    /// How the comparison must turn out.
+    /// The operator.
     #[prost(enumeration = "CompareResult", tag = "1")]
     pub result: i32,
-    /// What is compared.
+    /// The field to compare.
     #[prost(enumeration = "CompareTarget", tag = "2")]
     pub target: i32,
     /// The key, or the first key of a range.
     #[prost(bytes = "bytes", tag = "3")]
     pub key: Bytes,
-    /// What the key's is compared with. Absent, or of another kind than the target, it counts as
-    /// zero or empty.
+    /// The operand. If it is absent or does not match `target`, it counts as zero or empty.
     #[prost(oneof = "Operand", tags = "4, 5, 6, 7, 8")]
     pub target_union: Option<Operand>,
     /// As in [`RangeRequest`]. The condition must hold for each key of the range.
@@ -313,16 +312,16 @@ pub struct Compare {
     pub range_end: Bytes,
 }
 
-/// What a comparison compares with.
+/// The operand of a comparison.
 #[derive(Clone, PartialEq, Eq, prost::Oneof)]
 pub enum Operand {
     /// A number of writes.
     #[prost(int64, tag = "4")]
     Version(i64),
-    /// A revision.
+    /// A creation revision.
     #[prost(int64, tag = "5")]
     CreateRevision(i64),
-    /// A revision.
+    /// A modification revision.
     #[prost(int64, tag = "6")]
     ModRevision(i64),
     /// A value.
@@ -333,30 +332,30 @@ pub enum Operand {
     Lease(i64),
 }
 
-/// Conditions, and what to do if they hold or not.
+/// A transaction: conditions, and the operations to execute if they hold or fail.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct TxnRequest {
     /// The conditions.
     #[prost(message, repeated, tag = "1")]
     pub compare: Vec<Compare>,
-    /// What to do if all hold.
+    /// The operations to execute if all conditions hold.
     #[prost(message, repeated, tag = "2")]
     pub success: Vec<RequestOp>,
-    /// What to do if not.
+    /// The operations to execute otherwise.
     #[prost(message, repeated, tag = "3")]
     pub failure: Vec<RequestOp>,
 }
 
-/// The answer to a transaction.
+/// The response to a [`TxnRequest`].
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct TxnResponse {
-    /// The head.
+    /// The response header.
     #[prost(message, optional, tag = "1")]
     pub header: Option<ResponseHeader>,
     /// Whether the conditions held.
     #[prost(bool, tag = "2")]
     pub succeeded: bool,
-    /// The answers to the operations that were carried out.
+    /// The responses to the executed operations.
     #[prost(message, repeated, tag = "3")]
     pub responses: Vec<ResponseOp>,
 }
@@ -367,15 +366,15 @@ pub struct CompactionRequest {
     /// The first revision that can still be read.
     #[prost(int64, tag = "1")]
     pub revision: i64,
-    /// Whether the answer waits until the memory is free.
+    /// Whether to respond only after the compacted history has been freed.
     #[prost(bool, tag = "2")]
     pub physical: bool,
 }
 
-/// The answer to a compaction.
+/// The response to a [`CompactionRequest`].
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
 pub struct CompactionResponse {
-    /// The head.
+    /// The response header.
     #[prost(message, optional, tag = "1")]
     pub header: Option<ResponseHeader>,
 }

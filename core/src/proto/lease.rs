@@ -1,4 +1,4 @@
-//! Leases: times to live that keys can share.
+//! The messages of the v3 Lease service. A lease is a time to live (TTL) that keys can share.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -10,7 +10,7 @@ use super::ResponseHeader;
 /// Grants a lease.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
 pub struct LeaseGrantRequest {
-    /// The time to live, in seconds.
+    /// The TTL in seconds.
     #[prost(int64, tag = "1")]
     pub ttl: i64,
     /// The ID; 0 to have the server choose one.
@@ -21,13 +21,13 @@ pub struct LeaseGrantRequest {
 /// The granted lease.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct LeaseGrantResponse {
-    /// The head.
+    /// The response header.
     #[prost(message, optional, tag = "1")]
     pub header: Option<ResponseHeader>,
     /// The ID.
     #[prost(int64, tag = "2")]
     pub id: i64,
-    /// The time to live, in seconds.
+    /// The TTL in seconds.
     #[prost(int64, tag = "3")]
     pub ttl: i64,
     /// Never set.
@@ -35,7 +35,7 @@ pub struct LeaseGrantResponse {
     pub error: String,
 }
 
-/// Ends a lease, and deletes its keys.
+/// Revokes a lease, and deletes its keys.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
 pub struct LeaseRevokeRequest {
     /// The lease.
@@ -43,15 +43,15 @@ pub struct LeaseRevokeRequest {
     pub id: i64,
 }
 
-/// The answer to that.
+/// The response to a [`LeaseRevokeRequest`].
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
 pub struct LeaseRevokeResponse {
-    /// The head.
+    /// The response header.
     #[prost(message, optional, tag = "1")]
     pub header: Option<ResponseHeader>,
 }
 
-/// Has a lease begin again.
+/// Renews a lease.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
 pub struct LeaseKeepAliveRequest {
     /// The lease.
@@ -59,21 +59,21 @@ pub struct LeaseKeepAliveRequest {
     pub id: i64,
 }
 
-/// The answer to that.
+/// The response to a [`LeaseKeepAliveRequest`].
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
 pub struct LeaseKeepAliveResponse {
-    /// The head.
+    /// The response header.
     #[prost(message, optional, tag = "1")]
     pub header: Option<ResponseHeader>,
     /// The lease.
     #[prost(int64, tag = "2")]
     pub id: i64,
-    /// The time to live, in seconds; 0 if there is no such lease.
+    /// The new TTL in seconds; 0 if there is no such lease.
     #[prost(int64, tag = "3")]
     pub ttl: i64,
 }
 
-/// Asks how long a lease still lives.
+/// Queries the remaining TTL of a lease.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
 pub struct LeaseTimeToLiveRequest {
     /// The lease.
@@ -84,27 +84,27 @@ pub struct LeaseTimeToLiveRequest {
     pub keys: bool,
 }
 
-/// The answer to that.
+/// The response to a [`LeaseTimeToLiveRequest`].
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct LeaseTimeToLiveResponse {
-    /// The head.
+    /// The response header.
     #[prost(message, optional, tag = "1")]
     pub header: Option<ResponseHeader>,
     /// The lease.
     #[prost(int64, tag = "2")]
     pub id: i64,
-    /// What is left, in seconds; −1 if there is no such lease.
+    /// The remaining TTL in seconds; −1 if there is no such lease.
     #[prost(int64, tag = "3")]
     pub ttl: i64,
-    /// The time to live that was granted, in seconds.
+    /// The granted TTL in seconds.
     #[prost(int64, tag = "4")]
     pub granted_ttl: i64,
-    /// The keys of the lease, if they were asked for.
+    /// The keys attached to the lease, if requested.
     #[prost(bytes = "bytes", repeated, tag = "5")]
     pub keys: Vec<Bytes>,
 }
 
-/// Asks for all leases.
+/// Lists all leases.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
 pub struct LeaseLeasesRequest {}
 
@@ -119,7 +119,7 @@ pub struct LeaseStatus {
 /// All leases.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct LeaseLeasesResponse {
-    /// The head.
+    /// The response header.
     #[prost(message, optional, tag = "1")]
     pub header: Option<ResponseHeader>,
     /// The leases.

@@ -1,25 +1,25 @@
-//! Locks and elections, which are made of keys and leases.
+//! The messages of the v3 Lock and Election services, which are built on keys and leases.
 
 use bytes::Bytes;
 
 use super::ResponseHeader;
 use super::kv::KeyValue;
 
-/// Takes a lock.
+/// Acquires a lock.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct LockRequest {
     /// The name of the lock.
     #[prost(bytes = "bytes", tag = "1")]
     pub name: Bytes,
-    /// The lease that holds it; 0 for a new one.
+    /// The lease that holds the lock; 0 for a new lease.
     #[prost(int64, tag = "2")]
     pub lease: i64,
 }
 
-/// The answer once the lock is taken.
+/// The response once the lock is acquired.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct LockResponse {
-    /// The head.
+    /// The response header.
     #[prost(message, optional, tag = "1")]
     pub header: Option<ResponseHeader>,
     /// The key that exists as long as the lock is held.
@@ -44,15 +44,15 @@ pub struct LeaderKey {
     /// The key of the leader.
     #[prost(bytes = "bytes", tag = "2")]
     pub key: Bytes,
-    /// The revision of its creation.
+    /// The creation revision of the key.
     #[prost(int64, tag = "3")]
     pub rev: i64,
-    /// Its lease.
+    /// The lease of the key.
     #[prost(int64, tag = "4")]
     pub lease: i64,
 }
 
-/// Stands in an election, and waits to win it.
+/// Campaigns in an election, and waits to win it.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct CampaignRequest {
     /// The name of the election.
@@ -61,15 +61,15 @@ pub struct CampaignRequest {
     /// The lease of the candidate; 0 for a new one.
     #[prost(int64, tag = "2")]
     pub lease: i64,
-    /// What others see of the leader.
+    /// The value that the leader proclaims to observers.
     #[prost(bytes = "bytes", tag = "3")]
     pub value: Bytes,
 }
 
-/// The answer once the election is won.
+/// The response once the election is won.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct CampaignResponse {
-    /// The head.
+    /// The response header.
     #[prost(message, optional, tag = "1")]
     pub header: Option<ResponseHeader>,
     /// Proof of leadership.
@@ -77,18 +77,18 @@ pub struct CampaignResponse {
     pub leader: Option<LeaderKey>,
 }
 
-/// Changes what others see of the leader.
+/// Changes the value that the leader proclaims.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct ProclaimRequest {
     /// Proof of leadership.
     #[prost(message, optional, tag = "1")]
     pub leader: Option<LeaderKey>,
-    /// What others see from now on.
+    /// The new value.
     #[prost(bytes = "bytes", tag = "2")]
     pub value: Bytes,
 }
 
-/// Gives leadership up.
+/// Gives up leadership.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct ResignRequest {
     /// Proof of leadership.
@@ -96,7 +96,7 @@ pub struct ResignRequest {
     pub leader: Option<LeaderKey>,
 }
 
-/// Asks for the leader, or for each new leader.
+/// Queries the current leader, or observes each new leader.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct LeaderRequest {
     /// The name of the election.
@@ -107,10 +107,10 @@ pub struct LeaderRequest {
 /// The leader.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct LeaderResponse {
-    /// The head.
+    /// The response header.
     #[prost(message, optional, tag = "1")]
     pub header: Option<ResponseHeader>,
-    /// Its key.
+    /// The leader's key and value.
     #[prost(message, optional, tag = "2")]
     pub kv: Option<KeyValue>,
 }

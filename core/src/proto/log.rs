@@ -1,4 +1,4 @@
-//! What a log entry holds: etcd's `InternalRaftRequest`.
+//! The form of v3 requests in the Raft log: etcd's `InternalRaftRequest`.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -14,41 +14,40 @@ use super::kv::{CompactionRequest, DeleteRangeRequest, PutRequest, RangeRequest,
 use super::lease::{LeaseGrantRequest, LeaseRevokeRequest};
 use super::maintenance::AlarmRequest;
 
-/// An entry of the log with a request of the v3 API.
+/// The data of a log entry with a v3 request.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct RaftRequest {
     /// The ID of the request in old releases; 0 since 3.0.
     #[prost(uint64, tag = "1")]
     pub id: u64,
-    /// The request. etcd has one field for each kind, of which one is set. That is the same on the
-    /// wire.
+    /// The request. etcd has one optional field per kind, which is the same on the wire.
     #[prost(
         oneof = "Proposal",
         tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 1000, 1011, 1012, 1100, 1101, 1102, 1103, 1104, \
                 1105, 1106, 1107, 1200, 1201, 1202, 1203, 1204, 5000"
     )]
     pub proposal: Option<Proposal>,
-    /// Who asks.
+    /// The request ID and the user.
     #[prost(message, optional, tag = "100")]
     pub header: Option<RequestHeader>,
 }
 
-/// Who asks.
+/// Identifies a request and its user.
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
 pub struct RequestHeader {
-    /// Unique in the cluster. The member that proposes the entry finds the waiting client by it.
+    /// Unique in the cluster. The proposing member uses it to find the waiting client.
     #[prost(uint64, tag = "1")]
     pub id: u64,
-    /// The user; empty while authentication is off.
+    /// The user; empty while authentication is disabled.
     #[prost(string, tag = "2")]
     pub username: String,
-    /// The revision of users, roles and permissions by which the user was admitted.
+    /// The auth revision at which the request was authorized.
     #[prost(uint64, tag = "3")]
     pub auth_revision: u64,
 }
 
 impl RequestHeader {
-    /// No user: authentication is off.
+    /// The header of a request while authentication is disabled.
     pub const ANONYMOUS: Self = Self { id: 0, username: String::new(), auth_revision: 0 };
 }
 
@@ -76,19 +75,19 @@ pub enum Proposal {
     /// A new lease.
     #[prost(message, tag = "8")]
     LeaseGrant(LeaseGrantRequest),
-    /// The end of a lease.
+    /// Revokes a lease, on request or because it has expired.
     #[prost(message, tag = "9")]
     LeaseRevoke(LeaseRevokeRequest),
-    /// A change of an alarm.
+    /// Activates or deactivates an alarm.
     #[prost(message, tag = "10")]
     Alarm(AlarmRequest),
-    /// What is left of leases.
+    /// Records the remaining TTLs of leases.
     #[prost(message, tag = "11")]
     LeaseCheckpoint(LeaseCheckpointRequest),
-    /// Authentication is switched on.
+    /// Enables authentication.
     #[prost(message, tag = "1000")]
     AuthEnable(EmptyRequest),
-    /// Authentication is switched off.
+    /// Disables authentication.
     #[prost(message, tag = "1011")]
     AuthDisable(EmptyRequest),
     /// A login.
@@ -97,43 +96,43 @@ pub enum Proposal {
     /// A new user.
     #[prost(message, tag = "1100")]
     UserAdd(UserAddRequest),
-    /// A user is deleted.
+    /// Deletes a user.
     #[prost(message, tag = "1101")]
     UserDelete(UserRequest),
-    /// A user is read.
+    /// Reads a user.
     #[prost(message, tag = "1102")]
     UserGet(UserRequest),
-    /// A user gets another password.
+    /// Changes a user's password.
     #[prost(message, tag = "1103")]
     UserChangePassword(UserChangePasswordRequest),
-    /// A user gets a role.
+    /// Grants a role to a user.
     #[prost(message, tag = "1104")]
     UserGrantRole(UserGrantRoleRequest),
-    /// A user loses a role.
+    /// Revokes a role from a user.
     #[prost(message, tag = "1105")]
     UserRevokeRole(UserRevokeRoleRequest),
-    /// All users are read.
+    /// Lists all users.
     #[prost(message, tag = "1106")]
     UserList(EmptyRequest),
-    /// All roles are read.
+    /// Lists all roles.
     #[prost(message, tag = "1107")]
     RoleList(EmptyRequest),
     /// A new role.
     #[prost(message, tag = "1200")]
     RoleAdd(RoleAddRequest),
-    /// A role is deleted.
+    /// Deletes a role.
     #[prost(message, tag = "1201")]
     RoleDelete(RoleRequest),
-    /// A role is read.
+    /// Reads a role.
     #[prost(message, tag = "1202")]
     RoleGet(RoleRequest),
-    /// A role gets a permission.
+    /// Grants a permission to a role.
     #[prost(message, tag = "1203")]
     RoleGrantPermission(RoleGrantPermissionRequest),
-    /// A role loses a permission.
+    /// Revokes a permission from a role.
     #[prost(message, tag = "1204")]
     RoleRevokePermission(RoleRevokePermissionRequest),
-    /// Sessions are in use. Only members of Quorate write this.
+    /// Renews login sessions. Only Quorate members write this.
     #[prost(message, tag = "5000")]
     Sessions(SessionsRequest),
 }
@@ -147,7 +146,7 @@ pub struct LoginRequest {
     /// Always empty: the password was checked before.
     #[prost(string, tag = "2")]
     pub password: String,
-    /// The token that the user gets.
+    /// The token that is issued to the user.
     #[prost(string, tag = "3")]
     pub simple_token: String,
     /// The time of the login, in Unix nanoseconds. etcd does not have this field.
@@ -155,14 +154,13 @@ pub struct LoginRequest {
     pub time: i64,
 }
 
-/// Sessions that are in use.
+/// Renews the login sessions that were used recently.
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
 pub struct SessionsRequest {
     /// The time of their use, in Unix nanoseconds.
     #[prost(int64, tag = "1")]
     pub time: i64,
-    /// How long a session lives after its last use, in seconds. Those that were not used for longer
-    /// end.
+    /// How long a session stays valid after its last use, in seconds. Idle sessions then expire.
     #[prost(uint64, tag = "2")]
     pub ttl: u64,
     /// The sessions, by the index of their login.
@@ -170,7 +168,7 @@ pub struct SessionsRequest {
     pub logins: Vec<u64>,
 }
 
-/// What is left of leases.
+/// Records the remaining TTLs of leases, so that a new leader can continue from them.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct LeaseCheckpointRequest {
     /// The leases.
@@ -178,20 +176,20 @@ pub struct LeaseCheckpointRequest {
     pub checkpoints: Vec<LeaseCheckpoint>,
 }
 
-/// What is left of a lease.
+/// The remaining TTL of one lease.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, prost::Message)]
 pub struct LeaseCheckpoint {
     /// The lease.
     #[prost(int64, tag = "1")]
     pub id: i64,
-    /// What is left, in seconds.
+    /// The remaining TTL in seconds.
     #[prost(int64, tag = "2")]
     pub remaining_ttl: i64,
 }
 
 impl LeaseCheckpoint {
-    /// Says that `seconds` have passed for all leases with a checkpoint. No lease has the ID 0, so
-    /// earlier releases skip this, and only overestimate what is left.
+    /// Records that `seconds` have passed for all leases with a checkpoint. No lease has the ID 0,
+    /// so earlier releases skip this, and merely overestimate the remaining TTLs.
     pub(crate) const fn elapsed(seconds: i64) -> Self {
         Self { id: 0, remaining_ttl: seconds }
     }

@@ -1,4 +1,4 @@
-//! Alarms, and the state of a member.
+//! The messages of the v3 Maintenance service: alarms, status, hashes and snapshots.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -11,30 +11,30 @@ use super::ResponseHeader;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, prost::Enumeration)]
 #[repr(i32)]
 pub enum AlarmType {
-    /// None: any kind.
+    /// No alarm. In a query, it matches every kind.
     None = 0,
-    /// A member has no space.
+    /// A member has exceeded its space quota.
     Nospace = 1,
-    /// The members differ.
+    /// The data of the members is inconsistent.
     Corrupt = 2,
 }
 
-/// What to do about an alarm.
+/// The action of an [`AlarmRequest`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, prost::Enumeration)]
 #[repr(i32)]
 pub enum AlarmAction {
     /// List the alarms.
     Get = 0,
-    /// Raise one.
+    /// Raise an alarm.
     Activate = 1,
-    /// End one.
+    /// Clear an alarm.
     Deactivate = 2,
 }
 
-/// Lists, raises or ends alarms.
+/// Lists, raises or clears alarms.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, prost::Message)]
 pub struct AlarmRequest {
-    /// What to do.
+    /// The action.
     #[prost(enumeration = "AlarmAction", tag = "1")]
     pub action: i32,
     /// The member; 0 for all.
@@ -56,10 +56,10 @@ pub struct AlarmMember {
     pub alarm: i32,
 }
 
-/// The alarms that the request was about.
+/// The alarms that the request listed or changed.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct AlarmResponse {
-    /// The head.
+    /// The response header.
     #[prost(message, optional, tag = "1")]
     pub header: Option<ResponseHeader>,
     /// The alarms.
@@ -67,47 +67,47 @@ pub struct AlarmResponse {
     pub alarms: Vec<AlarmMember>,
 }
 
-/// Asks for the state of a member.
+/// Queries the status of a member.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, prost::Message)]
 pub struct StatusRequest {}
 
-/// The state of a member.
+/// The status of a member.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct StatusResponse {
-    /// The head.
+    /// The response header.
     #[prost(message, optional, tag = "1")]
     pub header: Option<ResponseHeader>,
     /// The version of the server.
     #[prost(string, tag = "2")]
     pub version: String,
-    /// The size of its database, in bytes.
+    /// The size of the database in bytes.
     #[prost(int64, tag = "3")]
     pub db_size: i64,
     /// The leader, as far as the member knows; 0 for none.
     #[prost(uint64, tag = "4")]
     pub leader: u64,
-    /// The index of its last committed entry.
+    /// The commit index.
     #[prost(uint64, tag = "5")]
     pub raft_index: u64,
-    /// Its term.
+    /// The current term.
     #[prost(uint64, tag = "6")]
     pub raft_term: u64,
-    /// The index of its last applied entry.
+    /// The applied index.
     #[prost(uint64, tag = "7")]
     pub raft_applied_index: u64,
-    /// What is wrong with it.
+    /// The member's current errors, such as active alarms.
     #[prost(string, repeated, tag = "8")]
     pub errors: Vec<String>,
     /// The part of the size that is in use, in bytes.
     #[prost(int64, tag = "9")]
     pub db_size_in_use: i64,
-    /// Whether it has no vote yet.
+    /// Whether the member is a learner.
     #[prost(bool, tag = "10")]
     pub is_learner: bool,
-    /// The version of the form in which it stores data.
+    /// The version of the storage format.
     #[prost(string, tag = "11")]
     pub storage_version: String,
-    /// The size that the database may have, in bytes.
+    /// The quota for the database size, in bytes.
     #[prost(int64, tag = "12")]
     pub db_size_quota: i64,
     /// The state of a downgrade to an earlier release.
@@ -121,12 +121,12 @@ pub struct DowngradeInfo {
     /// Whether a downgrade is under way.
     #[prost(bool, tag = "1")]
     pub enabled: bool,
-    /// The version that it goes back to.
+    /// The target version of the downgrade.
     #[prost(string, tag = "2")]
     pub target_version: String,
 }
 
-/// What to do about a downgrade.
+/// The action of a [`DowngradeRequest`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, prost::Enumeration)]
 #[repr(i32)]
 pub enum DowngradeAction {
@@ -138,29 +138,29 @@ pub enum DowngradeAction {
     Cancel = 2,
 }
 
-/// Changes a downgrade to an earlier release.
+/// Validates, starts or cancels a downgrade to an earlier release.
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
 pub struct DowngradeRequest {
-    /// What to do.
+    /// The action.
     #[prost(enumeration = "DowngradeAction", tag = "1")]
     pub action: i32,
-    /// The version to go back to.
+    /// The target version.
     #[prost(string, tag = "2")]
     pub version: String,
 }
 
-/// The answer to that.
+/// The response to a [`DowngradeRequest`].
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct DowngradeResponse {
-    /// The head.
+    /// The response header.
     #[prost(message, optional, tag = "1")]
     pub header: Option<ResponseHeader>,
-    /// The present version of the cluster.
+    /// The current version of the cluster.
     #[prost(string, tag = "2")]
     pub version: String,
 }
 
-/// Asks a member to compact its file.
+/// Asks a member to defragment its database.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, prost::Message)]
 pub struct DefragmentRequest {}
 
@@ -168,10 +168,10 @@ pub struct DefragmentRequest {}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, prost::Message)]
 pub struct HashRequest {}
 
-/// An answer that has only a head.
+/// A response that has only a header.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
 pub struct HeaderResponse {
-    /// The head.
+    /// The response header.
     #[prost(message, optional, tag = "1")]
     pub header: Option<ResponseHeader>,
 }
@@ -179,7 +179,7 @@ pub struct HeaderResponse {
 /// A checksum of the whole database.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
 pub struct HashResponse {
-    /// The head.
+    /// The response header.
     #[prost(message, optional, tag = "1")]
     pub header: Option<ResponseHeader>,
     /// The checksum.
@@ -190,7 +190,7 @@ pub struct HashResponse {
 /// Asks for a checksum of the keys.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, prost::Message)]
 pub struct HashKvRequest {
-    /// The revision up to which they count; 0 for the current one.
+    /// The last revision to include; 0 for the current one.
     #[prost(int64, tag = "1")]
     pub revision: i64,
 }
@@ -198,7 +198,7 @@ pub struct HashKvRequest {
 /// A checksum of the keys, equal on all members.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
 pub struct HashKvResponse {
-    /// The head.
+    /// The response header.
     #[prost(message, optional, tag = "1")]
     pub header: Option<ResponseHeader>,
     /// The checksum.
@@ -207,33 +207,33 @@ pub struct HashKvResponse {
     /// The compacted revision.
     #[prost(int64, tag = "3")]
     pub compact_revision: i64,
-    /// The revision up to which the keys count.
+    /// The last revision that the checksum includes.
     #[prost(int64, tag = "4")]
     pub hash_revision: i64,
 }
 
-/// Asks for the whole database.
+/// Requests a snapshot of the whole database.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, prost::Message)]
 pub struct SnapshotRequest {}
 
-/// A piece of the database.
+/// A chunk of a database snapshot.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct SnapshotResponse {
-    /// The head.
+    /// The response header.
     #[prost(message, optional, tag = "1")]
     pub header: Option<ResponseHeader>,
     /// How many bytes follow.
     #[prost(uint64, tag = "2")]
     pub remaining_bytes: u64,
-    /// The piece.
+    /// The chunk.
     #[prost(bytes = "bytes", tag = "3")]
     pub blob: Bytes,
-    /// The version of the form in which the database is stored.
+    /// The version of the storage format.
     #[prost(string, tag = "4")]
     pub version: String,
 }
 
-/// Hands leadership over.
+/// Transfers leadership to another member.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, prost::Message)]
 pub struct MoveLeaderRequest {
     /// The member that takes over.

@@ -1,4 +1,4 @@
-//! Watches. One stream carries many.
+//! The messages of the v3 Watch service. One stream multiplexes many watches.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -8,7 +8,7 @@ use bytes::Bytes;
 use super::ResponseHeader;
 use super::kv::Event;
 
-/// What a client sends on the stream.
+/// A client's message on a watch stream.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct WatchRequest {
     /// The request.
@@ -19,18 +19,18 @@ pub struct WatchRequest {
 /// The kinds of requests.
 #[derive(Clone, PartialEq, Eq, prost::Oneof)]
 pub enum WatchRequestUnion {
-    /// Begin a watch.
+    /// Creates a watch.
     #[prost(message, tag = "1")]
     CreateRequest(WatchCreateRequest),
-    /// End a watch.
+    /// Cancels a watch.
     #[prost(message, tag = "2")]
     CancelRequest(WatchCancelRequest),
-    /// Tell up to which revision all watches of the stream are complete.
+    /// Requests a progress notification.
     #[prost(message, tag = "3")]
     ProgressRequest(WatchProgressRequest),
 }
 
-/// Begins a watch.
+/// Creates a watch.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct WatchCreateRequest {
     /// The first key.
@@ -42,13 +42,13 @@ pub struct WatchCreateRequest {
     /// The revision of the first event; 0 for the next one.
     #[prost(int64, tag = "3")]
     pub start_revision: i64,
-    /// Whether the client is told from time to time how far it is while nothing happens.
+    /// Whether to send periodic progress notifications while there are no events.
     #[prost(bool, tag = "4")]
     pub progress_notify: bool,
-    /// The events that are left out.
+    /// The kinds of events to filter out.
     #[prost(enumeration = "FilterType", repeated, tag = "5")]
     pub filters: Vec<i32>,
-    /// Whether events have the key before the change.
+    /// Whether events include the key as it was before the change.
     #[prost(bool, tag = "6")]
     pub prev_kv: bool,
     /// The ID of the watch on its stream; 0 to have the server choose one.
@@ -59,7 +59,7 @@ pub struct WatchCreateRequest {
     pub fragment: bool,
 }
 
-/// The events that a watch can leave out.
+/// The kinds of events that a watch can filter out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, prost::Enumeration)]
 #[repr(i32)]
 pub enum FilterType {
@@ -69,7 +69,7 @@ pub enum FilterType {
     Nodelete = 1,
 }
 
-/// Ends a watch.
+/// Cancels a watch.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
 pub struct WatchCancelRequest {
     /// The watch.
@@ -77,29 +77,29 @@ pub struct WatchCancelRequest {
     pub watch_id: i64,
 }
 
-/// Asks up to which revision all watches of the stream are complete.
+/// Requests the revision up to which all watches on the stream have received their events.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
 pub struct WatchProgressRequest {}
 
-/// What the server sends on the stream.
+/// The server's message on a watch stream.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct WatchResponse {
-    /// The head.
+    /// The response header.
     #[prost(message, optional, tag = "1")]
     pub header: Option<ResponseHeader>,
     /// The watch; −1 for the whole stream.
     #[prost(int64, tag = "2")]
     pub watch_id: i64,
-    /// Whether this answers the request to begin it.
+    /// Whether this is the response to a create request.
     #[prost(bool, tag = "3")]
     pub created: bool,
-    /// Whether the watch has ended.
+    /// Whether the watch was canceled.
     #[prost(bool, tag = "4")]
     pub canceled: bool,
     /// The compacted revision, if the watch needs events from before it.
     #[prost(int64, tag = "5")]
     pub compact_revision: i64,
-    /// Why the watch has ended.
+    /// Why the watch was canceled.
     #[prost(string, tag = "6")]
     pub cancel_reason: String,
     /// Whether more events of the same revision follow.

@@ -1,8 +1,7 @@
-//! Replaces a small file as a whole.
+//! Replaces the content of a small file atomically.
 //!
-//! The new content goes to a temporary file, which is renamed only once the content is durable. It
-//! would not be enough to issue the rename together with the sync: if the sync failed, the new name
-//! could survive without the content.
+//! The content goes to a temporary file, which is renamed only after its sync has succeeded. If the
+//! rename were queued together with a sync that fails, the name could survive without the content.
 
 use alloc::collections::BTreeSet;
 use alloc::format;
@@ -13,9 +12,8 @@ use serde::{Deserialize, Serialize};
 
 use super::{DiskOps, Op, Ticket};
 
-/// A replacement under way. [`AtomicWrite::begin`] starts it, and the caller reports each operation
-/// that succeeds to [`AtomicWrite::done`]. A failed operation ends it, and leaves the old content or
-/// the new.
+/// An atomic write in progress. Start it with [`AtomicWrite::begin`], and report each successful
+/// operation to [`AtomicWrite::done`]. After a failure, the file has its old or its new content.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct AtomicWrite {
     path: Arc<str>,
@@ -35,7 +33,8 @@ impl AtomicWrite {
     /// Writes `content` to a temporary file beside `path`, and creates missing directories.
     pub fn begin(path: &str, content: Bytes, ops: &mut DiskOps) -> Self {
         let temporary: Arc<str> = Arc::from(format!("{path}.tmp"));
-        let (file, ticket) = (ops.file(), ops.ticket());
+        let file = ops.file();
+        let ticket = ops.ticket();
         if let Some((dir, _)) = path.rsplit_once('/') {
             ops.push(Op::MakeDir { path: dir.into() });
         }
@@ -47,8 +46,7 @@ impl AtomicWrite {
         Self { path: path.into(), temporary, phase: SyncPhase::Content(ticket) }
     }
 
-    /// Handles an operation that has succeeded. Returns true once the new content is durable under
-    /// its name.
+    /// Handles a successful operation. Returns true once the content is durable under its name.
     pub fn done(&mut self, ticket: Ticket, ops: &mut DiskOps) -> bool {
         match &mut self.phase {
             SyncPhase::Content(synced) if *synced == ticket => {
@@ -60,7 +58,7 @@ impl AtomicWrite {
         }
     }
 
-    /// Whether the operation belongs to this replacement.
+    /// Whether the ticket belongs to this write.
     pub fn owns(&self, ticket: Ticket) -> bool {
         match &self.phase {
             SyncPhase::Content(synced) => *synced == ticket,
@@ -103,7 +101,7 @@ mod tests {
         assert!(!content.iter().any(|op| matches!(op, Op::Rename { .. })), "{content:?}");
         let synced = content.iter().find_map(ticket).unwrap();
         assert!(!replace.done(Ticket(99), &mut ops));
-        assert_eq!(ops.drain().count(), 0, "nothing follows from the end of something else");
+        assert_eq!(ops.drain().count(), 0, "an unrelated ticket is ignored");
 
         assert!(!replace.done(synced, &mut ops));
         let name: Vec<Op> = ops.drain().collect();
@@ -116,6 +114,6 @@ mod tests {
         let finished: Vec<bool> =
             name.iter().filter_map(ticket).map(|ticket| replace.done(ticket, &mut ops)).collect();
         assert_eq!(finished, [false, false, true]);
-        assert!(!replace.done(synced, &mut ops), "an answer that comes twice ends nothing");
+        assert!(!replace.done(synced, &mut ops), "a duplicate result is ignored");
     }
 }

@@ -10,7 +10,7 @@ use bytes::Bytes;
 
 use super::{DirEntry, DiskError, DiskErrorKind, DiskOps, FileId, Op, OpOutput, OpResult, Ticket};
 
-/// Random numbers for a test, the same for the same seed.
+/// A seeded xorshift generator for tests.
 #[derive(Clone, Debug)]
 pub(crate) struct TestRng(pub(crate) u64);
 
@@ -82,7 +82,7 @@ fn parent(path: &str) -> &str {
     path.rsplit_once('/').map_or("", |(dir, _)| dir)
 }
 
-/// The disk. Operations wait in the order given until [`step`](Self::step).
+/// An in-memory disk. Operations are queued until [`step`](Self::step) executes them.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct MockDisk {
     files: Vec<Inode>,
@@ -103,22 +103,19 @@ pub(crate) struct MockDisk {
 }
 
 impl MockDisk {
-    /// Takes the operations of a script.
     pub(crate) fn submit(&mut self, ops: &mut DiskOps) {
         self.queue.extend(ops.drain());
     }
 
-    /// Whether operations wait.
     pub(crate) fn is_busy(&self) -> bool {
         !self.queue.is_empty()
     }
 
-    /// Carries out the next operation. With `merge`, it puts off a sync until the next sync of the
-    /// same file, if only writes to that file come in between.
+    /// Executes the next operation. With `merge`, a sync is merged into the next sync of the same
+    /// file, provided that only writes to that file lie between them.
     pub(crate) fn step(&mut self, merge: bool) -> Vec<OpResult> {
         let mut merged = Vec::new();
-        while merge && let Some(Op::Sync { file, ticket }) = self.queue.front() {
-            let (file, ticket) = (*file, *ticket);
+        while merge && let Some(&Op::Sync { file, ticket }) = self.queue.front() {
             let writes = |op: &&Op| matches!(op, Op::Write { file: other, .. } if *other == file);
             let count = self.queue.iter().skip(1).take_while(writes).count();
             let next = self.queue.get(count + 1);
@@ -133,16 +130,10 @@ impl MockDisk {
             }
         }
         let done = self.queue.pop_front().and_then(|op| self.execute(op));
-        let completions = merged.into_iter().map(|ticket| {
-            let result = done.clone().unwrap().result;
-            OpResult { ticket, result }
-        });
-        let mut completions: Vec<OpResult> = completions.collect();
-        completions.extend(done);
-        completions
+        let share_result = |ticket| OpResult { ticket, ..done.clone().unwrap() };
+        merged.into_iter().map(share_result).chain(done.clone()).collect()
     }
 
-    /// Carries out everything that waits.
     pub(crate) fn run_all(&mut self) -> Vec<OpResult> {
         let mut completions = Vec::new();
         while self.is_busy() {
@@ -157,13 +148,10 @@ impl MockDisk {
                 for (at, _) in path.match_indices('/').chain([(path.len(), "")]) {
                     self.dirs.entry(path[..at].into()).or_insert(false);
                 }
-                None
             }
             Op::Create { file, path } => {
                 if self.names.contains_key(&path) {
-                    let message = format!("{path} exists");
-                    let kind = DiskErrorKind::Other;
-                    self.poisoned.insert(file, DiskError { kind, message });
+                    self.poison(file, DiskErrorKind::Other, &format!("{path} exists"));
                     return None;
                 }
                 self.files.push(Inode::default());
@@ -171,70 +159,67 @@ impl MockDisk {
                 self.open.insert(file, inode);
                 self.names.insert(path.clone(), inode);
                 self.dir_changes.push(DirChange::Link(path, inode));
-                None
             }
             Op::Open { file, path } => {
                 self.open.insert(file, self.names[&path]);
-                None
             }
             Op::Write { file, at, bytes } => {
-                self.change(file, FileChange::Write(at as usize, bytes))
+                self.change(file, FileChange::Write(at as usize, bytes));
             }
             Op::Truncate { file, len } => self.change(file, FileChange::Length(len as usize)),
             Op::Preallocate { file, len, ticket } => {
-                let kind = DiskErrorKind::NoSpace;
-                let full = self.full.then(|| DiskError { kind, message: "full".into() });
-                if full.is_none() {
+                let result = if self.full {
+                    Err(DiskError { kind: DiskErrorKind::NoSpace, message: "full".into() })
+                } else {
                     self.change(file, FileChange::Length(len as usize));
-                }
-                let result = full.map_or(Ok(OpOutput::Nothing), Err);
-                Some(self.check_poisoned(file, OpResult { ticket, result }))
+                    Ok(OpOutput::Nothing)
+                };
+                return Some(self.check_poisoned(file, OpResult { ticket, result }));
             }
-            Op::Sync { file, ticket } => Some(self.sync(file, ticket)),
+            Op::Sync { file, ticket } => return Some(self.sync(file, ticket)),
             Op::Close { file } => {
                 self.open.remove(&file);
-                None
             }
             Op::Rename { from, to } => {
                 let inode = self.names.remove(&from).expect("the renamed file exists");
                 self.names.insert(to.clone(), inode);
                 self.dir_changes.push(DirChange::Rename(from, to, inode));
-                None
             }
             Op::Remove { path } => {
                 if self.names.remove(&path).is_some() {
                     self.dir_changes.push(DirChange::Unlink(path));
                 }
-                None
             }
             Op::SyncDir { path, ticket } => {
-                let (done, left) = self.dir_changes.drain(..).partition(|n| n.is_in(&path));
-                self.dir_changes = left;
-                let done: Vec<DirChange> = done;
+                for change in self.dir_changes.extract_if(.., |change| change.is_in(&path)) {
+                    change.apply(&mut self.durable_names);
+                }
                 for (dir, durable) in &mut self.dirs {
                     *durable |= parent(dir) == &*path;
                 }
-                done.iter().for_each(|change| change.apply(&mut self.durable_names));
-                Some(OpResult { ticket, result: Ok(OpOutput::Nothing) })
+                return Some(OpResult { ticket, result: Ok(OpOutput::Nothing) });
             }
-            Op::Lock { ticket } => Some(OpResult { ticket, result: Ok(OpOutput::Nothing) }),
+            Op::Lock { ticket } => return Some(OpResult { ticket, result: Ok(OpOutput::Nothing) }),
             Op::List { .. } | Op::Read { .. } => {
                 panic!("this disk does not support {op:?}: tests read its content directly")
             }
         }
+        None
     }
 
-    fn change(&mut self, file: FileId, change: FileChange) -> Option<OpResult> {
+    fn poison(&mut self, file: FileId, kind: DiskErrorKind, message: &str) {
+        self.poisoned.insert(file, DiskError { kind, message: message.into() });
+    }
+
+    fn change(&mut self, file: FileId, change: FileChange) {
         if self.full && self.copy_on_write && !self.poisoned.contains_key(&file) {
-            let kind = DiskErrorKind::NoSpace;
-            self.poisoned.insert(file, DiskError { kind, message: "full".into() });
+            self.poison(file, DiskErrorKind::NoSpace, "full");
         }
         if !self.poisoned.contains_key(&file) {
             let inode = &mut self.files[self.open[&file]];
             change.apply(&mut inode.visible);
             inode.pending.push(change);
         }
-        None
     }
 
     fn sync(&mut self, file: FileId, ticket: Ticket) -> OpResult {
@@ -244,8 +229,7 @@ impl MockDisk {
             if let Some(inode) = self.open.get(&file) {
                 self.files[*inode].pending.clear();
             }
-            let kind = DiskErrorKind::Other;
-            self.poisoned.insert(file, DiskError { kind, message: "broken".into() });
+            self.poison(file, DiskErrorKind::Other, "broken");
         } else if !self.poisoned.contains_key(&file) {
             let inode = &mut self.files[self.open[&file]];
             for change in inode.pending.drain(..) {
@@ -264,7 +248,7 @@ impl MockDisk {
 
     /// Simulates a power loss: any part of the unsynced data may survive.
     pub(crate) fn crash(&mut self, rng: &mut TestRng) {
-        self.drop_process_state();
+        self.kill();
         let keep_all = rng.below(4);
         for file in &mut self.files {
             for change in core::mem::take(&mut file.pending) {
@@ -294,26 +278,20 @@ impl MockDisk {
             *durable |= rng.below(2) == 0;
             *durable
         });
-        let dirs = &self.dirs;
         self.durable_names.retain(|path, _| {
-            let ancestors = path.match_indices('/').map(|(at, _)| &path[..at]);
-            !has_dirs || ancestors.into_iter().all(|dir| dirs.contains_key(dir))
+            let mut ancestors = path.match_indices('/').map(|(at, _)| &path[..at]);
+            !has_dirs || ancestors.all(|dir| self.dirs.contains_key(dir))
         });
         self.names = self.durable_names.clone();
     }
 
-    /// Simulates the death of the process. The system lives on, and keeps unsynced data in memory.
+    /// Simulates a killed process. Unsynced data survives in the page cache.
     pub(crate) fn kill(&mut self) {
-        self.drop_process_state();
-    }
-
-    fn drop_process_state(&mut self) {
         self.queue.clear();
         self.open.clear();
         self.poisoned.clear();
     }
 
-    /// The entries of a directory.
     pub(crate) fn list(&self, dir: &str) -> Vec<DirEntry> {
         let child_name = |path: &str| Some(path.strip_prefix(dir)?.strip_prefix('/')?.to_string());
         let entry = |(path, inode): (&Arc<str>, &usize)| {
@@ -323,7 +301,6 @@ impl MockDisk {
         self.names.iter().filter_map(entry).collect()
     }
 
-    /// The content of a file.
     pub(crate) fn read(&self, path: &str) -> Bytes {
         Bytes::copy_from_slice(&self.files[self.names[path]].visible)
     }

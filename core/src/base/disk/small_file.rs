@@ -1,7 +1,6 @@
-//! Small files that are written whole and replaced atomically.
+//! The format of the small metadata files in a data directory, which are replaced atomically.
 //!
-//! A data directory holds a few facts about itself outside the log, each a few bytes long. Their
-//! files all have one format: a magic number, a format version, the content, a checksum.
+//! Each file consists of a magic number, a format version, the content and a checksum.
 
 use alloc::format;
 
@@ -13,16 +12,16 @@ use crate::base::error::Refusal;
 /// One kind of small file.
 #[derive(Clone, Copy, Debug)]
 pub struct SmallFile {
-    /// Its path.
+    /// The path, relative to the data directory.
     pub path: &'static str,
-    /// The magic number at its start.
+    /// The magic number at the start of the file.
     pub magic: &'static [u8; 8],
-    /// The format that is written; older ones are read, newer ones refused.
+    /// The format version that is written. Older versions are read; newer ones are refused.
     pub version: u32,
 }
 
 impl SmallFile {
-    /// The bytes of the file with this content.
+    /// Returns the bytes of a file with this content.
     pub fn encode(&self, content: &[u8]) -> Bytes {
         let mut file = BytesMut::with_capacity(8 + 4 + content.len() + 4);
         file.put_slice(self.magic);
@@ -32,14 +31,14 @@ impl SmallFile {
         file.freeze()
     }
 
-    /// The content of a file.
+    /// Validates a file and returns its content.
     ///
     /// # Errors
-    /// The file has a newer format, or is damaged.
+    /// The file has a newer format, or is corrupt.
     pub fn decode<'a>(&self, file: &'a [u8]) -> Result<&'a [u8], Refusal> {
         let damaged = || self.damaged();
-        // Check the checksum first. It is at the end of every format, and a damaged version number
-        // must not pass for that of a later release.
+        // Check the checksum first. It is at the end of every format, and a corrupt version number
+        // must not be mistaken for that of a later release.
         let (checked, checksum) = file.split_last_chunk::<4>().ok_or_else(damaged)?;
         if u32::from_le_bytes(*checksum) != crc32fast::hash(checked) {
             return Err(damaged());
@@ -58,18 +57,18 @@ impl SmallFile {
         Ok(content)
     }
 
-    /// Whether a file, which [`SmallFile::decode`] has read, has this format version.
+    /// Whether a file that [`SmallFile::decode`] has accepted has this format version.
     pub fn is_of(&self, file: &[u8], version: u32) -> bool {
         let version = version.to_le_bytes();
         file.get(self.magic.len()..).is_some_and(|rest| rest.starts_with(&version))
     }
 
-    /// The refusal for a file whose content makes no sense.
+    /// Returns the error for a corrupt file.
     pub fn damaged(&self) -> Refusal {
         Refusal::new(format!("the file {} in the data directory is damaged", self.path)).of_data()
     }
 
-    /// Writes the file.
+    /// Starts an atomic write of the file.
     pub fn write(&self, content: &[u8], ops: &mut DiskOps) -> AtomicWrite {
         AtomicWrite::begin(self.path, self.encode(content), ops)
     }

@@ -1,8 +1,7 @@
-//! `/etc/resolv.conf` as the system's resolver reads it (resolv.conf(5), glibc's `res_init`).
+//! Parses `/etc/resolv.conf` as the system resolver does (resolv.conf(5), glibc's `res_init`).
 //!
-//! The system looks up addresses itself, but offers no way to query SRV records. So these queries
-//! use the same name servers and search domains as any other program on the machine. Nothing in the
-//! file is an error: what the system's resolver ignores is ignored here.
+//! The system resolver has no API for SRV records, so Quorate sends those queries itself, with the
+//! machine's name servers and search domains. Like glibc, the parser ignores invalid lines.
 
 use alloc::format;
 use alloc::string::{String, ToString as _};
@@ -13,7 +12,7 @@ use core::str::SplitAsciiWhitespace;
 use crate::base::time::Duration;
 pub use crate::compat::base::dns::resolv_conf::*;
 
-/// The limits of the system's resolver. It ignores more name servers, and lowers greater values.
+// glibc's limits. It ignores further name servers, and clamps larger values.
 const MAX_SERVERS: usize = 3;
 const MAX_NDOTS: usize = 15;
 const MAX_TIMEOUT_SECS: u64 = 30;
@@ -21,58 +20,52 @@ const MAX_ATTEMPTS: usize = 5;
 /// The longest name in DNS, in characters.
 const MAX_NAME_LEN: usize = 253;
 
-/// How names are looked up on this machine.
+/// The resolver configuration of this machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ResolvConf {
-    /// The name servers, in the order in which they are asked; at least one.
+    /// The name servers, in the order in which they are queried; at least one.
     pub servers: Vec<NameServer>,
-    /// The search domains for short names, without dots at their ends.
+    /// The search domains for relative names, without trailing dots.
     pub search: Vec<String>,
-    /// A name with at least this many dots is first tried as it is.
+    /// `ndots`: a name with at least this many dots is first tried without a search domain.
     pub dots: usize,
-    /// The timeout for a server, if the file has one.
+    /// The timeout for each server, if the file sets one.
     pub timeout: Option<Duration>,
-    /// How often the servers are asked, if the file says so.
+    /// The number of attempts, if the file sets one.
     pub attempts: Option<usize>,
 }
 
 /// A name server.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NameServer {
-    /// Its address.
+    /// The IP address.
     pub address: IpAddr,
-    /// The interface through which a link-local address is reached: its name or number.
+    /// The name or number of the interface through which a link-local address is reached.
     pub zone: Option<String>,
 }
 
 impl ResolvConf {
-    /// Parses the text of the file; empty if there is no file. `host_name` is the name of the
-    /// machine. Its domain is the search domain if the file has none.
+    /// Parses the content of the file; pass an empty text if there is no file. The domain of
+    /// `host_name`, the machine's name, is the default search domain.
     pub fn read(text: &str, host_name: &str) -> Self {
+        let domain = host_name.split_once('.').and_then(|(_, domain)| parse_domain(domain));
         let mut conf = Self {
             servers: Vec::new(),
-            search: host_name
-                .split_once('.')
-                .and_then(|(_, domain)| parse_domain(domain))
-                .into_iter()
-                .collect(),
+            search: Vec::from_iter(domain),
             dots: 1,
             timeout: None,
             attempts: None,
         };
-        // A keyword stands at the very start of a line. Lines that begin with a blank, "#" or ";"
-        // have none.
+        // A keyword must start its line, so indented lines and comments match no keyword.
         for line in text.lines() {
             let Some((keyword, values)) = line.split_once([' ', '\t']) else { continue };
             let mut values = values.split_ascii_whitespace();
             match keyword {
                 "nameserver" if conf.servers.len() < MAX_SERVERS => {
-                    conf.servers.extend(values.next().and_then(server));
+                    conf.servers.extend(values.next().and_then(parse_server));
                 }
                 // If there are several lines, the last one wins.
-                "domain" => {
-                    conf.search = values.next().and_then(parse_domain).into_iter().collect()
-                }
+                "domain" => conf.search = values.take(1).filter_map(parse_domain).collect(),
                 "search" => conf.search = values.filter_map(parse_domain).collect(),
                 "options" => conf.apply_options(values),
                 _ => {}
@@ -93,16 +86,14 @@ impl ResolvConf {
                     let seconds = (seconds as u64).clamp(1, MAX_TIMEOUT_SECS);
                     self.timeout = Some(Duration::from_secs(seconds));
                 }
-                ("attempts", Ok(attempts)) => {
-                    self.attempts = Some(attempts.clamp(1, MAX_ATTEMPTS));
-                }
+                ("attempts", Ok(count)) => self.attempts = Some(count.clamp(1, MAX_ATTEMPTS)),
                 _ => {}
             }
         }
     }
 
-    /// The complete names that `name` may mean, in the order in which they are queried. A dot at
-    /// the end of `name` marks it as complete.
+    /// Returns the fully qualified names to query for `name`, in order. A name with a trailing dot
+    /// is already fully qualified.
     pub fn names(&self, name: &str) -> Vec<String> {
         if name.ends_with('.') {
             return Vec::from([name.to_string()]);
@@ -116,8 +107,8 @@ impl ResolvConf {
     }
 }
 
-fn server(text: &str) -> Option<NameServer> {
-    // A comment may follow without a blank.
+fn parse_server(text: &str) -> Option<NameServer> {
+    // A comment may follow without a space.
     let text = text.split(['#', ';']).next().unwrap_or(text);
     let (address, zone) = match text.split_once('%') {
         Some((address, zone)) => (address, Some(zone.to_string())),
@@ -126,8 +117,7 @@ fn server(text: &str) -> Option<NameServer> {
     Some(NameServer { address: address.parse().ok()?, zone })
 }
 
-/// The domain without dots at its end. `None` for the root: systemd-resolved writes it, and it adds
-/// nothing to a name.
+/// Strips trailing dots. Returns `None` for the root domain, which systemd-resolved writes.
 fn parse_domain(text: &str) -> Option<String> {
     let text = text.trim_end_matches('.');
     (!text.is_empty()).then(|| text.to_string())
@@ -195,6 +185,6 @@ mod tests {
         assert_eq!(names(&many_dots, service), [a, b, whole]);
         assert_eq!(names(search, "db.example."), ["db.example."]);
         let long = "a.".repeat(125) + "b";
-        assert_eq!(names(search, &long).len(), 1, "what is too long for DNS is left out");
+        assert_eq!(names(search, &long).len(), 1, "names that are too long for DNS are skipped");
     }
 }

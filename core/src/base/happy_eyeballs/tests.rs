@@ -16,13 +16,14 @@ fn addresses(texts: &[&str]) -> Vec<SocketAddr> {
     texts.iter().map(|text| SocketAddr::new(text.parse().unwrap(), 2380)).collect()
 }
 
-/// The order in which silent addresses are tried, with the times in milliseconds.
+/// The order in which unresponsive addresses are tried, with the start times in milliseconds.
 fn attempt_schedule(texts: &[&str], timeout: Duration) -> Vec<(String, u64)> {
     let mut race = ConnectRace::new(&addresses(texts), at(0), timeout);
-    let (mut tried, mut now) = (Vec::new(), at(0));
+    let mut tried = Vec::new();
+    let mut now = at(0);
     while let Some(due) = race.deadline() {
         now = now.max(due);
-        let address = race.next(now).expect("it is due");
+        let address = race.next(now).expect("an attempt is due at the deadline");
         tried.push((address.ip().to_string(), now.as_nanos() / 1_000_000));
     }
     assert!(!race.is_lost(), "attempts are under way");
@@ -95,8 +96,7 @@ fn address_cache_is_bounded() {
 }
 
 proptest! {
-    /// Silent addresses cannot use up the time: the last attempt begins within the first half,
-    /// unless the shortest delay forbids it.
+    /// Unresponsive addresses cannot use up the timeout, unless the minimum delay forces it.
     #[test]
     fn all_attempts_start_within_half_the_timeout(count in 1_u8..40, timeout_ms in 1000_u64..10_000) {
         let texts: Vec<String> = (0..count).map(|n| format!("10.0.0.{n}")).collect();
@@ -119,7 +119,8 @@ proptest! {
             .map(|text| SocketAddr::new(text.parse().unwrap(), 1))
             .collect();
         let mut race = ConnectRace::new(&given, at(0), TIMEOUT);
-        let (mut tried, mut running) = (vec![], 0);
+        let mut tried = vec![];
+        let mut running = 0;
         for (step, fails) in failures.iter().enumerate() {
             let now = at(step as u64 * 250);
             if *fails && running > 0 {

@@ -1,15 +1,15 @@
-//! Where the body of a request ends, so that the next request on the connection can be found.
+//! HTTP/1 body framing: finds the end of a request body, where the next request begins.
 
-/// What is left of a body.
+/// The framing of the unread part of a body.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BodyFraming {
-    /// This many bytes.
+    /// This many bytes remain.
     Length(u64),
     /// Chunks, as in `Transfer-Encoding: chunked`.
     Chunked(ChunkedState),
 }
 
-/// The place within a chunked body.
+/// The state of the decoder within a chunked body.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ChunkedState {
     /// Before the first digit of the size of a chunk.
@@ -38,7 +38,7 @@ pub enum ChunkedState {
     End,
 }
 
-/// The chunks are malformed, so the beginning of the next request is unknown.
+/// The chunked encoding is malformed, so the start of the next request is unknown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct InvalidChunk;
 
@@ -46,12 +46,12 @@ impl BodyFraming {
     /// No body.
     pub const NONE: Self = Self::Length(0);
 
-    /// Whether the body is over.
+    /// Whether the whole body has been consumed.
     pub const fn is_over(self) -> bool {
         matches!(self, Self::Length(0) | Self::Chunked(ChunkedState::End))
     }
 
-    /// Consumes the bytes that belong to the body, and returns how many these are.
+    /// Consumes the prefix of `bytes` that belongs to the body, and returns its length.
     ///
     /// # Errors
     /// The chunks are malformed.
@@ -59,7 +59,7 @@ impl BodyFraming {
         self.read(bytes, |_| {})
     }
 
-    /// As [`take`](Self::take). Also passes the content on, without what divides it into chunks.
+    /// Like [`take`](Self::take), but also passes the decoded content to `on_data`.
     ///
     /// # Errors
     /// The chunks are malformed.
@@ -90,7 +90,7 @@ impl BodyFraming {
     }
 }
 
-/// Subtracts the available bytes from what is left, and returns how many were taken.
+/// Subtracts the available bytes from `remaining`, and returns how many were consumed.
 fn skip(remaining: &mut u64, bytes: &[u8]) -> usize {
     let consumed = usize::try_from(*remaining).unwrap_or(usize::MAX).min(bytes.len());
     *remaining -= consumed as u64;
@@ -98,7 +98,7 @@ fn skip(remaining: &mut u64, bytes: &[u8]) -> usize {
 }
 
 impl ChunkedState {
-    /// Consumes a part of `bytes`, which must not be empty, and returns its length.
+    /// Consumes a prefix of `bytes`, which must not be empty, and returns its length.
     fn step(&mut self, bytes: &[u8]) -> Result<usize, InvalidChunk> {
         if let Self::Data(remaining) = self {
             let consumed = skip(remaining, bytes);
@@ -108,12 +108,11 @@ impl ChunkedState {
             return Ok(consumed);
         }
         *self = match (*self, bytes[0]) {
-            (Self::Start, byte) => Self::Size(hex_digit(byte).ok_or(InvalidChunk)?),
+            (Self::Start, byte) => Self::Size(hex_digit(byte)?),
             (Self::Size(size) | Self::Extension(size), b'\r') => Self::SizeEnd(size),
             (Self::Size(size), b';' | b' ' | b'\t') => Self::Extension(size),
             (Self::Size(size), byte) => {
-                let digit = hex_digit(byte).ok_or(InvalidChunk)?;
-                Self::Size(size.checked_mul(16).ok_or(InvalidChunk)? + digit)
+                Self::Size(size.checked_mul(16).ok_or(InvalidChunk)? + hex_digit(byte)?)
             }
             (Self::Extension(_), b'\n') => return Err(InvalidChunk),
             (Self::Extension(size), _) => Self::Extension(size),
@@ -132,13 +131,8 @@ impl ChunkedState {
     }
 }
 
-const fn hex_digit(byte: u8) -> Option<u64> {
-    match byte {
-        b'0'..=b'9' => Some((byte - b'0') as u64),
-        b'a'..=b'f' => Some((byte - b'a') as u64 + 10),
-        b'A'..=b'F' => Some((byte - b'A') as u64 + 10),
-        _ => None,
-    }
+fn hex_digit(byte: u8) -> Result<u64, InvalidChunk> {
+    char::from(byte).to_digit(16).map(u64::from).ok_or(InvalidChunk)
 }
 
 #[cfg(test)]
@@ -194,7 +188,8 @@ mod tests {
         fn chunked_decoding_is_independent_of_read_boundaries(text in "[0-2a;\r\n ]{0,24}", cut in 0..24_usize) {
             let bytes = text.as_bytes();
             let (first, second) = bytes.split_at(cut.min(bytes.len()));
-            let (mut whole, mut split) = (CHUNKED, CHUNKED);
+            let mut whole = CHUNKED;
+            let mut split = CHUNKED;
             let consumed = whole.take(bytes);
             let split_result = split.take(first).and_then(|begun| {
                 if begun < first.len() { Ok(begun) } else { Ok(begun + split.take(second)?) }

@@ -1,22 +1,20 @@
-//! Decides whether a request is admitted, before anything else looks at it.
+//! Checks the `Origin` and `Host` of a request, before it is routed.
 //!
-//! A browser sends requests for any page that is open in it. Three rules protect a server that
-//! trusts its network:
+//! Any web page can make a browser send requests. Three rules protect a server that trusts its
+//! network:
 //!
-//! 1. Only pages of the origins in `-cors` may read answers.
-//! 2. Other pages may not write, except those of the server itself.
-//! 3. If `-host-whitelist` names hosts, a request for another host name is refused, as after DNS
-//!    rebinding.
+//! 1. Only pages from the origins in `-cors` may read responses.
+//! 2. Other pages may not write, unless this server has served them.
+//! 3. If `-host-whitelist` is set, other host names are refused, which defeats DNS rebinding.
 
 use alloc::borrow::ToOwned as _;
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::reply;
-use super::{Method, Reply, RequestHead};
+use super::{Reply, RequestHead, reply, websocket};
 
-/// As an element of a list: all origins, or all hosts.
+/// The list element that matches every origin or host.
 const WILDCARD: &str = "*";
 
 /// The origins and host names that are admitted.
@@ -24,19 +22,18 @@ const WILDCARD: &str = "*";
 pub struct OriginPolicy {
     /// `-cors`: the origins whose pages are admitted, in the form that browsers send.
     pub origins: Vec<String>,
-    /// `-host-whitelist`: the host names under which this member answers without TLS; all if the
-    /// list is empty.
+    /// `-host-whitelist`: the host names that are served without TLS. An empty list allows all.
     pub hosts: Vec<String>,
 }
 
-/// Which page may read an answer.
+/// The CORS permission for one response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CorsGrant {
     allow_origin: Option<String>,
 }
 
 impl CorsGrant {
-    /// The CORS headers, if a page may read the answer.
+    /// Returns the CORS headers; none if cross-origin reads are not allowed.
     pub fn headers(self) -> Vec<(&'static str, String)> {
         let Some(origin) = self.allow_origin else { return Vec::new() };
         Vec::from([
@@ -48,44 +45,35 @@ impl CorsGrant {
 }
 
 impl OriginPolicy {
-    /// Admits a request. `secure` says whether it came over TLS. There, the certificate has already
-    /// shown that the client means this host.
+    /// Checks a request. `secure` says whether it came over TLS. In that case the host is not
+    /// checked, because the client has verified it against the certificate.
     ///
     /// # Errors
-    /// The reply to a request that is not admitted: 421 for a host name that is not in the list,
-    /// 403 for a write from a foreign page.
+    /// The reply that rejects the request: 421 for an unlisted host, 403 for a cross-origin write.
     pub fn admit(&self, head: &RequestHead, secure: bool) -> Result<CorsGrant, Reply> {
         let host = head.header("host").unwrap_or_default();
-        if !secure && !self.allows_host(host_name(host)) {
-            return Err(reply::text(
-                421,
-                format!(
-                    "this member does not accept requests for the host name {:?}\n\
-                 hint: add the name to -host-whitelist, or use TLS\n",
-                    host_name(host)
-                ),
-            ));
+        let name = host_name(host);
+        if !secure && !self.allows_host(name) {
+            let message = format!(
+                "this member does not accept requests for the host name {name:?}\n\
+                 hint: add the name to -host-whitelist, or use TLS\n"
+            );
+            return Err(reply::text(421, message));
+        }
+        if self.allows_origin(WILDCARD) {
+            return Ok(CorsGrant { allow_origin: Some(WILDCARD.to_owned()) });
         }
         let Some(origin) = head.header("origin") else {
-            return Ok(CorsGrant {
-                allow_origin: self.allows_origin(WILDCARD).then(|| WILDCARD.to_owned()),
-            });
+            return Ok(CorsGrant { allow_origin: None });
         };
-        let allow_origin = match origin {
-            _ if self.allows_origin(WILDCARD) => Some(WILDCARD.to_owned()),
-            origin if self.allows_origin(origin) => Some(origin.to_owned()),
-            _ => None,
-        };
+        let allow_origin = self.allows_origin(origin).then(|| origin.to_owned());
         // Browsers let any page read and write a WebSocket.
-        let is_read = matches!(head.method, Method::Get | Method::Head | Method::Options)
-            && !super::websocket::is_upgrade(head);
+        let is_read = head.method.is_safe() && !websocket::is_upgrade(head);
         if allow_origin.is_none() && !is_read && !is_same_origin(origin, host) {
-            return Err(reply::message(
-                403,
-                &format!(
-                    "pages of {origin} may not write here: add the origin to -cors to allow them"
-                ),
-            ));
+            let message = format!(
+                "pages of {origin} may not write here: add the origin to -cors to allow them"
+            );
+            return Err(reply::message(403, &message));
         }
         Ok(CorsGrant { allow_origin })
     }
@@ -122,6 +110,7 @@ mod tests {
 
     use super::*;
     use crate::api::v2::fixture;
+    use crate::base::http::Method;
 
     fn policy(origins: &[&str], hosts: &[&str]) -> OriginPolicy {
         let owned = |texts: &[&str]| texts.iter().map(ToString::to_string).collect();
@@ -141,7 +130,8 @@ mod tests {
 
     #[test]
     fn cors_allows_only_listed_origins() {
-        let (none, all) = (policy(&[], &[]), policy(&["*"], &[]));
+        let none = policy(&[], &[]);
+        let all = policy(&["*"], &[]);
         let some = policy(&["http://a.test", "http://b.test:81"], &[]);
         for (policy, origin, allow_origin) in [
             (&none, None, None),

@@ -1,8 +1,8 @@
-//! Parses the head of a request as it comes from the connection.
+//! Parses the request line and the headers of an HTTP/1 request.
 //!
-//! etcd's clients are used to Go's server, which accepts what a strict parser refuses: quotes,
-//! braces and bytes beyond ASCII in URLs, hundreds of headers, values that continue on the next
-//! line. This parser accepts what Go accepts. It refuses what Go refuses, and names the cause.
+//! etcd's clients rely on Go's lenient server, which accepts quotes, braces and non-ASCII bytes in
+//! URLs, hundreds of headers, and folded values. This parser accepts and rejects the same requests
+//! as Go, and names the cause of each rejection.
 
 use alloc::borrow::{Cow, ToOwned as _};
 use alloc::format;
@@ -14,17 +14,17 @@ use super::malformed::HeadError;
 use super::{Method, RequestHead};
 use crate::base::scan;
 
-/// The most headers that a request may have. etcd limits only their bytes. Here their number is
-/// limited too, because each header costs more memory than its bytes.
+/// etcd limits only the total size of the headers. Quorate also limits their number, because each
+/// header costs more memory than its bytes.
 const MAX_HEADERS: usize = 10_000;
-/// How much of a malformed text is shown, in bytes.
+/// How many bytes of malformed input an error quotes.
 const MAX_EXCERPT_LEN: usize = 80;
 
-/// Headers that only concern the connection. The other fields of [`RawHead`] say what they mean.
+/// Headers that only concern the connection. [`RawHead`] has dedicated fields for their meaning.
 const CONNECTION_HEADERS: [&str; 4] =
     ["connection", "content-length", "expect", "transfer-encoding"];
 
-/// A head, as parts of the received text.
+/// A parsed request head that borrows from the received bytes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RawHead<'a> {
     /// The method, supported or not.
@@ -37,7 +37,7 @@ pub struct RawHead<'a> {
     pub early: bool,
     /// Header names and values, in order.
     pub fields: Vec<(&'a str, &'a [u8])>,
-    /// The body.
+    /// The framing of the body.
     pub body: BodyFraming,
     /// Whether the connection is kept for another request.
     pub persistent: bool,
@@ -50,16 +50,15 @@ pub struct RawHead<'a> {
 pub struct HeadEnd {
     /// The length of the head.
     pub length: usize,
-    /// Whether the head may have values that continue on the next line. Then [`unfold`] must join
-    /// them.
+    /// Whether the head may contain folded values, which [`unfold`] must join before parsing.
     pub folds: bool,
 }
 
-/// The end of the head at the beginning of `text`, if it is complete. The first `searched` bytes were
-/// searched before.
+/// Finds the end of the head at the start of `text`, or returns `None` if the head is incomplete.
+/// An earlier call has already scanned the first `searched` bytes.
 pub fn find_end(text: &[u8], searched: usize) -> Option<HeadEnd> {
     let mut at = searched.saturating_sub(2);
-    // Nothing is known of the lines that were searched before.
+    // The lines that an earlier call scanned may have been folded.
     let mut folds = searched > 0;
     while let Some(newline) = scan::find(&text[at..], b'\n') {
         at += newline + 1;
@@ -73,12 +72,12 @@ pub fn find_end(text: &[u8], searched: usize) -> Option<HeadEnd> {
     None
 }
 
-/// The length of the head at the beginning of `text`, as [`find_end`] finds it.
+/// Like [`find_end`], but returns only the length of the head.
 pub fn head_len(text: &[u8], searched: usize) -> Option<usize> {
     find_end(text, searched).map(|end| end.length)
 }
 
-/// Joins values that continue on the next line, in place: blanks replace the line break.
+/// Joins folded header values in place, by replacing their line breaks with spaces.
 pub fn unfold(text: &mut [u8]) {
     // The line after the request line cannot continue a value.
     let Some(first) = scan::find(text, b'\n') else { return };
@@ -96,28 +95,29 @@ pub fn unfold(text: &mut [u8]) {
 }
 
 impl<'a> RawHead<'a> {
-    /// Parses a head that is [complete](end) and [unfolded](unfold).
+    /// Parses a head that is [complete](find_end) and [unfolded](unfold).
     ///
     /// # Errors
-    /// The first fault in the head.
+    /// The first error in the head.
     pub fn parse(text: &'a [u8]) -> Result<Self, HeadError> {
-        // Nearly every head is text. Then its parts need not be checked once more.
+        // Nearly every head is valid UTF-8, which saves validating each header name separately.
         let utf8 = str::from_utf8(text).ok();
-        let (first, mut rest) = line(text);
-        let (method, url, version) = request_line(first)?;
+        let (first, mut rest) = split_line(text);
+        let (method, url, version) = split_request_line(first)?;
         let early = is_http_10(version)?;
-        let (host, target) = target(method, url)?;
+        let (host, target) = split_target(method, url)?;
         let mut known_headers = KnownHeaders::default();
         let mut fields = Vec::with_capacity(16);
         loop {
             let begin = text.len() - rest.len();
-            let (field, after) = line(rest);
+            let (field, after) = split_line(rest);
             if field.is_empty() {
                 break;
             }
             rest = after;
             let colon = scan::find(field, b':').ok_or_else(|| HeadError::Field(excerpt(field)))?;
-            let (name, value) = (&field[..colon], field[colon + 1..].trim_ascii());
+            let name = &field[..colon];
+            let value = field[colon + 1..].trim_ascii();
             if name.is_empty() {
                 continue;
             }
@@ -143,8 +143,9 @@ impl<'a> RawHead<'a> {
             (true, _) => BodyFraming::Chunked(ChunkedState::Start),
             (false, length) => BodyFraming::Length(length.unwrap_or(0)),
         };
-        // A proxy before this server may have gone by the length (RFC 9112, 6.1).
+        // A proxy in front of this server may have framed the body by its length (RFC 9112, 6.1).
         let is_ambiguous = known_headers.chunked && known_headers.length.is_some();
+        let keep_alive = !known_headers.close && (!early || known_headers.keep_alive);
         Ok(Self {
             method,
             target,
@@ -152,16 +153,13 @@ impl<'a> RawHead<'a> {
             early,
             fields,
             body,
-            persistent: !known_headers.close
-                && !is_ambiguous
-                && (!early || known_headers.keep_alive),
+            persistent: keep_alive && !is_ambiguous,
             waits_to_send: known_headers.expects_100 && !early,
         })
     }
 
-    /// The head as the API reads it, without the headers that only concern the connection. Bytes that
-    /// are not UTF-8 are escaped in the path and the query, which means the same, and replaced in
-    /// headers.
+    /// Converts to the owned form that the APIs use, without the connection headers. Invalid UTF-8
+    /// is percent-encoded in the path and the query, and replaced with U+FFFD in headers.
     pub fn head(&self) -> RequestHead {
         let target = match str::from_utf8(self.target) {
             Ok(target) => Cow::Borrowed(target),
@@ -202,7 +200,7 @@ pub fn escape(text: &[u8], is_safe: fn(&u8) -> bool) -> String {
     escaped
 }
 
-/// What the headers say about the request itself.
+/// The headers that affect validation, body framing and keep-alive.
 #[derive(Default)]
 struct KnownHeaders {
     hosts: usize,
@@ -237,7 +235,8 @@ impl KnownHeaders {
                 }
             }
             14 if is("content-length") => {
-                let length = number(value).filter(|it| self.length.is_none_or(|one| one == *it));
+                let length =
+                    parse_length(value).filter(|&n| self.length.is_none_or(|old| old == n));
                 self.length = Some(length.ok_or_else(|| HeadError::Length(excerpt(value)))?);
             }
             17 if is("transfer-encoding") => {
@@ -252,19 +251,20 @@ impl KnownHeaders {
     }
 }
 
-/// The first line without its line break, and what follows it.
-fn line(text: &[u8]) -> (&[u8], &[u8]) {
+/// Returns the first line without its line break, and the rest.
+fn split_line(text: &[u8]) -> (&[u8], &[u8]) {
     let Some(newline) = scan::find(text, b'\n') else { return (text, &[]) };
     let line = &text[..newline];
     (line.strip_suffix(b"\r").unwrap_or(line), &text[newline + 1..])
 }
 
-/// Method, URL and version.
-fn request_line(line: &[u8]) -> Result<(&str, &[u8], &[u8]), HeadError> {
+/// Returns the method, the URL and the version.
+fn split_request_line(line: &[u8]) -> Result<(&str, &[u8], &[u8]), HeadError> {
     let malformed = || HeadError::Line(excerpt(line));
     let first = scan::find(line, b' ').ok_or_else(malformed)?;
     let last = line.iter().rposition(|byte| *byte == b' ').ok_or_else(malformed)?;
-    let (method, version) = (&line[..first], &line[last + 1..]);
+    let method = &line[..first];
+    let version = &line[last + 1..];
     if first == last || method.is_empty() || !version.starts_with(b"HTTP/") {
         return Err(malformed());
     }
@@ -272,8 +272,10 @@ fn request_line(line: &[u8]) -> Result<(&str, &[u8], &[u8]), HeadError> {
     if url.is_empty() || url.contains(&b' ') {
         return Err(HeadError::Blank(excerpt(url)));
     }
-    let method = token(method).ok_or_else(|| HeadError::Method(excerpt(method)))?;
-    Ok((method, url, version))
+    match str::from_utf8(method) {
+        Ok(name) if is_token(method) => Ok((name, url, version)),
+        _ => Err(HeadError::Method(excerpt(method))),
+    }
 }
 
 /// Whether the version is HTTP/1.0. Versions 1.2 to 1.9 are compatible with HTTP/1.1.
@@ -285,8 +287,11 @@ fn is_http_10(version: &[u8]) -> Result<bool, HeadError> {
     }
 }
 
-/// The host of an absolute URL, and path and query.
-fn target<'a>(method: &str, url: &'a [u8]) -> Result<(Option<&'a [u8]>, &'a [u8]), HeadError> {
+/// Returns the host if the URL is absolute, and the path with the query.
+fn split_target<'a>(
+    method: &str,
+    url: &'a [u8],
+) -> Result<(Option<&'a [u8]>, &'a [u8]), HeadError> {
     if let Some(control) = url.get(control_offset(url)) {
         return Err(HeadError::Control(*control));
     }
@@ -316,27 +321,22 @@ fn target<'a>(method: &str, url: &'a [u8]) -> Result<(Option<&'a [u8]>, &'a [u8]
     Ok((Some(host).filter(|host| !host.is_empty()), target))
 }
 
-/// Checks that every character may occur in a host, an address or a port.
 fn check_host(host: &[u8]) -> Result<(), HeadError> {
     const VALID: [bool; 256] = alphanumeric_and(b"!$%&()*+,-.:;=[]'_~");
     let is_valid = host.iter().all(|byte| VALID[usize::from(*byte)]);
     if is_valid { Ok(()) } else { Err(HeadError::Host(excerpt(host))) }
 }
 
-/// The text, if it is a token of HTTP.
-fn token(text: &[u8]) -> Option<&str> {
-    if is_token(text) { str::from_utf8(text).ok() } else { None }
-}
-
-/// Whether a text is a token of HTTP.
+/// Whether all bytes are HTTP token characters.
 fn is_token(text: &[u8]) -> bool {
     const VALID: [bool; 256] = alphanumeric_and(b"!#$%&'*+-.^_`|~");
     text.iter().all(|byte| VALID[usize::from(*byte)])
 }
 
-/// Which bytes are letters or digits of ASCII, or one of `others`.
+/// Builds a lookup table of the ASCII letters and digits, and `others`.
 const fn alphanumeric_and(others: &[u8]) -> [bool; 256] {
-    let (mut valid, mut at) = ([false; 256], 0);
+    let mut valid = [false; 256];
+    let mut at = 0;
     while at < valid.len() {
         valid[at] = (at as u8).is_ascii_alphanumeric();
         at += 1;
@@ -349,7 +349,7 @@ const fn alphanumeric_and(others: &[u8]) -> [bool; 256] {
     valid
 }
 
-/// How many bytes come before the first control character.
+/// The offset of the first control character, or the length of `text` if it has none.
 fn control_offset(text: &[u8]) -> usize {
     const DELETE: u8 = 0x7f;
     scan::first_match(text, |word| scan::mask_lt(word, b' ') | scan::mask_eq(word, DELETE))
@@ -361,16 +361,14 @@ fn has_control(value: &[u8]) -> bool {
     value[first..].iter().any(|byte| byte.is_ascii_control() && *byte != b'\t')
 }
 
-/// A length that leaves room for sums.
-fn number(text: &[u8]) -> Option<u64> {
+/// Parses a `Content-Length`. The value must fit into an `i64`, so that sums cannot overflow.
+fn parse_length(text: &[u8]) -> Option<u64> {
     if !text.iter().all(u8::is_ascii_digit) {
         return None;
     }
-    let number: u64 = str::from_utf8(text).ok()?.parse().ok()?;
-    Some(number).filter(|number| i64::try_from(*number).is_ok())
+    str::from_utf8(text).ok()?.parse().ok().map(i64::cast_unsigned)
 }
 
-/// The beginning of a malformed text.
 fn excerpt(text: &[u8]) -> String {
     let excerpt = String::from_utf8_lossy(&text[..text.len().min(MAX_EXCERPT_LEN)]).into_owned();
     if text.len() > MAX_EXCERPT_LEN { excerpt + "…" } else { excerpt }

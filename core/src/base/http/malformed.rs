@@ -1,22 +1,21 @@
-//! What is wrong with the head of a request.
+//! The errors of the HTTP/1 head parser.
 
 pub use crate::compat::base::http::malformed::*;
 use alloc::string::String;
 
-/// Why a head is refused. Where Go's server has a message for it, that is used here, because people
-/// search for it.
+/// Why a request head is rejected. Go's messages are reused, because users search for them.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum HeadError {
-    /// The first line is not a request.
+    /// The request line is malformed.
     #[error("malformed HTTP request {0:?}")]
     Line(String),
     /// The method has an invalid character.
     #[error("invalid method {0:?}")]
     Method(String),
-    /// There is a blank in the URL.
+    /// The URL contains a space.
     #[error("the URL {0:?} contains a space")]
     Blank(String),
-    /// There is a control character in the URL.
+    /// The URL contains a control character.
     #[error("the URL contains the control character 0x{0:02x}")]
     Control(u8),
     /// The URL is neither a path nor absolute.
@@ -34,7 +33,7 @@ pub enum HeadError {
     /// The value of this header has a control character.
     #[error("invalid header value of {0:?}")]
     Value(String),
-    /// There are more headers than this.
+    /// The number of headers exceeds this limit.
     #[error("more than {0} headers")]
     Fields(usize),
     /// There is no `Host`.
@@ -46,13 +45,13 @@ pub enum HeadError {
     /// `Host` has an invalid character.
     #[error("malformed Host header {0:?}")]
     Host(String),
-    /// `Content-Length` is not a number, or there are several that differ.
+    /// `Content-Length` is not a number, or is repeated with different values.
     #[error("bad Content-Length {0:?}")]
     Length(String),
     /// `Transfer-Encoding` is not `chunked`.
     #[error("unsupported transfer encoding {0:?}")]
     Encoding(String),
-    /// `Transfer-Encoding` in a request of HTTP/1.0, which does not know it.
+    /// An HTTP/1.0 request has a `Transfer-Encoding`, which that version does not define.
     #[error("HTTP/1.0 has no transfer encodings")]
     EarlyEncoding,
     /// `Expect` is not `100-continue`.
@@ -61,7 +60,7 @@ pub enum HeadError {
 }
 
 impl HeadError {
-    /// The status of the answer.
+    /// The status code of the response.
     pub const fn status(&self) -> u16 {
         match self {
             Self::Fields(_) => 431,

@@ -1,4 +1,4 @@
-//! The simple replies that several resources share.
+//! Constructors for the HTTP replies that several endpoints share.
 
 use alloc::string::{String, ToString as _};
 use alloc::vec;
@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
+use super::head::escape;
 use super::{Method, Reply};
 use crate::base::id::ClusterId;
 use crate::base::json::JsonWriter;
@@ -15,19 +16,17 @@ pub(crate) const CONTENT_TYPE: &str = "Content-Type";
 pub(crate) const JSON: &str = "application/json";
 const TEXT: &str = "text/plain; charset=utf-8";
 
-/// A text reply.
 pub(crate) fn text(status: u16, body: impl Into<Bytes>) -> Reply {
     Reply { status, headers: vec![(CONTENT_TYPE, TEXT.to_string())], body: body.into() }
 }
 
-/// An error as text. A header keeps browsers from treating it as anything else.
+/// A plain-text error, as Go's `http.Error` sends it.
 pub(crate) fn text_error(status: u16, body: impl Into<Bytes>) -> Reply {
     let mut reply = text(status, body);
     reply.headers.push(("X-Content-Type-Options", "nosniff".to_string()));
     reply
 }
 
-/// A JSON reply.
 pub(crate) fn json(status: u16, body: Bytes) -> Reply {
     Reply { status, headers: vec![(CONTENT_TYPE, JSON.to_string())], body }
 }
@@ -39,12 +38,10 @@ pub(crate) fn message(status: u16, message: &str) -> Reply {
     json(status, writer.finish())
 }
 
-/// 404: there is no such resource.
 pub(crate) fn not_found() -> Reply {
     text_error(404, "404 page not found\n")
 }
 
-/// 405: the resource accepts only the methods in `allowed`.
 pub(crate) fn method_not_allowed(allowed: &[Method]) -> Reply {
     let mut reply = text_error(405, "Method Not Allowed\n");
     if !allowed.is_empty() {
@@ -54,9 +51,8 @@ pub(crate) fn method_not_allowed(allowed: &[Method]) -> Reply {
     reply
 }
 
-/// 301: the resource is at `location`.
 pub(crate) fn redirect(method: Method, location: &str) -> Reply {
-    let mut headers = vec![("Location", encode_non_ascii(location))];
+    let mut headers = vec![("Location", escape(location.as_bytes(), u8::is_ascii))];
     if matches!(method, Method::Get | Method::Head) {
         headers.push((CONTENT_TYPE, "text/html; charset=utf-8".to_string()));
     }
@@ -67,7 +63,7 @@ pub(crate) fn redirect(method: Method, location: &str) -> Reply {
     Reply { status: 301, headers, body }
 }
 
-/// Adds the header with the ID of the cluster, once that is known.
+/// Adds the cluster ID header, if the ID is known yet.
 pub(crate) fn with_cluster(mut reply: Reply, cluster: Option<ClusterId>) -> Reply {
     reply.headers.extend(cluster.map(|id| (CLUSTER_ID, id.to_string())));
     reply
@@ -87,9 +83,4 @@ fn html_link(location: &str) -> String {
     }
     html.push_str("\">Moved Permanently</a>.\n\n");
     html
-}
-
-/// The text for a header, with every byte outside of ASCII percent-encoded.
-fn encode_non_ascii(text: &str) -> String {
-    percent_encoding::utf8_percent_encode(text, &percent_encoding::AsciiSet::EMPTY).to_string()
 }

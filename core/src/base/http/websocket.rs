@@ -1,7 +1,7 @@
-//! The server's side of WebSockets (RFC 6455).
+//! The server side of the WebSocket protocol (RFC 6455).
 //!
-//! Payloads are passed on as they arrive. The libraries for this allocate a whole frame when its length is
-//! announced, which no budget could follow.
+//! Payloads are passed on as they arrive. WebSocket libraries allocate a whole frame as soon as its
+//! length is announced, which would bypass the memory budget.
 
 use alloc::vec::Vec;
 
@@ -10,13 +10,12 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use sha1::{Digest as _, Sha1};
 
-use super::{Method, Reply, RequestHead};
-use crate::base::http::reply;
+use super::{Method, Reply, RequestHead, reply};
 pub use crate::compat::base::http::websocket::*;
 
 const KEY_HEADER: &str = "sec-websocket-key";
 
-/// What the server appends to the client's key.
+/// Appended to the client's key to compute `Sec-WebSocket-Accept`.
 const GUID: &[u8] = b"258EAFA5-E914-47DA-95CA-C5AB0DC85B11";
 
 const FINAL: u8 = 0x80;
@@ -27,7 +26,7 @@ const CLOSE: u8 = 8;
 const PING: u8 = 9;
 const PONG: u8 = 10;
 
-/// The longest payload of a control frame, and the longest that the second byte of a frame can announce.
+/// The limit for control frames, and for lengths that fit into the second byte of a frame.
 const MAX_SHORT_PAYLOAD: u8 = 125;
 
 /// Whether a request opens a WebSocket.
@@ -35,13 +34,13 @@ pub fn is_upgrade(head: &RequestHead) -> bool {
     head.method == Method::Get && head.header(KEY_HEADER).is_some()
 }
 
-/// The token of a browser, which can set no header but the list of protocols: `Bearer, TOKEN`.
+/// Returns the token in the protocol list `Bearer, TOKEN`. Browsers cannot set any other header.
 pub fn bearer_token(head: &RequestHead) -> Option<&str> {
     let (scheme, token) = head.header("sec-websocket-protocol")?.split_once(',')?;
     (scheme.trim() == "Bearer").then(|| token.trim())
 }
 
-/// The reply that accepts an [upgrade](is_upgrade).
+/// Builds the reply that accepts an [upgrade](is_upgrade).
 ///
 /// # Errors
 /// The reply to a client that speaks another version.
@@ -62,12 +61,12 @@ pub fn accept(head: &RequestHead) -> Result<Reply, Reply> {
     Ok(Reply { status: 101, headers, body: Bytes::new() })
 }
 
-/// A frame with a whole message in UTF-8.
+/// Encodes a complete UTF-8 message as one frame.
 pub fn text(message: &[u8]) -> Bytes {
     frame(TEXT, message)
 }
 
-/// The last frame of a connection that ends without a protocol error.
+/// Encodes the close frame for a normal closure.
 pub fn close() -> Bytes {
     frame(CLOSE, &1000_u16.to_be_bytes())
 }
@@ -90,30 +89,31 @@ fn frame(opcode: u8, payload: &[u8]) -> Bytes {
     frame.freeze()
 }
 
-/// What a client has sent.
+/// An event decoded from a client's frames.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum WebSocketEvent {
-    /// A piece of a message.
+    /// A chunk of a message.
     Data(Bytes),
-    /// A ping. Send this frame.
+    /// The client sent a ping. The server must send this pong frame.
     Reply(Bytes),
-    /// The end, or a protocol error. Send this frame, and close the connection.
+    /// The client closed, or violated the protocol. The server must send this frame and disconnect.
     Close(Bytes),
 }
 
-/// Reads the frames of a client.
+/// Decodes a client's frames incrementally.
 #[derive(Debug, Default)]
 pub struct WebSocketDecoder {
-    /// What has arrived of a header, with the payload if it is that of a control frame.
+    /// The bytes of the current frame header so far, including the payload of a control frame.
     partial: Vec<u8>,
-    /// Bytes that are left of a data frame, and the mask for the next of them.
+    /// The unread payload bytes of the current data frame.
     remaining: u64,
+    /// The masking key, rotated so that it starts at the next payload byte.
     mask: [u8; 4],
 }
 
 impl WebSocketDecoder {
-    /// Takes the next event from `input`. `None` means that `input` is used up.
+    /// Consumes `input` up to the next event. Returns `None` once `input` is exhausted.
     pub fn read(&mut self, input: &mut Bytes) -> Option<WebSocketEvent> {
         while !input.is_empty() {
             if self.remaining > 0 {
@@ -131,17 +131,18 @@ impl WebSocketDecoder {
 
     fn read_header(&mut self) -> Option<WebSocketEvent> {
         let [first, second, ref rest @ ..] = self.partial[..] else { return None };
-        let (opcode, short) = (first & !FINAL, second & !MASKED);
+        let opcode = first & !FINAL;
+        let short_len = second & !MASKED;
         let is_control = matches!(opcode, CLOSE | PING | PONG);
         let is_valid = if is_control {
-            first & FINAL != 0 && short <= MAX_SHORT_PAYLOAD
+            first & FINAL != 0 && short_len <= MAX_SHORT_PAYLOAD
         } else {
             opcode <= BINARY
         };
         if !is_valid || second & MASKED == 0 {
             return Some(WebSocketEvent::Close(frame(CLOSE, &1002_u16.to_be_bytes())));
         }
-        let (mut long, rest) = rest.split_at_checked(match short {
+        let (mut long, rest) = rest.split_at_checked(match short_len {
             126 => 2,
             127 => 8,
             _ => 0,
@@ -149,11 +150,12 @@ impl WebSocketDecoder {
         let (mask, payload) = rest.split_first_chunk()?;
         self.mask = *mask;
         if !is_control {
-            self.remaining = if long.is_empty() { short.into() } else { long.get_uint(long.len()) };
+            self.remaining =
+                if long.is_empty() { short_len.into() } else { long.get_uint(long.len()) };
             self.partial.clear();
             return None;
         }
-        if payload.len() < short.into() {
+        if payload.len() < short_len.into() {
             return None;
         }
         let payload = payload.to_vec();
@@ -181,10 +183,11 @@ mod tests {
 
     use super::*;
 
-    /// The data and the other events in `bytes`, which arrive in pieces of `size`.
+    /// Returns the data and the other events in `bytes`, which arrive in chunks of `size`.
     fn decode(bytes: &[u8], size: usize) -> (Vec<u8>, Vec<WebSocketEvent>) {
-        let (mut decoder, mut data, mut events) =
-            (WebSocketDecoder::default(), Vec::new(), Vec::new());
+        let mut decoder = WebSocketDecoder::default();
+        let mut data = Vec::new();
+        let mut events = Vec::new();
         for mut chunk in bytes.chunks(size).map(Bytes::copy_from_slice) {
             while let Some(event) = decoder.read(&mut chunk) {
                 match event {

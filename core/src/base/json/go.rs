@@ -1,9 +1,8 @@
-//! JSON as Go writes it, and (`read`) as Go reads it.
+//! JSON strings escaped exactly as by Go's `encoding/json`; `read` mimics Go's decoder.
 //!
-//! Clients compare answers as text, and the store's dump must be the same on every member, also on
-//! those of etcd. So the text is exactly what etcd's encoder writes. Besides what JSON demands, it
-//! escapes `<`, `>`, `&` and the two line separators of Unicode. Of the control characters, only
-//! tab, line feed and carriage return have a short form.
+//! Clients compare responses as text, and the v2 snapshot must be identical on Quorate and etcd
+//! members. Beyond what JSON requires, Go escapes `<`, `>`, `&`, U+2028 and U+2029. Of the control
+//! characters, only tab, line feed and carriage return have a short form.
 
 pub(crate) mod read;
 
@@ -14,7 +13,7 @@ use crate::base::scan;
 /// Writes a string in quotes. Each byte that is not UTF-8 becomes U+FFFD.
 ///
 /// # Errors
-/// Those of `out`.
+/// Writing to `out` fails.
 pub fn write_string(out: &mut impl Write, bytes: &[u8]) -> fmt::Result {
     out.write_char('"')?;
     for chunk in bytes.utf8_chunks() {
@@ -26,8 +25,7 @@ pub fn write_string(out: &mut impl Write, bytes: &[u8]) -> fmt::Result {
     out.write_char('"')
 }
 
-/// Whether all bytes are ASCII that needs no escape. This holds for nearly every key and value, and
-/// a dump has thousands of them.
+/// Whether all bytes are ASCII that needs no escape: the fast path for nearly every key and value.
 pub(crate) fn is_plain(bytes: &[u8]) -> bool {
     !scan::any_byte(bytes, |byte| {
         let escaped = (byte == b'"') | (byte == b'\\') | (byte == b'<') | (byte == b'>');

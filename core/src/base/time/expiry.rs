@@ -1,52 +1,45 @@
-//! The clock for times to live.
+//! The clock by which v2 keys with a TTL expire.
 //!
-//! etcd writes into the log when a key expires, as a time of the wall clock. Its leader also writes
-//! there, from time to time, what its wall clock shows. So a step of the wall clock (NTP, a virtual
-//! machine that was paused) ends keys early or keeps them too long. The entries of the log must
-//! stay as they are, but Quorate can choose the clock that their times come from:
+//! etcd logs each expiry as a wall-clock time, and its leader periodically logs its own wall clock.
+//! So a clock step (NTP, a paused virtual machine) expires keys too early or too late. Quorate must
+//! keep that log format, but takes the times from a steadier clock:
 //!
-//! 1. While no key has a time to live, this clock is the wall clock.
-//! 2. As soon as a key has one, this clock runs on with the monotonic clock, and a step of the wall
-//!    clock changes nothing. The leader only moves this clock towards the wall clock, by [one part
-//!    in a thousand](SLEW_DIVISOR).
-//! 3. The leader stamps every request: other members send it the time to live together with the
-//!    time on their own clock ([`Command::stamp`](crate::state::v2::store::Command::stamp)). So keys live
-//!    equally long, even if the members' wall clocks differ.
-//! 4. The leader writes its time into the log before the first time to live that it stamps, and as
-//!    long as there is one. The other members set their clocks by it, so a new leader goes on where
-//!    the last one was.
-//! 5. A member starts with the wall clock, because only that one knows how long the member was
-//!    down. It adds the distance between the two clocks that a leader wrote into the log, unless only
-//!    the wall clock of that leader was set. It never starts before the last time in the log.
-//!    Snapshots hold both.
+//! 1. While no key has a TTL, this clock is the wall clock.
+//! 2. Otherwise it follows the monotonic clock and ignores steps. The leader slews it towards the
+//!    wall clock by at most 0.1 %.
+//! 3. The leader [restamps](crate::state::v2::store::Command::stamp) every request with its own
+//!    time, so clock skew between members does not affect a TTL.
+//! 4. The leader logs its time before it stamps the first TTL, and as long as any TTL exists.
+//!    Followers set their clocks by it, so a new leader continues where the last one stopped.
+//! 5. A member starts from the wall clock, which alone covers its downtime. It adds the offset
+//!    between the two clocks that a leader logged, unless only that leader's wall clock was
+//!    stepped. It never starts before the last logged time. Snapshots hold the offset and the time.
 //!
-//! With a member of etcd in the cluster, this clock is always the wall clock. A member of etcd
-//! stamps requests with its own wall clock, and all members must agree with it.
+//! In a mixed cluster, this clock is always the wall clock, because etcd stamps requests with it.
 
 use serde::{Deserialize, Serialize};
 
 use super::{Duration, Instant, Now, WallTime};
 
-/// The clock may move towards the wall clock by one part in this many of the elapsed time. So a key
-/// with an hour to live ends at most 3.6 s early or late.
+/// Limits slewing to 0.1 % of the elapsed time: a TTL of one hour is off by at most 3.6 s.
 const SLEW_DIVISOR: u32 = 1000;
 
-/// A clock that starts from the wall clock and runs with the monotonic one.
+/// A clock that starts from the wall clock and then follows the monotonic clock.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ExpiryClock {
     /// Nanoseconds from the monotonic clock to this one.
     offset: i64,
-    /// Whether it runs with the monotonic clock, and does not follow the wall clock.
+    /// Whether this clock follows the monotonic clock instead of the wall clock.
     monotonic: bool,
 }
 
 impl ExpiryClock {
-    /// A clock that follows the wall clock.
+    /// Creates a clock that follows the wall clock.
     pub const fn new(now: Now) -> Self {
         Self { offset: offset(now.mono, now.wall), monotonic: false }
     }
 
-    /// Updates the clock. `needed` says whether a key has a time to live.
+    /// Updates the clock. `needed` says whether any key has a TTL.
     pub const fn tick(&mut self, now: Now, needed: bool) {
         if !needed {
             self.offset = offset(now.mono, now.wall);
@@ -59,12 +52,12 @@ impl ExpiryClock {
         WallTime::from_unix_nanos(self.offset.wrapping_add(mono.as_nanos().cast_signed()))
     }
 
-    /// The time on a copy of this clock, which gets no ticks.
+    /// Reads a copy of this clock that is not ticked, such as the one in a published view.
     pub const fn read(&self, now: Now) -> WallTime {
         if self.monotonic { self.at(now.mono) } else { now.wall }
     }
 
-    /// Whether it runs with the monotonic clock.
+    /// Whether the clock follows the monotonic clock.
     pub const fn runs(&self) -> bool {
         self.monotonic
     }
@@ -74,7 +67,7 @@ impl ExpiryClock {
         self.offset = offset(mono, time);
     }
 
-    /// Puts the clock forward if it is before `time`.
+    /// Advances the clock to `time` if it is earlier.
     pub fn reach(&mut self, mono: Instant, time: WallTime) {
         if self.at(mono) < time {
             self.set(mono, time);
@@ -113,7 +106,7 @@ mod tests {
         let mut clock = ExpiryClock::new(now(0, 0));
         clock.tick(now(1, HOUR), false);
         assert_eq!(clock.at(now(1, 0).mono), now(1, HOUR).wall);
-        assert_eq!(clock.read(now(2, -HOUR)), now(2, -HOUR).wall, "a copy follows it, too");
+        assert_eq!(clock.read(now(2, -HOUR)), now(2, -HOUR).wall, "a copy follows the wall clock");
 
         clock.tick(now(3, 0), false);
         clock.tick(now(3, 0), true);
@@ -122,11 +115,7 @@ mod tests {
         assert_eq!(clock.read(now(9, -HOUR)), now(9, 0).wall);
 
         clock.tick(now(10, HOUR), false);
-        assert_eq!(
-            clock.at(now(10, HOUR).mono),
-            now(10, HOUR).wall,
-            "no key counts by it any more"
-        );
+        assert_eq!(clock.at(now(10, HOUR).mono), now(10, HOUR).wall, "no key has a TTL any more");
     }
 
     #[test]

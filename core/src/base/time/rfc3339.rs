@@ -1,28 +1,29 @@
-//! RFC 3339 text of points in time, as Go writes and reads it.
+//! Formats and parses RFC 3339 timestamps as Go does, for v2 responses and snapshots.
 //!
-//! Expiry times appear in answers of the v2 API and in the dump of the store. Both need UTC, and
-//! all fraction digits without trailing zeros. The whole range of 64-bit nanoseconds (the years
-//! 1677 to 2262) is covered, because a time to live that overflows wraps into it.
+//! The whole range of 64-bit nanoseconds (the years 1677 to 2262) is supported, because an
+//! overflowing TTL wraps into it.
 
 use core::fmt;
 
 const NANOS_PER_SEC: i64 = 1_000_000_000;
 const SECS_PER_DAY: i64 = 86_400;
 
-/// A point in time, in nanoseconds since the Unix epoch, that is displayed as RFC 3339 in UTC: up
-/// to nine fraction digits, trailing zeros dropped, `Z`.
+/// Displays Unix nanoseconds as RFC 3339 in UTC, without trailing zeros in the fraction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Rfc3339(pub i64);
 
 impl fmt::Display for Rfc3339 {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (seconds, nanos) = (self.0.div_euclid(NANOS_PER_SEC), self.0.rem_euclid(NANOS_PER_SEC));
-        let (days, second) = (seconds.div_euclid(SECS_PER_DAY), seconds.rem_euclid(SECS_PER_DAY));
-        let (year, month, day) = civil_from_days(days);
-        let (hour, minute, second) = (second / 3600, second / 60 % 60, second % 60);
+        let seconds = self.0.div_euclid(NANOS_PER_SEC);
+        let nanos = self.0.rem_euclid(NANOS_PER_SEC);
+        let (year, month, day) = civil_from_days(seconds.div_euclid(SECS_PER_DAY));
+        let hour = seconds.rem_euclid(SECS_PER_DAY) / 3600;
+        let minute = seconds.rem_euclid(3600) / 60;
+        let second = seconds.rem_euclid(60);
         write!(f, "{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}")?;
         if nanos != 0 {
-            let (mut fraction, mut digits) = (nanos, 9);
+            let mut fraction = nanos;
+            let mut digits = 9;
             while fraction % 10 == 0 {
                 fraction /= 10;
                 digits -= 1;
@@ -50,14 +51,12 @@ pub fn parse(text: &str) -> Option<i64> {
     let nanos = fraction(&mut rest)?;
     let offset_s = offset(&mut rest)?;
     let seconds = days * SECS_PER_DAY + hour * 3600 + minute * 60 + second - offset_s;
-    // In 128 bits, because the earliest moment, rounded down to whole seconds, does not fit into 64
-    // bits of nanoseconds.
+    // The earliest timestamp, rounded down to whole seconds, overflows 64 bits of nanoseconds.
     let total = i128::from(seconds) * i128::from(NANOS_PER_SEC) + i128::from(nanos);
-    rest.is_empty().then_some(())?;
-    i64::try_from(total).ok()
+    i64::try_from(total).ok().filter(|_| rest.is_empty())
 }
 
-/// The fraction of a second in nanoseconds, if there is one.
+/// Consumes an optional fraction of a second, and returns it in nanoseconds.
 fn fraction(rest: &mut &[u8]) -> Option<i64> {
     if byte(rest, b'.').is_none() {
         return Some(0);
@@ -70,7 +69,7 @@ fn fraction(rest: &mut &[u8]) -> Option<i64> {
     Some(number(rest, digits)? * scale)
 }
 
-/// `Z`, or hours and minutes ahead of UTC, in seconds.
+/// Consumes `Z` or a UTC offset, and returns the offset in seconds.
 fn offset(rest: &mut &[u8]) -> Option<i64> {
     let sign = match rest.split_off_first()? {
         b'Z' => return Some(0),
@@ -83,26 +82,25 @@ fn offset(rest: &mut &[u8]) -> Option<i64> {
     (hours < 24 && minutes < 60).then_some(sign * (hours * 3600 + minutes * 60))
 }
 
-/// Takes exactly `digits` decimal digits.
+/// Consumes exactly `digits` decimal digits.
 fn number(rest: &mut &[u8], digits: usize) -> Option<i64> {
     rest.split_off(..digits)?.iter().try_fold(0, |number, digit| {
         digit.is_ascii_digit().then(|| number * 10 + i64::from(digit - b'0'))
     })
 }
 
-/// Takes one byte if it is `wanted`.
+/// Consumes one byte if it is `wanted`.
 fn byte<'a, 'b>(rest: &'a mut &'b [u8], wanted: u8) -> Option<&'a mut &'b [u8]> {
     *rest = rest.strip_prefix(&[wanted])?;
     Some(rest)
 }
 
-/// Days from the Unix epoch to a date of the proleptic Gregorian calendar.
-///
-/// Here the year begins in March, so that the leap day is its last and the lengths of the months
-/// before it follow one formula.
+/// Returns the days from the Unix epoch to a date of the proleptic Gregorian calendar. Internally
+/// the year starts in March, so the leap day comes last, and one formula covers all months.
 fn days_from_civil(year: i64, month: i64, day: i64) -> i64 {
     let year = if month <= 2 { year - 1 } else { year };
-    let (era, year_of_era) = (year.div_euclid(400), year.rem_euclid(400));
+    let era = year.div_euclid(400);
+    let year_of_era = year.rem_euclid(400);
     let day_of_year = (153 * ((month + 9) % 12) + 2) / 5 + day - 1;
     era * 146_097 + year_of_era * 365 + year_of_era / 4 - year_of_era / 100 + day_of_year - 719_468
 }
@@ -110,7 +108,8 @@ fn days_from_civil(year: i64, month: i64, day: i64) -> i64 {
 /// The inverse of [`days_from_civil`]: year, month and day.
 fn civil_from_days(days: i64) -> (i64, i64, i64) {
     let days = days + 719_468;
-    let (era, day_of_era) = (days.div_euclid(146_097), days.rem_euclid(146_097));
+    let era = days.div_euclid(146_097);
+    let day_of_era = days.rem_euclid(146_097);
     let year_of_era =
         (day_of_era - day_of_era / 1460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
     let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
@@ -189,7 +188,7 @@ mod tests {
 
         #[test]
         fn whole_second_timestamps_sort_chronologically(a in any::<i64>(), b in any::<i64>()) {
-            let (a, b) = (a / NANOS_PER_SEC * NANOS_PER_SEC, b / NANOS_PER_SEC * NANOS_PER_SEC);
+            let [a, b] = [a, b].map(|nanos| nanos / NANOS_PER_SEC * NANOS_PER_SEC);
             prop_assert_eq!(a.cmp(&b), Rfc3339(a).to_string().cmp(&Rfc3339(b).to_string()));
         }
 

@@ -1,21 +1,20 @@
-//! Which certificates are accepted, among those of a trusted authority.
+//! Allow lists for the certificates of peers and clients.
 
 use alloc::format;
 use alloc::string::{String, ToString as _};
 
 use super::Certificate;
 
-/// The certificates that are accepted, among those that a trusted authority has signed.
+/// Restricts which certificates from a trusted CA are accepted.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum AllowedCerts {
-    /// All.
+    /// Every certificate.
     #[default]
     All,
-    /// Those with one of these common names, separated by commas: `-peer-cert-allowed-cn` and
-    /// `-client-cert-allowed-cn`.
+    /// A comma-separated list of common names: `-peer-cert-allowed-cn`, `-client-cert-allowed-cn`.
     CommonName(String),
-    /// Those that are valid for one of these names or addresses, separated by commas:
-    /// `-peer-cert-allowed-hostname` and `-client-cert-allowed-hostname`.
+    /// A comma-separated list of host names or addresses, one of which the certificate must cover:
+    /// `-peer-cert-allowed-hostname`, `-client-cert-allowed-hostname`.
     Host(String),
 }
 
@@ -23,10 +22,10 @@ impl AllowedCerts {
     /// Checks whether a certificate is accepted.
     ///
     /// # Errors
-    /// Why it is not accepted, with both names.
+    /// A message with the presented and the allowed names.
     pub fn check(&self, certificate: &Certificate) -> Result<(), String> {
         let common_name = certificate.common_name.as_deref().filter(|name| !name.is_empty());
-        // Before etcd 3.5.15, the value was one name, which may have a comma.
+        // Before etcd 3.5.15, the value was a single name, which may contain a comma.
         let is_listed = |list: &str| {
             common_name.is_some_and(|name| list == name || list.split(',').any(|one| one == name))
         };

@@ -1,4 +1,4 @@
-//! What a certificate says about its holder.
+//! The identity in a verified certificate, and host name matching.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -6,14 +6,14 @@ use core::net::IpAddr;
 
 use crate::base::url::Url;
 
-/// The names in a certificate that was verified.
+/// The names in a verified certificate.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Certificate {
     /// The common name of the subject, if it has one. It does not name a host (RFC 6125, 6.4.4).
     pub common_name: Option<String>,
-    /// DNS names of the subject; the first label may be `*`.
+    /// The DNS subject alternative names; the first label may be `*`.
     pub dns_names: Vec<String>,
-    /// Addresses of the subject.
+    /// The IP subject alternative names.
     pub addresses: Vec<IpAddr>,
 }
 
@@ -27,8 +27,7 @@ impl Certificate {
         }
     }
 
-    /// Whether the certificate is valid for this host: a name, or an address with or without
-    /// brackets.
+    /// Whether the certificate is valid for a host name, or an address with or without brackets.
     pub fn names_host(&self, host: &str) -> bool {
         let bare = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host);
         if let Ok(ip) = bare.parse() {
@@ -43,7 +42,7 @@ impl Certificate {
         self.addresses.iter().any(|listed| listed.to_canonical() == ip)
     }
 
-    /// All names, for messages.
+    /// Formats all names for a message.
     pub fn names(&self) -> String {
         let mut names: Vec<String> = self.dns_names.clone();
         names.extend(self.addresses.iter().map(alloc::string::ToString::to_string));
@@ -85,7 +84,7 @@ mod tests {
     fn host_name_must_be_a_dns_san() {
         assert!(is_valid(&["a.example.com"], &[], "https://A.example.com:2380"));
         assert!(!is_valid(&["a.example.com"], &[], "https://b.example.com:2380"));
-        assert!(!is_valid(&[], &[], "https://infra9.example.com:2380"), "a common name is none");
+        assert!(!is_valid(&[], &[], "https://infra9.example.com:2380"), "the CN is not a host");
         assert!(!is_valid(&[], &["10.0.0.1"], "https://a.example.com:2380"));
     }
 
@@ -103,6 +102,6 @@ mod tests {
         assert!(!is_valid(&["10.0.0.1"], &[], "https://10.0.0.1:2380"));
         assert!(is_valid(&[], &["::1"], "https://[0:0::1]:2380"));
         assert!(!is_valid(&[], &["::1"], "https://[::2]:2380"));
-        assert!(!is_valid(&["*"], &["::1"], "https://:2380"), "nobody is everywhere");
+        assert!(!is_valid(&["*"], &["::1"], "https://:2380"), "an empty host never matches");
     }
 }

@@ -1,35 +1,34 @@
-//! Cipher suites by the names that `-cipher-suites` takes.
+//! The cipher suites that `-cipher-suites` accepts, under Go's names as in etcd.
 //!
-//! These are the names of Go's library, because etcd passes them on to it. As in etcd, only the
-//! suites of TLS 1.2 can be chosen; those of TLS 1.3 are always on.
+//! As in etcd, only TLS 1.2 suites are configurable; TLS 1.3 suites are always enabled.
 
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
+
+use SuiteSupport::{Always, Chosen, Never};
 
 /// A cipher suite that has a name in etcd.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CipherSuite {
     /// The name in Go. It is also IANA's name, except for two older spellings.
     pub name: &'static str,
-    /// Its number in the handshake.
+    /// The IANA code of the suite.
     pub id: u16,
-    /// Whether this member can use it.
+    /// Whether Quorate supports the suite.
     pub standing: SuiteSupport,
 }
 
-/// Whether this member can use a cipher suite.
+/// Whether Quorate supports a cipher suite.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SuiteSupport {
-    /// A suite of TLS 1.3: always on.
+    /// A TLS 1.3 suite, which is always enabled.
     Always,
-    /// A suite of TLS 1.2: on by default, or as `-cipher-suites` says.
+    /// A TLS 1.2 suite, which is enabled by default or if `-cipher-suites` lists it.
     Chosen,
-    /// Never on: it has no forward secrecy, or a cipher or a mode that has been broken.
+    /// Never enabled: the suite lacks forward secrecy, or uses a broken cipher or mode.
     Never,
 }
-
-use super::SuiteSupport::{Always, Chosen, Never};
 
 const SUITES: [(&str, u16, SuiteSupport); 27] = [
     ("TLS_AES_128_GCM_SHA256", 0x1301, Always),
@@ -71,7 +70,7 @@ pub enum TlsVersion {
     Tls13,
 }
 
-/// What a handshake may agree on: the versions of TLS, and the cipher suites.
+/// The TLS versions and cipher suites that a handshake may negotiate.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CipherSuites {
     /// `-cipher-suites`, in the order of preference; empty for the defaults.
@@ -81,10 +80,7 @@ pub struct CipherSuites {
 }
 
 impl CipherSuites {
-    /// Parses names.
-    ///
-    /// # Errors
-    /// A name is unknown. The message is etcd's.
+    /// Parses suite names. An unknown name is rejected with etcd's message.
     pub(crate) fn parse<'a>(names: impl Iterator<Item = &'a str>) -> Result<Self, String> {
         let find = |name: &str| {
             let found = SUITES.iter().find(|(known, ..)| *known == name);
@@ -96,7 +92,6 @@ impl CipherSuites {
             .map(|listed| Self { listed, version: None })
     }
 
-    /// The same suites, with no other version than this one.
     pub(crate) fn with_only_version(self, version: TlsVersion) -> Self {
         Self { version: Some(version), ..self }
     }
@@ -106,7 +101,7 @@ impl CipherSuites {
         self.version.is_none_or(|only| only == version)
     }
 
-    /// Whether a suite of TLS 1.2 is on.
+    /// Whether any TLS 1.2 suite is enabled.
     pub(crate) fn has_tls_1_2(&self) -> bool {
         self.is_empty() || self.listed.iter().any(|suite| suite.standing == Chosen)
     }
@@ -116,8 +111,7 @@ impl CipherSuites {
         self.listed.is_empty()
     }
 
-    /// The rank of a suite, the most preferred lowest; `None` if the suite is off. Those of TLS 1.3
-    /// come first.
+    /// The rank of a suite, lowest first; `None` if it is disabled. TLS 1.3 suites come first.
     pub fn rank(&self, id: u16) -> Option<usize> {
         if id >> 8 == 0x13 {
             return Some(0);
@@ -126,12 +120,12 @@ impl CipherSuites {
         on.map(|position| position + 1)
     }
 
-    /// The names of the suites that `-cipher-suites` lists, but that stay off.
+    /// The names of the suites that `-cipher-suites` lists, but that Quorate never enables.
     pub fn refused(&self) -> impl Iterator<Item = &'static str> {
         self.listed.iter().filter(|suite| suite.standing == Never).map(|suite| suite.name)
     }
 
-    /// The names that can be chosen.
+    /// The names of the configurable suites.
     pub(crate) fn choices() -> impl Iterator<Item = &'static str> {
         SUITES.iter().filter(|(.., standing)| *standing == Chosen).map(|(name, ..)| *name)
     }

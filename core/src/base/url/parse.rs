@@ -9,34 +9,32 @@ use percent_encoding::{AsciiSet, CONTROLS, percent_decode_str, utf8_percent_enco
 
 use super::{Scheme, Url};
 
-/// Why a text is not the URL of a member. Each error holds the text, without blanks around it.
+/// Why a text is not a valid member URL. Each error holds the text, without surrounding whitespace.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum UrlError {
-    /// It is not a URL.
+    /// The text is not a URL.
     #[error("parse {text:?}: {cause}")]
     Malformed {
         /// The text.
         text: String,
-        /// What is wrong with it.
+        /// The parser's error message.
         cause: String,
     },
-    /// It is not `http://…` or `https://…`.
+    /// The scheme is neither `http` nor `https`.
     #[error("URL scheme must be http or https: {0}")]
     Scheme(String),
     /// Host or port is missing, or the host is an IPv6 address without brackets.
     #[error("URL address does not have the form \"host:port\": {0}")]
     HostPort(String),
-    /// Something follows the port.
+    /// A path follows the port.
     #[error("URL must not contain a path: {0}")]
     Path(String),
 }
 
-/// What Go escapes when it prints a host. Of these, its parser accepts only characters beyond ASCII
-/// in a host.
+/// The characters that Go escapes in a host. Its parser accepts only the non-ASCII ones.
 const HOST_ESCAPES: &AsciiSet = &CONTROLS.add(b' ');
 
-/// Besides letters and digits, the characters of user information and fragments that Go prints
-/// unchanged.
+/// The punctuation that Go prints unchanged in userinfo and fragments.
 const UNESCAPED_CHARS: &str = "-._~!$&'()*+,;=:@/?%";
 
 pub(super) fn parse(text: &str) -> Result<Url, UrlError> {
@@ -47,55 +45,38 @@ pub(super) fn parse(text: &str) -> Result<Url, UrlError> {
     }
     let (before_fragment, fragment) = text.split_once('#').unwrap_or((text, ""));
     let (scheme, rest) = split_scheme(before_fragment).map_err(malformed)?;
-    let scheme = match scheme.to_ascii_lowercase().as_str() {
-        "http" => Scheme::Http,
-        "https" => Scheme::Https,
-        _ => return Err(UrlError::Scheme(text.to_owned())),
-    };
-    let (rest, query) = match rest.split_once('?') {
-        Some((rest, query)) => (rest, Some(query)),
-        None => (rest, None),
-    };
+    let scheme = Scheme::parse(scheme).ok_or_else(|| UrlError::Scheme(text.to_owned()))?;
+    // The query keeps its `?`, because Go prints it even if the query is empty.
+    let (rest, query) = rest.split_at(rest.find('?').unwrap_or(rest.len()));
     // Without the slashes the text is opaque and has no host.
-    let Some(rest) = rest.strip_prefix("//") else {
-        return Err(UrlError::HostPort(text.to_owned()));
-    };
+    let not_host_port = || UrlError::HostPort(text.to_owned());
+    let rest = rest.strip_prefix("//").ok_or_else(not_host_port)?;
     let (authority, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
-    let (userinfo, address) = match authority.rsplit_once('@') {
-        Some((userinfo, address)) => (Some(userinfo), address),
-        None => (None, authority),
-    };
-    require_plain("userinfo", userinfo.unwrap_or("")).map_err(malformed)?;
+    // The userinfo keeps its `@`.
+    let (userinfo, address) = authority.split_at(authority.rfind('@').map_or(0, |at| at + 1));
+    require_plain("userinfo", userinfo).map_err(malformed)?;
     require_plain("fragment", fragment).map_err(malformed)?;
     check_port_digits(address).map_err(malformed)?;
-    let (host, port_text) =
-        split_host_port(address).ok_or_else(|| UrlError::HostPort(text.to_owned()))?;
+    let (host, port_text) = split_host_port(address).ok_or_else(not_host_port)?;
     if !path.is_empty() {
         return Err(UrlError::Path(text.to_owned()));
     }
     let (host, printed_host) = parse_host(host, address).map_err(malformed)?;
     if port_text.is_empty() {
-        return Err(UrlError::HostPort(text.to_owned()));
+        return Err(not_host_port());
     }
     let port = port_text
         .parse()
         .map_err(|_| malformed(format!("invalid port \":{port_text}\" after host")))?;
 
-    let mut printed = format!("{}://", scheme.as_str());
-    if let Some(userinfo) = userinfo {
-        printed = printed + userinfo + "@";
-    }
-    printed = printed + &printed_host + ":" + port_text;
-    if let Some(query) = query {
-        printed = printed + "?" + query;
-    }
+    let mut printed = format!("{}://{userinfo}{printed_host}:{port_text}{query}", scheme.as_str());
     if !fragment.is_empty() {
         printed = printed + "#" + fragment;
     }
     Ok(Url { text: printed, scheme, host, port })
 }
 
-/// The scheme, empty if there is none, and what follows its colon.
+/// Returns the scheme, which is empty if there is none, and the text after its colon.
 fn split_scheme(text: &str) -> Result<(&str, &str), String> {
     let end = text.find(|c: char| !(c.is_ascii_alphanumeric() || "+-.".contains(c)));
     let starts_with_letter = text.starts_with(|c: char| c.is_ascii_alphabetic());
@@ -114,15 +95,13 @@ fn split_scheme(text: &str) -> Result<(&str, &str), String> {
     }
 }
 
-/// Go encodes user information and fragments anew when it prints them, and may escape them
-/// differently. So only text that surely stays the same is accepted.
+/// Accepts only userinfo or a fragment that Go is certain to print unchanged when it re-encodes it.
 fn require_plain(what: &str, text: &str) -> Result<(), String> {
     let plain = |c: char| c.is_ascii_alphanumeric() || UNESCAPED_CHARS.contains(c);
     if text.chars().all(plain) { Ok(()) } else { Err(format!("net/url: invalid {what}")) }
 }
 
-/// Checks that only digits follow the last colon, or the colon after the brackets, if there are
-/// any.
+/// Checks that the port, if there is one, consists of digits.
 fn check_port_digits(address: &str) -> Result<(), String> {
     let tail = if address.starts_with('[') {
         let end = address.rfind(']').ok_or_else(|| "missing ']' in host".to_owned())?;
@@ -130,22 +109,19 @@ fn check_port_digits(address: &str) -> Result<(), String> {
     } else {
         address.rfind(':').map_or("", |colon| &address[colon..])
     };
-    let digits = tail.strip_prefix(':').unwrap_or(if tail.is_empty() { "" } else { "x" });
-    if digits.bytes().all(|byte| byte.is_ascii_digit()) {
-        Ok(())
-    } else {
-        Err(format!("invalid port {tail:?} after host"))
-    }
+    let is_numeric = |port: &str| port.bytes().all(|byte| byte.is_ascii_digit());
+    let is_valid = tail.is_empty() || tail.strip_prefix(':').is_some_and(is_numeric);
+    if is_valid { Ok(()) } else { Err(format!("invalid port {tail:?} after host")) }
 }
 
-/// Host (with its brackets) and port; `None` if the colon is missing or not the only one.
+/// Returns the host with its brackets, and the port; `None` if the colon is missing or ambiguous.
 fn split_host_port(address: &str) -> Option<(&str, &str)> {
     let (host, port) = address.rsplit_once(':')?;
     let bracketed = host.starts_with('[') && host.ends_with(']');
     (bracketed || !host.contains([':', '[', ']'])).then_some((host, port))
 }
 
-/// The host itself, and its printed form.
+/// Returns the decoded host, and the form in which Go prints it.
 fn parse_host(host: &str, address: &str) -> Result<(String, String), String> {
     let Some(inner) = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')) else {
         let name = unescape_host(host)?;
@@ -162,15 +138,10 @@ fn parse_host(host: &str, address: &str) -> Result<(String, String), String> {
     if ip.parse::<Ipv6Addr>().is_err() || !zone.is_none_or(plain_zone) {
         return Err(format!("invalid host {address:?}"));
     }
-    let name = match zone {
-        Some(zone) => format!("{ip}%{zone}"),
-        None => ip.to_owned(),
-    };
-    Ok((name, host.to_owned()))
+    Ok((inner.replacen("%25", "%", 1), host.to_owned()))
 }
 
-/// Decodes the escapes in a host. Only bytes beyond ASCII may be escaped. Other escapes and invalid
-/// characters are refused.
+/// Decodes the percent-escapes in a host. As in Go, only non-ASCII bytes may be escaped.
 fn unescape_host(host: &str) -> Result<String, String> {
     let allowed =
         |c: char| !c.is_ascii() || c.is_ascii_alphanumeric() || "-_.~!$&'()*+,;=<>\"%".contains(c);

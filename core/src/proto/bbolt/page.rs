@@ -1,21 +1,21 @@
-//! The form of a file: what is read and written alike.
+//! The bbolt file format, shared by the reader and the writer.
 //!
-//! A file is a tree of buckets in pages. Integers are little-endian. `overflow` counts the further
-//! pages that a long one takes up. Positions count from the start of their element.
+//! A file is a tree of buckets in pages. Integers are little-endian. `overflow` counts the extra
+//! pages that a large page occupies. Positions are relative to the start of their element.
 //!
 //! ```text
 //! file   = meta meta page*
 //! page   = id:8 flags:2 count:2 overflow:4 content
 //! meta   = a page with:  magic:4 version:4 page_size:4 0:4 root:8 sequence:8 freelist:8 pages:8
 //!                        transaction:8 checksum:8
-//! leaf   = a page with:  { flags:4 position:4 key_length:4 value_length:4 }*count { key value }*count
-//! branch = a page with:  { position:4 key_length:4 page:8 }*count { key }*count
-//! bucket = root:8 sequence:8          the value of an element of a leaf with the flag BUCKET
-//!        | 0:8 sequence:8 leaf        the same for a small bucket, which has no page of its own
+//! leaf   = a page with:  { flags:4 position:4 key_len:4 value_len:4 }*count { key value }*count
+//! branch = a page with:  { position:4 key_len:4 page:8 }*count { key }*count
+//! bucket = root:8 sequence:8          the value of a leaf element with the flag BUCKET
+//!        | 0:8 sequence:8 leaf        an inline bucket, which has no page of its own
 //! ```
 //!
-//! Both meta pages describe the whole file. The valid one with the higher transaction counts. The key
-//! of an element of a branch is the first key below that page.
+//! Both meta pages describe the whole file; the valid one with the higher transaction wins. The key
+//! of a branch element is the first key in its subtree.
 
 use alloc::vec::Vec;
 use core::hash::Hasher as _;
@@ -23,11 +23,11 @@ use core::hash::Hasher as _;
 use bytes::{Buf as _, BufMut as _};
 use fnv::FnvHasher;
 
-/// The flags of a page with the parts of a bucket.
+/// The flags of a branch page, which points to child pages.
 pub const BRANCH: u16 = 1;
-/// The flags of a page with keys and values.
+/// The flags of a leaf page, which holds keys and values.
 pub const LEAF: u16 = 2;
-/// The flags of a page that describes the file.
+/// The flags of a meta page, which describes the file.
 pub const META: u16 = 4;
 /// The flags of the page that lists unused pages.
 pub const FREELIST: u16 = 0x10;
@@ -35,31 +35,31 @@ pub const FREELIST: u16 = 0x10;
 /// The flag of an element whose value is a bucket.
 pub const BUCKET: u32 = 1;
 
-/// Bytes before the content of a page.
+/// The size of a page header in bytes.
 pub const HEADER_LEN: usize = 16;
-/// Bytes of an element of a leaf or a branch, without its key and value.
+/// The size of a leaf or branch element in bytes, without its key and value.
 pub const ELEMENT_LEN: usize = 16;
 
 const MAGIC: u32 = 0xed0c_daed;
 const VERSION: u32 = 2;
-/// Bytes of the content of a meta page before the checksum.
+/// The length of the part of a meta page's content that the checksum covers.
 const CHECKSUMMED_LEN: usize = 56;
 
-/// What a page begins with.
+/// The header of a page.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct PageHeader {
-    /// Its place in the file, counted in pages. 0 within a bucket that has no page of its own.
+    /// The page number; 0 in an inline bucket.
     pub id: u64,
     /// The kind of page.
     pub flags: u16,
-    /// How many elements it has.
+    /// The number of elements.
     pub count: u16,
-    /// How many further pages it takes up.
+    /// The number of extra pages that this page occupies.
     pub overflow: u32,
 }
 
 impl PageHeader {
-    /// Appends it to `out`.
+    /// Appends the header to `out`.
     pub fn write(self, out: &mut Vec<u8>) {
         out.put_u64_le(self.id);
         out.put_u16_le(self.flags);
@@ -67,7 +67,7 @@ impl PageHeader {
         out.put_u32_le(self.overflow);
     }
 
-    /// Reads it from the start of a page. `None` if the page is too short.
+    /// Reads the header at the start of a page. Returns `None` if the page is too short.
     pub fn read(mut page: &[u8]) -> Option<Self> {
         Some(Self {
             id: page.try_get_u64_le().ok()?,
@@ -78,18 +78,18 @@ impl PageHeader {
     }
 }
 
-/// The description of a file.
+/// The content of a meta page.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Meta {
-    /// Bytes of a page.
+    /// The page size in bytes.
     pub page_size: u32,
-    /// The first page of the bucket that has all others.
+    /// The root page of the top-level bucket.
     pub root: u64,
     /// The page that lists unused pages.
     pub freelist: u64,
     /// How many pages the file has.
     pub pages: u64,
-    /// The number of the transaction that wrote this.
+    /// The ID of the transaction that wrote this meta page.
     pub transaction: u64,
 }
 
@@ -107,8 +107,7 @@ impl Meta {
         out.put_u64_le(checksum);
     }
 
-    /// Reads the content of a meta page: what follows its [`PageHeader`]. `None` if it is damaged or has
-    /// another version.
+    /// Reads the content after the [`PageHeader`]; `None` if it is corrupt or of another version.
     pub fn read(content: &[u8]) -> Option<Self> {
         let (mut checked, mut after) = content.split_at_checked(CHECKSUMMED_LEN)?;
         let valid = after.try_get_u64_le().ok()? == checksum(checked);
@@ -118,7 +117,8 @@ impl Meta {
         let root = checked.get_u64_le();
         let _sequence = checked.get_u64_le();
         let freelist = checked.get_u64_le();
-        let (pages, transaction) = (checked.get_u64_le(), checked.get_u64_le());
+        let pages = checked.get_u64_le();
+        let transaction = checked.get_u64_le();
         (valid && known).then_some(Self { page_size, root, freelist, pages, transaction })
     }
 }
@@ -139,10 +139,11 @@ mod tests {
         #[test]
         fn page_header_and_meta_round_trip(numbers: [u64; 5], at in 0..64_usize, damage in 1..=u8::MAX) {
             let [id, root, freelist, pages, transaction] = numbers;
-            let (page_size, flags, count) = (id as u32, root as u16, pages as u16);
-            let header = PageHeader { id, flags, count, overflow: page_size };
+            let page_size = id as u32;
+            let header = PageHeader { id, flags: root as u16, count: pages as u16, overflow: page_size };
             let meta = Meta { page_size, root, freelist, pages, transaction };
-            let (mut page, mut content) = (Vec::new(), Vec::new());
+            let mut page = Vec::new();
+            let mut content = Vec::new();
             header.write(&mut page);
             meta.write(&mut content);
             prop_assert_eq!((page.len(), content.len()), (HEADER_LEN, 64));

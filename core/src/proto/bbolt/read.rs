@@ -1,12 +1,10 @@
-//! Reads a file of bbolt.
+//! Reads a bbolt file without copying it.
 //!
-//! The file is a tree of pages. Two meta pages take turns: each transaction writes new pages first,
-//! and then the meta page that leads to them. So the newest intact meta page leads to a complete
-//! tree, even after a crash.
+//! Each transaction writes its new pages first, and then one of the two meta pages in turn. So the
+//! newest intact meta page points to a complete tree, even after a crash.
 //!
-//! Nothing in the file is trusted. Each offset, count and size is checked before it is used. Keys must
-//! ascend, and no more pages are visited than there are. So a damaged file leads to an error, and
-//! never to an endless loop. Nothing is copied but the path to the current page.
+//! The file is untrusted. Every offset, count and size is checked, keys must ascend, and no more
+//! pages are visited than exist. So a corrupt file causes an error, never an endless loop.
 
 use alloc::vec::Vec;
 use core::ops::RangeInclusive;
@@ -16,11 +14,11 @@ use thiserror::Error;
 
 use super::page::{BRANCH, BUCKET, ELEMENT_LEN, HEADER_LEN, LEAF, Meta, PageHeader};
 
-/// The sizes that pages can have, as powers of two.
+/// The valid page sizes, as powers of two.
 const PAGE_SIZE_BITS: RangeInclusive<u32> = 10..=24;
-/// A tree with two elements a page is not deeper than this.
+/// Even a tree with only two elements per page is no deeper than this.
 const MAX_DEPTH: usize = 64;
-/// The part of a bucket before the page within it: its root page, and a sequence.
+/// A bucket's root page number and sequence, which precede an inline page.
 const BUCKET_HEADER_LEN: usize = 16;
 
 /// Why a file cannot be read.
@@ -29,22 +27,22 @@ pub enum BoltError {
     /// No meta page is valid.
     #[error("it has no intact meta page, so it is not a database of bbolt, or its start is lost")]
     NoMeta,
-    /// A page is wrong.
+    /// A page is corrupt.
     #[error("page {page}: {what}")]
     Page {
         /// The number of the page.
         page: u64,
-        /// What is wrong with it.
+        /// A description of the corruption.
         what: &'static str,
     },
 }
 
-/// A database.
+/// A read-only bbolt database.
 #[derive(Clone, Copy, Debug)]
 pub struct Database<'a> {
     file: &'a [u8],
     page_size: usize,
-    /// The page with the buckets.
+    /// The root page of the top-level bucket.
     root: u64,
     /// The number of pages.
     pages: u64,
@@ -65,7 +63,7 @@ enum BucketRoot<'a> {
     Inline(Page<'a>),
 }
 
-/// A page with elements. Its `count` elements are within `bytes`; what they point to may not be.
+/// A leaf or branch. Its `count` elements lie within `bytes`; the data they point to may not.
 #[derive(Clone, Copy, Debug)]
 struct Page<'a> {
     id: u64,
@@ -74,7 +72,6 @@ struct Page<'a> {
     count: usize,
 }
 
-/// A key with its value.
 struct LeafElement<'a> {
     key: &'a [u8],
     value: &'a [u8],
@@ -87,27 +84,27 @@ impl<'a> Database<'a> {
     /// # Errors
     /// The file has no intact meta page.
     pub fn open(file: &'a [u8]) -> Result<Self, BoltError> {
-        let first = meta(file, 0);
-        // The place of the second one depends on the size of pages, which the first one tells.
+        let first = read_meta(file, 0);
+        // The second meta page starts one page into the file. Without the first, guess the size.
         let second = match first {
-            Some(first) => meta(file, first.page_size),
+            Some(first) => read_meta(file, first.page_size),
             None => PAGE_SIZE_BITS
                 .map(|bits| 1 << bits)
-                .find_map(|size| meta(file, size).filter(|found| found.page_size == size)),
+                .find_map(|size| read_meta(file, size).filter(|found| found.page_size == size)),
         };
         let newest = first.into_iter().chain(second).max_by_key(|found| found.transaction);
         newest.ok_or(BoltError::NoMeta)
     }
 
-    /// The number of the last complete transaction.
+    /// The ID of the last complete transaction.
     pub fn transaction(&self) -> u64 {
         self.transaction
     }
 
-    /// The bucket with this name.
+    /// Returns the bucket with this name.
     ///
     /// # Errors
-    /// The pages that lead to it are damaged.
+    /// A page on the way to the bucket is corrupt.
     pub fn bucket(&self, name: &[u8]) -> Result<Option<Bucket<'a>>, BoltError> {
         for pair in Cursor::new(*self, BucketRoot::Page(self.root)) {
             let LeafElement { key, value, is_bucket } = pair?;
@@ -128,7 +125,7 @@ impl<'a> Database<'a> {
         Ok(Bucket { database: *self, root })
     }
 
-    /// The page with this number, and those that belong to it.
+    /// Reads a page, including its overflow pages.
     fn page(&self, id: u64) -> Result<Page<'a>, BoltError> {
         let damaged = |what| BoltError::Page { page: id, what };
         if id < 2 || id >= self.pages {
@@ -147,28 +144,28 @@ impl<'a> Database<'a> {
     }
 }
 
-/// The database that a meta page describes, if the page is intact.
-fn meta(file: &[u8], at: usize) -> Option<Database<'_>> {
+/// Returns the database that the meta page at offset `at` describes, if the page is intact.
+fn read_meta(file: &[u8], at: usize) -> Option<Database<'_>> {
     let meta = Meta::read(file.get(at.checked_add(HEADER_LEN)?..)?)?;
     let usual = PAGE_SIZE_BITS.contains(&meta.page_size.trailing_zeros());
     let page_size = Some(meta.page_size).filter(|size| usual && size.is_power_of_two())?;
-    // The walk is bounded by the number of pages. So it must not be larger than the file.
+    // The page count bounds every traversal, so it must not exceed the size of the file.
     let pages = meta.pages.min(file.len() as u64 / u64::from(page_size));
     let page_size = usize::try_from(page_size).ok()?;
     Some(Database { file, page_size, root: meta.root, pages, transaction: meta.transaction })
 }
 
 impl<'a> Bucket<'a> {
-    /// The keys with their values, in order. Ends after the first error.
+    /// Iterates over the keys and values in order. The iterator stops after the first error.
     pub fn pairs(&self) -> impl Iterator<Item = Result<(&'a [u8], &'a [u8]), BoltError>> + use<'a> {
         let pairs = Cursor::new(self.database, self.root);
         pairs.map(|pair| pair.map(|pair| (pair.key, pair.value)))
     }
 
-    /// The value of a key.
+    /// Returns the value of a key.
     ///
     /// # Errors
-    /// The pages that lead to it are damaged.
+    /// A page on the way to the key is corrupt.
     pub fn get(&self, key: &[u8]) -> Result<Option<&'a [u8]>, BoltError> {
         for pair in self.pairs() {
             let (found, value) = pair?;
@@ -204,19 +201,18 @@ impl<'a> Page<'a> {
         BoltError::Page { page: self.id, what }
     }
 
-    /// The element at a place: its bytes up to the end of the page.
+    /// Returns the bytes from the element with this index to the end of the page.
     fn element(&self, at: usize) -> &'a [u8] {
         self.bytes.get(HEADER_LEN + at * ELEMENT_LEN..).unwrap_or_default()
     }
 
-    /// An element of a leaf.
     fn pair(&self, at: usize) -> Result<LeafElement<'a>, BoltError> {
         let element = self.element(at);
         let parts = || {
             let mut fields = element;
             let flags = fields.try_get_u32_le().ok()?;
             let mut length = || usize::try_from(fields.try_get_u32_le().ok()?).ok();
-            let (position, key, value) = (length()?, length()?, length()?);
+            let [position, key, value] = [length()?, length()?, length()?];
             let pair = element.get(position..)?.get(..key.checked_add(value)?)?;
             let (key, value) = pair.split_at_checked(key)?;
             Some(LeafElement { key, value, is_bucket: flags & BUCKET != 0 })
@@ -224,19 +220,18 @@ impl<'a> Page<'a> {
         parts().ok_or_else(|| self.damaged("an element is not within it"))
     }
 
-    /// The page to which an element of a branch leads. Its key only repeats the first one there.
+    /// Returns the page that a branch element points to. Its key is redundant, and is ignored.
     fn child(&self, at: usize) -> Result<u64, BoltError> {
         let mut page = self.element(at).get(8..).unwrap_or_default();
         page.try_get_u64_le().map_err(|_| self.damaged("an element is cut off"))
     }
 }
 
-/// All elements below a page.
+/// Iterates over all leaf elements of a bucket.
 struct Cursor<'a> {
     database: Database<'a>,
     /// The pages on the path from the root, each with its next element.
     path: Vec<(Page<'a>, usize)>,
-    /// The page to begin with.
     root: Option<BucketRoot<'a>>,
     /// How many pages may still be visited.
     pages_left: u64,
@@ -271,7 +266,8 @@ impl<'a> Cursor<'a> {
             None => {}
         }
         while let Some((page, next)) = self.path.last_mut() {
-            let (page, at) = (*page, *next);
+            let page = *page;
+            let at = *next;
             *next += 1;
             if at >= page.count {
                 self.path.pop();

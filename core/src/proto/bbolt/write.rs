@@ -1,8 +1,8 @@
-//! Writes a file, from the first byte to the last.
+//! Writes a bbolt file sequentially, as a stream of chunks.
 //!
-//! A file begins with where its root is and how many pages it has. But the pages of a bucket end with
-//! its root, because each page names those below it. So the rows are passed over twice: first to lay
-//! the pages out, then to write them. Both times, only one page of each level of the tree is in memory.
+//! The meta pages come first and name the root page, but a root is written after its children. So
+//! there are two passes over the rows: one to lay out the pages, and one to write them. Each pass
+//! keeps only one page per tree level in memory.
 
 use alloc::collections::VecDeque;
 use alloc::vec;
@@ -19,15 +19,15 @@ use super::page::{
 /// Bytes of a page.
 pub const PAGE_SIZE: usize = 4096;
 
-/// The most bytes of a bucket without a page of its own, as in bbolt.
+/// The maximum size of an inline bucket, as in bbolt.
 const MAX_INLINE_SIZE: usize = PAGE_SIZE / 4;
 
 /// A leaf grows until it has this many bytes of rows for each byte of padding.
 const ROWS_PER_PADDING: usize = 8;
 
-/// The page that lists unused pages. There are none.
+/// The freelist, which is always empty.
 const FREELIST_PAGE: u64 = 2;
-/// The first page of a bucket.
+/// The first page after the meta pages and the freelist.
 const FIRST_PAGE: u64 = 3;
 
 /// A key and its value.
@@ -35,7 +35,7 @@ pub trait BucketRow {
     /// The key.
     fn key(&self) -> &[u8];
 
-    /// How many bytes the value has.
+    /// The length of the value in bytes.
     fn value_len(&self) -> usize;
 
     /// Appends the value to `out`.
@@ -45,9 +45,9 @@ pub trait BucketRow {
 /// A bucket to write.
 #[derive(Clone, Debug)]
 pub struct BucketSource<R> {
-    /// Its name.
+    /// The name of the bucket.
     pub name: &'static str,
-    /// An iterator over its rows. Their keys are in order, and no two are equal.
+    /// An iterator over the rows, in strictly ascending order of their keys.
     pub rows: R,
 }
 
@@ -60,25 +60,25 @@ pub struct FileLayout<R> {
 }
 
 impl<R: Iterator<Item: BucketRow> + Clone> FileLayout<R> {
-    /// Lays out a file with these buckets, which are ordered by name. Passes over all rows.
+    /// Lays out a file with these buckets, which must be sorted by name. This is the first pass.
     pub fn new(buckets: Vec<BucketSource<R>>) -> Self {
         let mut body = PageStream::new(buckets.clone());
         let root = body.by_ref().last().map_or(FIRST_PAGE, |page| page.id);
         Self { buckets, root, pages: body.queue.next }
     }
 
-    /// How many bytes the file has.
+    /// The size of the file in bytes.
     pub fn size(&self) -> u64 {
         self.pages * PAGE_SIZE as u64
     }
 
-    /// The bytes of the file.
+    /// Returns an iterator over the bytes of the file. This is the second pass.
     pub fn write(self) -> FileChunks<R> {
         let mut head = Vec::with_capacity(PAGE_SIZE * FIRST_PAGE as usize);
         for transaction in 0..FREELIST_PAGE {
             PageHeader { id: transaction, flags: META, ..PageHeader::default() }.write(&mut head);
-            let (page_size, freelist) = (PAGE_SIZE as u32, FREELIST_PAGE);
-            Meta { page_size, root: self.root, freelist, pages: self.pages, transaction }
+            let Self { root, pages, .. } = self;
+            Meta { page_size: PAGE_SIZE as u32, root, freelist: FREELIST_PAGE, pages, transaction }
                 .write(&mut head);
             pad_page(&mut head);
         }
@@ -88,7 +88,7 @@ impl<R: Iterator<Item: BucketRow> + Clone> FileLayout<R> {
     }
 }
 
-/// The bytes of a file, in pieces of a few pages.
+/// The bytes of a file, in chunks of a few pages.
 pub struct FileChunks<R: Iterator> {
     /// The pages before [`FIRST_PAGE`].
     head: Option<Bytes>,
@@ -106,9 +106,9 @@ impl<R: Iterator<Item: BucketRow>> Iterator for FileChunks<R> {
 /// The pages of all buckets. The last one is the root of the file.
 struct PageStream<R: Iterator> {
     buckets: vec::IntoIter<BucketSource<R>>,
-    /// The bucket whose pages are due.
+    /// The bucket that is being built.
     tree: Option<BucketBuilder<R>>,
-    /// The buckets before it.
+    /// The finished buckets.
     entries: Vec<BucketEntry>,
     queue: PageQueue<R::Item>,
     has_root: bool,
@@ -117,8 +117,13 @@ struct PageStream<R: Iterator> {
 impl<R: Iterator> PageStream<R> {
     fn new(buckets: Vec<BucketSource<R>>) -> Self {
         let queue = PageQueue { pages: VecDeque::new(), next: FIRST_PAGE };
-        let (buckets, entries) = (buckets.into_iter(), Vec::new());
-        Self { buckets, tree: None, entries, queue, has_root: false }
+        Self {
+            buckets: buckets.into_iter(),
+            tree: None,
+            entries: Vec::new(),
+            queue,
+            has_root: false,
+        }
     }
 }
 
@@ -149,7 +154,7 @@ impl<R: Iterator<Item: BucketRow>> Iterator for PageStream<R> {
     }
 }
 
-/// The rows of a bucket, as they become a tree.
+/// Builds the B+tree of one bucket from the bottom up.
 struct BucketBuilder<R: Iterator> {
     name: &'static str,
     rows: Peekable<R>,
@@ -160,10 +165,11 @@ struct BucketBuilder<R: Iterator> {
 impl<R: Iterator<Item: BucketRow>> BucketBuilder<R> {
     /// Completes the next leaf. After the last one, returns the value of the bucket.
     fn finish_leaf(&mut self, queue: &mut PageQueue<R::Item>) -> Option<Vec<u8>> {
-        let (mut rows, mut size) = (Vec::new(), HEADER_LEN);
+        let mut rows = Vec::new();
+        let mut size = HEADER_LEN;
         while let Some(row) = self.rows.peek() {
             let more = size_of_row(row);
-            // A leaf may span several pages. With one row of 4 KiB each, half the file would be padding.
+            // A leaf may overflow its page. Otherwise rows of 4 KiB would waste half of the file.
             let free = size.next_multiple_of(PAGE_SIZE) - size;
             if more > free && free <= size / ROWS_PER_PADDING {
                 break;
@@ -185,10 +191,10 @@ impl<R: Iterator<Item: BucketRow>> BucketBuilder<R> {
         is_last.then(|| value_of_bucket(self.finish_branches(queue)))
     }
 
-    /// Adds a page to its parent. If that is full, it is completed, and another one begins.
+    /// Adds a page to its parent. A full parent is completed, and a new one is started.
     fn add(&mut self, mut level: usize, mut child: BranchElement, queue: &mut PageQueue<R::Item>) {
         while let Some(branch) = self.branches.get_mut(level) {
-            // With a single page below each, branches would go on for ever.
+            // A branch needs at least two children, or the tree would grow levels forever.
             if branch.len() < 2 || size_of_branch(branch) + child.size() <= PAGE_SIZE {
                 branch.push(child);
                 return;
@@ -199,7 +205,7 @@ impl<R: Iterator<Item: BucketRow>> BucketBuilder<R> {
         self.branches.push(vec![child]);
     }
 
-    /// Returns the root of the bucket.
+    /// Completes the remaining branches, and returns the root page of the bucket.
     fn finish_branches(&mut self, queue: &mut PageQueue<R::Item>) -> u64 {
         let mut level = 0;
         loop {
@@ -219,12 +225,12 @@ impl<R: Iterator<Item: BucketRow>> BucketBuilder<R> {
 /// Pages that are complete, but not written.
 struct PageQueue<T> {
     pages: VecDeque<Page<T>>,
-    /// The place of the next page.
+    /// The number of the next page.
     next: u64,
 }
 
 impl<T> PageQueue<T> {
-    /// Returns the place of the page.
+    /// Queues a page, and returns its number.
     fn add(&mut self, size: usize, content: PageContent<T>) -> u64 {
         let id = self.next;
         self.next += size.div_ceil(PAGE_SIZE) as u64;
@@ -241,7 +247,7 @@ impl<T> PageQueue<T> {
 
 struct Page<T> {
     id: u64,
-    /// Bytes that are used.
+    /// The size in bytes, without padding.
     size: usize,
     content: PageContent<T>,
 }
@@ -253,9 +259,7 @@ enum PageContent<T> {
     Root(Vec<BucketEntry>),
 }
 
-/// A page below a branch.
 struct BranchElement {
-    /// The first key in it.
     first_key: Vec<u8>,
     page: u64,
 }
@@ -314,12 +318,9 @@ fn size_of_branch(children: &[BranchElement]) -> usize {
     HEADER_LEN + children.iter().map(BranchElement::size).sum::<usize>()
 }
 
-/// The value of a bucket with this root; 0 if a leaf follows instead.
+/// Encodes a bucket header. `root` is 0 for an inline bucket, whose leaf follows.
 fn value_of_bucket(root: u64) -> Vec<u8> {
-    let mut value = Vec::new();
-    value.put_u64_le(root);
-    value.put_u64_le(0);
-    value
+    [root.to_le_bytes(), [0; 8]].concat()
 }
 
 fn write_leaf(rows: &[impl BucketRow], flags: u32, out: &mut Vec<u8>) {
@@ -350,7 +351,6 @@ fn write_branch(children: &[BranchElement], out: &mut Vec<u8>) {
     }
 }
 
-/// Adds zeros up to the end of the page.
 fn pad_page(out: &mut Vec<u8>) {
     out.resize(out.len().next_multiple_of(PAGE_SIZE), 0);
 }

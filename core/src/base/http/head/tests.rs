@@ -42,8 +42,8 @@ fn parse(
 #[test]
 fn request_targets_are_parsed_like_go() {
     for (line, target, host) in ACCEPTED {
-        let (read, of, ..) = parse(line, "Host: x\r\n").expect(line);
-        assert_eq!((&*read, of.as_deref()), (target, host), "{line}");
+        let (parsed_target, parsed_host, ..) = parse(line, "Host: x\r\n").expect(line);
+        assert_eq!((&*parsed_target, parsed_host.as_deref()), (target, host), "{line}");
     }
 }
 

@@ -1,7 +1,7 @@
-//! Reads JSON as Go's decoder does.
+//! Decodes JSON objects as leniently as Go's `encoding/json`.
 //!
-//! Clients of etcd send what its decoder accepts: fields in any case (`PeerURLs`), the same field
-//! more than once, and `on_null` for a missing value.
+//! etcd's clients rely on case-insensitive field names (`PeerURLs`), on repeated fields, and on
+//! `null` for a missing value.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -10,29 +10,25 @@ use core::fmt;
 use serde::de::{DeserializeSeed, Deserializer, IgnoredAny, MapAccess, Visitor};
 use serde::{Deserialize as _, de};
 
-/// An object whose fields are known.
-///
-/// It keeps what the text does not mention. So a repeated field replaces a string or a list, and
-/// adds to an object.
+/// A struct that is decoded in place, as in Go. Fields that the text omits keep their values. A
+/// repeated field replaces a string or a list, and merges into an object.
 pub(crate) trait GoObject {
-    /// Where to put the value of the field `name`, which is in lower case; `None` if there is no
-    /// such field.
+    /// Returns the destination for the field with the lower-case `name`; `None` if it is unknown.
     fn field(&mut self, name: &str) -> Option<FieldMut<'_>>;
 
-    /// The text has an object here, maybe an empty one.
+    /// Called if the value is an object, even an empty one.
     fn on_object(&mut self) {}
 
-    /// The text has `on_null` here.
+    /// Called if the value is `null`.
     fn on_null(&mut self) {}
 }
 
-/// Where a value goes.
+/// The destination of a decoded value.
 pub(crate) enum FieldMut<'a> {
-    /// `on_null` leaves it as it is.
+    /// `null` leaves the string unchanged.
     String(&'a mut String),
-    /// `on_null` is kept apart from an empty list.
+    /// `null` becomes `None`, which differs from an empty list.
     Strings(&'a mut Option<Vec<String>>),
-    /// An object within the object.
     GoObject(&'a mut dyn GoObject),
 }
 
@@ -51,18 +47,17 @@ impl<T: GoObject + Default> GoObject for Option<T> {
     }
 }
 
-/// Reads the object at the beginning of a text, and ignores what follows it, as Go's `Decoder`
-/// does.
+/// Decodes the object at the start of `text` and ignores the rest, like Go's `Decoder`.
 ///
 /// # Errors
-/// The text is malformed, or a field has another type.
+/// The text is malformed, or a field has the wrong type.
 pub(crate) fn decode_first<T: GoObject + Default>(text: &[u8]) -> serde_json::Result<T> {
     let mut object = T::default();
     FieldMut::GoObject(&mut object).deserialize(&mut serde_json::Deserializer::from_slice(text))?;
     Ok(object)
 }
 
-/// Reads a text that is one object, as Go's `Unmarshal` does.
+/// Decodes a text that consists of one object, like Go's `Unmarshal`.
 ///
 /// # Errors
 /// Those of [`decode_first`], or more text follows the object.
@@ -120,8 +115,7 @@ impl<'de> Visitor<'de> for ObjectVisitor<'_> {
     }
 }
 
-/// A name in lower case. Like Go, this also folds the two letters outside of ASCII whose other case
-/// is in ASCII.
+/// Lower-cases a name. Like Go, this also folds the long s and the Kelvin sign to ASCII.
 fn fold_case(name: &str) -> String {
     let fold = |letter: char| match letter {
         '\u{17f}' => 's',

@@ -29,7 +29,7 @@ fn etcd_database_is_read() {
     let keys = database.bucket(b"key").unwrap().unwrap();
     let keys: Vec<_> = keys.pairs().map(Result::unwrap).collect();
     assert!(keys.len() > 100 && keys.is_sorted(), "{}", keys.len());
-    assert!(keys.iter().any(|(_, value)| value.len() > 2 * PAGE_SIZE), "one has pages of its own");
+    assert!(keys.iter().any(|(_, value)| value.len() > 2 * PAGE_SIZE), "no overflow pages");
     let meta = database.bucket(b"meta").unwrap().unwrap();
     assert_eq!(meta.get(b"consistent_index").unwrap().map(<[u8]>::len), Some(8));
     assert_eq!(meta.get(b"nothing"), Ok(None));
@@ -51,7 +51,7 @@ fn database_opens_with_one_torn_meta_page() {
     assert_eq!(read_all(b""), Err(BoltError::NoMeta));
 }
 
-/// Pages that lead to themselves, or to each other, are no endless loop.
+/// A branch that points to itself causes an error, not an endless loop.
 #[test]
 fn page_cycle_is_rejected() {
     let pages = ETCD_DB.chunks(PAGE_SIZE).enumerate();
@@ -66,7 +66,7 @@ fn page_cycle_is_rejected() {
         file[child..child + 8].copy_from_slice(&(id as u64).to_le_bytes());
         rejected += usize::from(read_all(&file).is_err());
     }
-    assert!(rejected > 0, "one of them is in use");
+    assert!(rejected > 0, "at least one branch page is reachable");
 }
 
 #[test]
