@@ -1,13 +1,12 @@
-//! The discovery service of etcd's v2 API, through which members that do not know each other form a
-//! cluster.
+//! etcd's v2 discovery protocol, by which members that do not know each other form a cluster.
 //!
-//! The service is any store that speaks the v2 API. A token is a directory in it. The key
-//! `_config/size` below it has the number of members that the cluster will have. Each member that
-//! registers creates a key beside it. The first ones, up to that number, are the cluster; later
-//! ones are too late. So all members derive the same list from the same directory. The URL of the
-//! token is the token of the cluster.
+//! The service is any server with the v2 API. A token is a directory whose key `_config/size` holds
+//! the size of the cluster. Each member registers by creating a key in that directory. The first
+//! `size` registrations form the cluster, so all members derive the same list. The token's URL
+//! serves as the cluster token.
 //!
-//! [`DiscoveryClient`] is the client, as a state machine; [`service`] is a public service.
+//! [`DiscoveryClient`] is the client's state machine; [`crate::api::discovery_service`] implements
+//! a public service.
 
 mod client;
 mod refusals;
@@ -25,17 +24,16 @@ pub use token::DiscoveryToken;
 use crate::base::error::Refusal;
 use crate::state::cluster::list::InitialCluster;
 
-/// What follows from the registrations.
+/// What the registrations so far mean for this member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum DiscoveryStatus {
-    /// Members are missing.
+    /// Not all members have registered yet.
     Wait,
-    /// There is a place for this member: once its registration is recorded, call
-    /// [`DiscoveryClient::register`].
+    /// This member may register. Persist its registration, then call [`DiscoveryClient::register`].
     Register,
-    /// All members are registered: these.
+    /// All members have registered.
     Complete(InitialCluster),
-    /// Other members have taken all places: these. The refusal is for a start that cannot go on as
-    /// a proxy.
+    /// These other members have filled the cluster. The refusal applies unless this process may
+    /// fall back to being a proxy.
     Full(InitialCluster, Refusal),
 }

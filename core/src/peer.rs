@@ -1,8 +1,7 @@
-//! etcd's peer protocol.
+//! etcd's peer protocol: the headers, streams and encodings by which members exchange messages.
 //!
-//! The rest of the core uses the typed messages of [`raft`](crate::raft), and never sees protobuf.
-//! All codecs are sans-I/O: they take bytes as they arrive, and return messages or a typed error.
-//! None panics on any input, and none allocates memory for bytes that have not arrived.
+//! The rest of the core sees only the typed messages of [`raft`](crate::raft). The codecs accept
+//! bytes as they arrive. They never panic on input, and never allocate for bytes not yet received.
 
 pub mod channel;
 pub mod headers;

@@ -1,10 +1,9 @@
-//! Planted bugs: classic faults of systems like this one. They prove that the simulator would find
-//! such faults.
+//! Planted bugs: classic defects of replicated stores, which prove that the simulator finds them.
 //!
-//! Each bug stands next to the correct code: `if planted!(IgnorePrevIndex) { … }`. The macro is the
+//! Each bug sits next to the correct code: `if planted!(IgnorePrevIndex) { … }`. The macro is the
 //! constant `false`, except in the package `quorate-core-planted` under `sim/`, which compiles the
-//! same sources with the feature `planted`. This package does not have that feature, so no command
-//! can build a daemon with a planted bug.
+//! same sources with the feature `planted`. This package lacks that feature, so no build of the
+//! daemon can contain a planted bug.
 
 #[cfg(feature = "planted")]
 mod bugs;
@@ -12,7 +11,7 @@ mod bugs;
 #[cfg(feature = "planted")]
 pub use bugs::{Bug, choose, is};
 
-/// Whether one of these planted bugs is switched on.
+/// Whether one of these planted bugs is enabled.
 #[cfg(feature = "planted")]
 macro_rules! planted {
     ($($bug:ident)|+) => {
@@ -20,7 +19,7 @@ macro_rules! planted {
     };
 }
 
-/// Whether one of these planted bugs is switched on: never in this build.
+/// Whether one of these planted bugs is enabled: never in this build.
 #[cfg(not(feature = "planted"))]
 macro_rules! planted {
     ($($bug:ident)|+) => {

@@ -1,55 +1,47 @@
 //! Raft: leader election, log replication and configuration changes.
 //!
-//! The algorithm is a state machine over messages and time. It writes no files and sends nothing.
-//! [`Raft::step`] and [`Raft::tick`] change the state, [`Raft::flush`] turns pending work into
-//! messages, and the node takes the results out:
+//! The algorithm is a state machine without I/O. [`Raft::step`] and [`Raft::tick`] change the
+//! state, [`Raft::flush`] turns pending work into messages, and the node collects the results:
 //!
 //! ```text
-//!   messages ──▶ step ─┐                       ┌─▶ take_batch ──▶ disk ──▶ written / hard_durable
-//!   time ──────▶ tick ─┼─▶ state ─▶ flush ─────┼─▶ take_messages (each with its gate)
-//!   proposals ─▶ propose                       └─▶ to_apply ──▶ state machine ──▶ applied
+//!   messages ──▶ step ─┐                   ┌─▶ take_batch ──▶ disk ──▶ written / hard_durable
+//!   time ──────▶ tick ─┼─▶ state ─▶ flush ─┼─▶ take_messages (each with its gate)
+//!   proposals ─▶ propose                   └─▶ to_apply ──▶ state machine ──▶ applied
 //! ```
 //!
-//! The [`Gate`] of a message names what must be durable before the message may leave. The node
-//! holds the message back until then. A leader counts its own entries towards a commit, and a
-//! candidate counts its own vote, only once they are durable.
+//! The node holds a message back until the state that its [`Gate`] names is durable. Likewise, a
+//! leader counts its own entries, and a candidate its own vote, only once they are durable.
 //!
-//! To work among members of etcd, this has what etcd's Raft has beyond the paper: pre-vote, a
-//! quorum check with leader lease, flow control, hints in rejections, leadership transfer, and
-//! configuration changes of one member at a time that take effect when they are applied.
-//! [`EtcdRelease`] has the differences between releases of etcd.
+//! To interoperate with etcd, this module has etcd's extensions to the paper: pre-vote, a quorum
+//! check with leader lease, flow control, rejection hints, leadership transfer, and single-member
+//! configuration changes that take effect when applied. [`EtcdRelease`] covers version differences.
 //!
 //! One rule is stricter than etcd's: a configuration change is applied only once the commit index
 //! that covers it is durable. Otherwise a member could act on a removal, forget it in a restart,
 //! and then wait for the vote of a member that has left.
 
-mod backoff;
 mod conf;
 mod election;
+pub mod entry;
 mod fingerprint;
 mod follower;
-pub(crate) mod hard_state;
 mod inflight;
 mod integrity;
 mod leader;
 mod learners;
 mod limits;
 mod log;
+pub mod message;
 mod progress;
 pub mod quorum;
 mod read_index;
-mod release;
 mod reorder;
 mod replication;
 mod timers;
 
-pub mod entry;
-pub mod message;
-
 #[cfg(test)]
 mod tests;
 
-use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use core::mem;
 
@@ -58,15 +50,14 @@ use serde::{Deserialize, Serialize};
 
 pub use crate::compat::raft::*;
 pub use conf::{Conf, MemberChange};
+pub use election::EtcdRelease;
 pub use entry::{Entry, EntryKind};
-pub use hard_state::HardState;
 pub use integrity::Integrity;
 pub use leader::ProposeResult;
 pub use learners::{FollowerStatus, LagReason, ReplicationMode};
 pub use limits::{LimitsReached, RaftLimits};
 pub use log::{Log, WriteId};
 pub use message::{Body, ConfState, Message, Snapshot};
-pub use release::EtcdRelease;
 
 use crate::base::id::MemberId;
 use crate::base::note::Note;
@@ -83,11 +74,22 @@ pub struct RaftSettings {
     pub id: MemberId,
     /// How often a leader sends heartbeats.
     pub heartbeat_interval: Duration,
-    /// The shortest time that a follower waits for its leader. The longest is twice that.
+    /// The minimum time that a follower waits for its leader. The maximum is twice that.
     pub election_timeout: Duration,
 }
 
-/// What a member knows when it starts.
+/// The state that Raft persists in addition to its entries.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct HardState {
+    /// The current term.
+    pub term: u64,
+    /// The candidate that this member voted for in that term, if any.
+    pub vote: Option<MemberId>,
+    /// The highest index known to be committed. It may lag behind the cluster's commit index.
+    pub commit: u64,
+}
+
+/// The state that a member restores from disk when it starts.
 #[derive(Debug)]
 pub struct InitialState {
     /// The durable term, vote and commit index.
@@ -112,12 +114,12 @@ pub struct Raft {
     rng: Rng,
     term: u64,
     vote: Option<MemberId>,
-    /// The term and vote that were last handed to the disk.
+    /// The term and vote that were last submitted to the disk.
     last_written: (u64, Option<MemberId>),
     role: RaftRole,
     leader: Option<MemberId>,
     log: Log,
-    /// Entries from the leader of this term that do not follow the log yet.
+    /// Entries from this term's leader that arrived ahead of a gap in the log.
     reordered: ReorderBuffer,
     conf: Conf,
     commit: u64,
@@ -128,20 +130,18 @@ pub struct Raft {
     applied: u64,
     /// When a follower or candidate campaigns.
     election_at: Instant,
-    /// When the leader was last heard from.
+    /// The time of the last message from the leader.
     leader_contact: Instant,
-    /// The connection to the leader was closed since.
+    /// The leader's connection has been closed since that message.
     leader_closed: bool,
-    /// The leader has handed over to this member, which may not campaign yet: a committed
-    /// configuration change must be applied first.
+    /// `TimeoutNow` has arrived, but a committed configuration change must be applied first.
     timeout_now_pending: bool,
     /// A snapshot is being installed. Entries are ignored meanwhile.
     installing: bool,
-    /// The disk takes no more entries.
     disk_full: bool,
     integrity: Integrity,
     pending_snapshot: Option<Snapshot>,
-    /// Answers to this member's requests for a read index.
+    /// The responses to this member's read index requests.
     read_states: Vec<(u64, Bytes)>,
     outbox: Vec<Outgoing>,
     #[serde(skip)]
@@ -155,17 +155,16 @@ enum RaftRole {
     Leader(Leader),
 }
 
-/// A message, and what must be durable before it may leave.
+/// A message, and the state that must be durable before it may be sent.
 #[derive(Clone, Debug, Hash, Serialize, Deserialize)]
 pub struct Outgoing {
     /// The message.
     pub message: Message,
-    /// What it waits for.
+    /// The state that the message waits for.
     pub gate: Gate,
 }
 
-/// What must be durable before a message may leave. It covers everything that was decided before
-/// the message was made.
+/// The state that must be durable before a message may be sent, as of the message's creation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Gate {
     /// Term and vote.
@@ -174,7 +173,7 @@ pub enum Gate {
     Log,
 }
 
-/// What must be written to the disk as one unit.
+/// The state to write to the disk as one unit.
 #[derive(Clone, Debug)]
 pub struct WriteBatch {
     /// Term, vote and commit index.
@@ -188,10 +187,10 @@ pub struct WriteBatch {
 }
 
 impl Raft {
-    /// A follower that has just started.
+    /// Creates a member that starts as a follower.
     pub fn new(settings: RaftSettings, start: InitialState, rng: Rng, now: Instant) -> Self {
         assert!(settings.id.0 != 0, "0 is not a member ID");
-        assert!(start.applied >= start.log.base().index, "the state machine reaches the log");
+        assert!(start.applied >= start.log.base().index, "the applied index is within the log");
         let commit = start.hard.commit.clamp(start.applied, start.log.last().index);
         let mut raft = Self {
             settings,
@@ -200,8 +199,8 @@ impl Raft {
             release: EtcdRelease::default(),
             now,
             rng,
-            term: if planted!(ForgetTerm) { start.log.last().term } else { start.hard.term },
-            vote: start.hard.vote.filter(|_| !planted!(ForgetVote)),
+            term: start.hard.term,
+            vote: start.hard.vote,
             last_written: (start.hard.term, start.hard.vote),
             role: RaftRole::Follower,
             leader: None,
@@ -224,13 +223,19 @@ impl Raft {
             outbox: Vec::new(),
             notes: Vec::new(),
         };
+        if planted!(ForgetTerm) {
+            raft.term = raft.log.last().term;
+        }
+        if planted!(ForgetVote) {
+            raft.vote = None;
+        }
         raft.reset_election_timer(now);
         raft
     }
 
-    /// Takes a message from a peer.
+    /// Handles a message from a peer.
     pub fn step(&mut self, now: Instant, message: Message) {
-        assert_eq!(message.to, self.settings.id, "the transport delivers to the addressee");
+        assert_eq!(message.to, self.settings.id, "the message is addressed to this member");
         self.now = now;
         if !self.check_term(now, &message) {
             return;
@@ -246,7 +251,7 @@ impl Raft {
             Body::AppendRejected { index, hint } => self.handle_append_rejected(from, index, hint),
             Body::Vote { pre, last, .. } => self.handle_vote(now, from, term, pre, last),
             Body::VoteResponse { pre, granted } => {
-                self.handle_vote_response(now, from, pre, granted)
+                self.handle_vote_response(now, from, pre, granted);
             }
             Body::Snapshot(snapshot) => self.handle_snapshot(now, from, snapshot),
             Body::Heartbeat { commit, context } => {
@@ -265,10 +270,7 @@ impl Raft {
     fn check_term(&mut self, now: Instant, message: &Message) -> bool {
         let Message { from, term, ref body, .. } = *message;
         if term == 0 {
-            return matches!(
-                body,
-                Body::Propose { .. } | Body::TransferLeader | Body::ReadIndex { .. }
-            );
+            return body.is_forwarded();
         }
         if term < self.term {
             self.respond_to_stale_term(from, body);
@@ -277,26 +279,20 @@ impl Raft {
         if term == self.term {
             return true;
         }
-        match *body {
-            Body::Vote { transfer: false, .. }
-                if self.release.has_leases() && self.in_lease(now) =>
-            {
-                false
+        let leader = match *body {
+            Body::Vote { transfer: false, .. } if self.in_lease(now) => return false,
+            Body::Vote { pre: true, .. } | Body::VoteResponse { pre: true, granted: true } => {
+                return true;
             }
-            Body::Vote { pre: true, .. } | Body::VoteResponse { pre: true, granted: true } => true,
-            Body::Append { .. } | Body::Heartbeat { .. } | Body::Snapshot(_) => {
-                self.become_follower(now, term, Some(from));
-                true
-            }
-            _ => {
-                self.become_follower(now, term, None);
-                true
-            }
-        }
+            Body::Append { .. } | Body::Heartbeat { .. } | Body::Snapshot(_) => Some(from),
+            _ => None,
+        };
+        self.become_follower(now, term, leader);
+        true
     }
 
-    /// Answers a message of an old term if its sender would otherwise go on for ever: an old
-    /// leader, or a member that asks for pre-votes. Other messages of old terms are dropped.
+    /// Tells a deposed leader or a pre-candidate about the current term, since it would otherwise
+    /// retry forever. Other messages from earlier terms are dropped.
     fn respond_to_stale_term(&mut self, from: MemberId, body: &Body) {
         match *body {
             Body::Append { .. } | Body::Heartbeat { .. } if self.release.has_leases() => {
@@ -314,7 +310,11 @@ impl Raft {
         assert!(term >= self.term, "terms never go back");
         if term > self.term {
             self.term = term;
-            self.vote = self.vote.filter(|_| planted!(KeepVote));
+            if planted!(KeepVote) {
+                // The vote of the old term stays in force.
+            } else {
+                self.vote = None;
+            }
             self.clear_reordered();
         }
         self.role = RaftRole::Follower;
@@ -329,8 +329,18 @@ impl Raft {
         self.outbox.push(Outgoing { message, gate });
     }
 
-    /// Returns what must be written now, if anything. Once it is durable, [`Raft::written`] and
-    /// [`Raft::hard_durable`] must be called.
+    /// Forwards a client's request to the leader. Such a message has no term.
+    fn forward(&mut self, to: MemberId, body: Body) {
+        self.send_with_term(to, 0, body);
+    }
+
+    fn send_with_term(&mut self, to: MemberId, term: u64, body: Body) {
+        let message = Message { from: self.settings.id, to, term, body };
+        self.outbox.push(Outgoing { message, gate: Gate::HardState });
+    }
+
+    /// Takes the state to write now, if any. Once it is durable, call [`Raft::written`] and
+    /// [`Raft::hard_durable`].
     pub fn take_batch(&mut self) -> Option<WriteBatch> {
         let hard_changed = self.scan_conf_changes() | (self.last_written != (self.term, self.vote));
         let unwritten = self.log.take_unwritten();
@@ -338,8 +348,8 @@ impl Raft {
             return None;
         }
         self.last_written = (self.term, self.vote);
-        let (entries, written) =
-            unwritten.map_or((Vec::new(), None), |(entries, written)| (entries, Some(written)));
+        let (entries, written) = unwritten.unzip();
+        let entries = entries.unwrap_or_default();
         Some(WriteBatch { hard: self.hard_state(), hard_changed, entries, written })
     }
 
@@ -356,11 +366,14 @@ impl Raft {
         entries.find(|entry| entry.kind == EntryKind::ConfChange).map(|entry| entry.index)
     }
 
-    /// Shows the data of each entry to `change`, which must keep its length.
-    pub(crate) fn for_each_data(&mut self, change: &mut dyn FnMut(&mut Bytes)) {
-        self.log.for_each_data(change);
-        self.reordered.for_each_data(change);
-        self.outbox.iter_mut().for_each(|outgoing| outgoing.message.for_each_data(change));
+    /// Passes the data of each entry to `visit`, which must preserve its length.
+    pub(crate) fn for_each_data(&mut self, visit: &mut dyn FnMut(&mut Bytes)) {
+        for entry in self.log.entries_mut().chain(self.reordered.entries_mut()) {
+            visit(&mut entry.data);
+        }
+        for outgoing in &mut self.outbox {
+            outgoing.message.for_each_data(visit);
+        }
     }
 
     /// Whether a snapshot from the leader is being installed.
@@ -368,19 +381,18 @@ impl Raft {
         self.installing
     }
 
-    /// Returns the messages made since the last call, in order.
+    /// Takes the outgoing messages, in order.
     pub fn take_messages(&mut self) -> impl Iterator<Item = Outgoing> {
         self.outbox.drain(..)
     }
 
-    /// Returns the notes made since the last call, in order.
+    /// Takes the log events, in order.
     pub fn take_notes(&mut self) -> Vec<Note> {
         mem::take(&mut self.notes)
     }
 
-    /// Returns the next entries for the state machine: committed, durable here and not applied,
-    /// with about `bytes` of data at most. A configuration change is included only once its commit
-    /// is durable too.
+    /// Returns the next entries to apply, with at most about `bytes` of data. They are committed
+    /// and locally durable. A configuration change also waits until its commit index is durable.
     pub fn to_apply(&self, bytes: usize) -> Vec<Entry> {
         let limit = self.commit.min(self.log.durable());
         let mut entries = self.log.slice(self.applied + 1, limit, bytes);
@@ -390,8 +402,8 @@ impl Raft {
         entries
     }
 
-    /// Whether entries can be applied now. Entries that wait for the disk do not count. If they
-    /// did, the node would ask for another turn again and again until the disk has answered.
+    /// Whether entries can be applied now. Entries that wait for the disk do not count, or the node
+    /// would spin until the write completes.
     pub fn has_to_apply(&self) -> bool {
         self.applied < self.commit.min(self.log.durable())
             && self.log.get(self.applied + 1).is_some_and(|next| !self.awaits_durable_commit(next))
@@ -404,20 +416,20 @@ impl Raft {
         entry.kind == EntryKind::ConfChange && entry.index > durable_commit
     }
 
-    /// The state machine has applied everything up to `index`.
+    /// Records that the state machine has applied all entries up to `index`.
     pub fn applied(&mut self, index: u64) {
         assert!(index > self.applied && index <= self.commit, "entries are applied in order");
         self.applied = index;
     }
 
-    /// A batch with these entries has become durable.
+    /// Records that the entries of a batch are durable.
     pub fn written(&mut self, written: WriteId) {
         if self.log.written(written) {
             self.advance_commit();
         }
     }
 
-    /// A batch with this term, vote and commit index has become durable.
+    /// Records that the hard state of a batch is durable.
     pub fn hard_durable(&mut self, now: Instant, hard: HardState) {
         if self.pending_conf_index.is_some_and(|change| change <= hard.commit) {
             self.pending_conf_index = self.first_conf_change(hard.commit + 1, self.conf_scan_index);
@@ -432,8 +444,7 @@ impl Raft {
         self.log.compact(index.min(self.applied));
     }
 
-    /// Sets whether the disk is full. While it is, nothing is appended, and this member does not
-    /// campaign.
+    /// Sets whether the disk is full. If so, this member neither appends nor campaigns.
     pub fn set_full(&mut self, now: Instant, disk_full: bool) {
         if self.disk_full && !disk_full {
             self.reset_election_timer(now);
@@ -441,7 +452,7 @@ impl Raft {
         self.disk_full = disk_full;
     }
 
-    /// Sets other limits than the defaults.
+    /// Overrides the default limits.
     pub const fn set_limits(&mut self, limits: RaftLimits) {
         self.limits = limits;
     }
@@ -451,7 +462,7 @@ impl Raft {
         self.reached
     }
 
-    /// Sets the release of etcd whose rules hold.
+    /// Sets the etcd release whose rules apply.
     pub const fn set_release(&mut self, release: EtcdRelease) {
         self.release = release;
     }
@@ -476,7 +487,7 @@ impl Raft {
         self.leader
     }
 
-    /// Whether this member leads.
+    /// Whether this member is the leader.
     pub const fn leads(&self) -> bool {
         matches!(self.role, RaftRole::Leader(_))
     }
@@ -496,15 +507,15 @@ impl Raft {
         self.applied
     }
 
-    /// The number of entries that wait to be written, and the bytes of their data. Entries that came
-    /// too early count, because they may be taken at any moment.
+    /// The number and data size of the entries that wait to be written. Entries in the reorder
+    /// buffer count too, because they may be appended at any moment.
     pub(crate) fn unwritten(&self) -> (usize, usize) {
-        let ((entries, bytes), (early, early_bytes)) =
-            (self.log.unwritten(), self.reordered.size());
-        (entries + early, bytes + early_bytes)
+        let (entries, bytes) = self.log.unwritten();
+        let (buffered, buffered_bytes) = self.reordered.size();
+        (entries + buffered, bytes + buffered_bytes)
     }
 
-    /// Forgets the entries that came too early. Returns whether there were any.
+    /// Empties the reorder buffer. Returns whether it held any entries.
     pub(crate) fn clear_reordered(&mut self) -> bool {
         mem::take(&mut self.reordered).size().0 > 0
     }
@@ -519,32 +530,17 @@ impl Raft {
         &self.conf
     }
 
-    /// Checks what must hold after every input.
+    /// Checks the invariants that must hold after every input.
     ///
     /// # Panics
-    /// If it does not hold.
+    /// If an invariant is violated.
     pub fn check_invariants(&self) {
         assert!(self.applied <= self.commit, "only committed entries are applied");
         assert!(self.commit <= self.log.last().index, "only entries that exist are committed");
         assert!(self.log.base().index <= self.applied, "only applied entries are compacted");
         assert!(self.log.last().term <= self.term, "no entry is of a later term");
         if self.leads() {
-            assert_eq!(self.leader, Some(self.settings.id), "a leader knows who leads");
+            assert_eq!(self.leader, Some(self.settings.id), "a leader records itself as leader");
         }
     }
-
-    fn voters(&self) -> &BTreeSet<MemberId> {
-        &self.conf.voters
-    }
-
-    /// The other members of the configuration.
-    fn peers(&self) -> impl Iterator<Item = MemberId> + '_ {
-        let all = self.conf.voters.iter().chain(&self.conf.learners).copied();
-        all.filter(|id| *id != self.settings.id)
-    }
-}
-
-/// An empty entry: the no-op of a new leader.
-fn no_op(log: &Log, term: u64) -> Entry {
-    Entry { term, index: log.last().index + 1, kind: EntryKind::Normal, data: Bytes::new() }
 }

@@ -1,4 +1,4 @@
-//! The client of a discovery service: from the URL of a token to the list of members.
+//! The discovery client: turns the URL of a token into the list of initial members.
 //!
 //! ```text
 //!   size ─▶ listing ─┬─▶ Register: the caller records the registration ─▶ create ─┐
@@ -7,8 +7,8 @@
 //!     └──────────────────────────────────────────────────┴────────────────────────┘
 //! ```
 //!
-//! There is one call at a time, and whatever its result is, the next listing decides. So a lost
-//! answer, or a service that was down, only costs time.
+//! Only one call is in flight at a time, and only a listing leads to a decision. So a lost response
+//! or an outage of the service costs only time.
 
 use alloc::format;
 use alloc::string::{String, ToString as _};
@@ -16,7 +16,8 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use super::registered::{Registrant, evaluate};
+use super::registered::evaluate;
+use super::registration::Registrant;
 use super::response::{ServiceError, ServiceResponse};
 use super::{DiscoveryStatus, DiscoveryToken, Registration, TokenListing, refusals};
 use crate::base::error::Refusal;
@@ -30,48 +31,37 @@ use crate::base::time::{Duration, Instant};
 use crate::base::tls::TlsRole;
 use crate::state::cluster::list::InitialCluster;
 
-/// How long an answer may take, except for a watch.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long one watch lasts. A connection that has died silently is noticed when it ends.
+/// Bounds each watch, so that a silently dead connection is noticed.
 const WATCH_TIMEOUT: Duration = Duration::from_secs(20);
-/// The pause after a failure, and after a watch without an event.
+/// The delay after a failure, and after a watch without an event.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
-/// How many times the pause is doubled, once for each further failure in a row.
+/// The backoff doubles with each consecutive failure, at most this many times.
 const MAX_DOUBLINGS: u32 = 5;
-/// Redirections that are followed for one request.
 const MAX_REDIRECTS: u32 = 10;
 
-/// The v2 API's error code for a missing key.
+// Error codes of the v2 API.
 const KEY_NOT_FOUND: u64 = 100;
-/// Its error code for a key that was to be created and exists.
 const NODE_EXIST: u64 = 105;
-/// Its error code for a watch from an index whose events are forgotten.
 const EVENT_INDEX_CLEARED: u64 = 401;
 
-/// What to ask for next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum NextCall {
-    /// The size of the cluster.
+    /// Read the size of the cluster.
     Size,
-    /// The registrations.
-    List {
-        /// The size of the cluster.
-        size: usize,
-    },
-    /// Nothing, until the registration is recorded.
+    /// List the registrations.
+    List { size: usize },
+    /// Wait until the caller has persisted the registration.
     Hold,
-    /// The registration of this member.
+    /// Create this member's key.
     Create,
-    /// The next registration, with a watch.
-    Watch {
-        /// The index from which the watch begins.
-        since: u64,
-    },
-    /// Nothing more.
+    /// Watch for the next registration, from the index `since`.
+    Watch { since: u64 },
+    /// Discovery has succeeded or failed for good.
     Done,
 }
 
-/// A member that looks for its new cluster, or a proxy that looks for one.
+/// The state machine by which a new member, or a proxy, discovers its cluster.
 #[derive(Debug)]
 pub struct DiscoveryClient {
     token: DiscoveryToken,
@@ -80,17 +70,18 @@ pub struct DiscoveryClient {
     data_dir: String,
     rng: Rng,
     step: NextCall,
-    /// When the next call is due; absent while one is running.
+    /// When the next call is due; `None` while a call is in flight.
     due: Option<Instant>,
     call: Option<CallId>,
+    /// The target of the last redirect, and the number of redirects for this request.
     redirected: Option<(String, u32)>,
-    /// Failures in a row.
+    /// The number of consecutive failures.
     failures: u32,
     /// Whether the server has proved to be a discovery service.
     verified: bool,
-    /// Whether the registration is recorded.
+    /// Whether the registration is persisted in the data directory.
     recorded: bool,
-    /// Whether the caller has allowed the registration.
+    /// Whether the caller has called [`Self::register`].
     allowed: bool,
     /// Whether the service has confirmed the registration, and has not listed the members since.
     created: bool,
@@ -99,8 +90,8 @@ pub struct DiscoveryClient {
 }
 
 impl DiscoveryClient {
-    /// Looks for the members of `token`, through an HTTP proxy if there is one, from now on.
-    /// `data_dir` is for messages, `rng` for the lengths of pauses.
+    /// Creates a client for `token` that connects through the HTTP proxy `via`, if any. `data_dir`
+    /// is only used in messages, and `rng` for jitter.
     pub fn new(
         token: DiscoveryToken,
         via: Option<HttpProxy>,
@@ -128,11 +119,11 @@ impl DiscoveryClient {
         }
     }
 
-    /// The same, to become one of the members. `local` lists this member alone. `recorded` is the
-    /// registration that the data directory has recorded before.
+    /// Makes the client register as a member. `local` lists only this member. `recorded` is the
+    /// registration that an earlier process persisted in the data directory.
     ///
     /// # Errors
-    /// `local` is invalid, or others could not read its registration.
+    /// `local` is invalid, or other members could not parse its registration.
     pub fn member(
         mut self,
         local: &InitialCluster,
@@ -160,12 +151,12 @@ impl DiscoveryClient {
         &self.token
     }
 
-    /// The registration to record before [`DiscoveryClient::register`], unless it is recorded already.
+    /// The registration to persist before [`Self::register`], unless it is already persisted.
     pub fn to_record(&self) -> Option<&Registration> {
         self.local.as_ref().filter(|_| !self.recorded).map(|local| &local.registration)
     }
 
-    /// Registers this member. Its registration is recorded by now.
+    /// Lets the client register this member. The registration must be durable by now.
     pub fn register(&mut self, now: Instant) {
         self.recorded = true;
         self.allowed = true;
@@ -174,8 +165,8 @@ impl DiscoveryClient {
         }
     }
 
-    /// Whether the record is wrong, because the key has turned out to be another member's. The
-    /// record must then be removed, or the next start would take the key for its own.
+    /// Whether the persisted registration is wrong, because its key belongs to another member. The
+    /// caller must then remove the record, or the next start would claim that key.
     pub fn record_is_wrong(&self) -> bool {
         self.allowed && self.local.as_ref().is_some_and(|local| !local.maybe_registered)
     }
@@ -185,7 +176,7 @@ impl DiscoveryClient {
         self.due
     }
 
-    /// The call that is due now, with an ID from `next_id`.
+    /// Returns the call that is due now, if any, with an ID from `next_id`.
     pub fn ask(
         &mut self,
         now: Instant,
@@ -199,15 +190,15 @@ impl DiscoveryClient {
         Some((call, request))
     }
 
-    /// The notes since the last time.
+    /// Takes the log events since the last call.
     pub fn take_notes(&mut self) -> Vec<Note> {
         core::mem::take(&mut self.notes)
     }
 
-    /// An HTTP call has ended.
+    /// Handles the result of an HTTP call.
     ///
     /// # Errors
-    /// This member cannot get into the cluster.
+    /// This member can never join the cluster.
     pub fn answered(
         &mut self,
         now: Instant,
@@ -234,8 +225,7 @@ impl DiscoveryClient {
     fn request(&self) -> Option<Call> {
         let mut call = match self.step {
             NextCall::Size => self.get("_config/size?quorum=true", REQUEST_TIMEOUT),
-            // The quorum must confirm the listing: a server that lags would hide an earlier
-            // registration.
+            // A quorum read, because a lagging server could omit an earlier registration.
             NextCall::List { .. } => {
                 self.get("?quorum=true&recursive=false&sorted=true", REQUEST_TIMEOUT)
             }
@@ -248,12 +238,13 @@ impl DiscoveryClient {
         if let Some((url, _)) = &self.redirected {
             call.url.clone_from(url);
         }
-        // Only the service itself gets the credentials, wherever a redirection leads.
+        // Credentials go only to the service itself, never to another redirect target.
         let server = self.token.server();
         let is_service =
             ServerUrl::parse(&call.url).is_ok_and(|(other, _)| other.is_same_server(server));
-        let credentials = server.credentials.iter().filter(|_| is_service);
-        call.headers.extend(credentials.map(|value| ("Authorization".into(), value.clone())));
+        if is_service && let Some(credentials) = &server.credentials {
+            call.headers.push(("Authorization".into(), credentials.clone()));
+        }
         call.via.clone_from(&self.via);
         Some(call)
     }
@@ -293,8 +284,7 @@ impl DiscoveryClient {
         let parsed = match ServiceResponse::parse(&response) {
             Ok(parsed) => parsed,
             Err(ServiceError::Transient(cause)) => return Ok(self.handle_failure(now, cause)),
-            // It was a discovery service before, so something else is answering in its place for
-            // now.
+            // The server has responded correctly before, so treat this as a temporary outage.
             Err(ServiceError::NotDiscovery(cause)) if self.verified => {
                 return Ok(self.handle_failure(now, cause));
             }
@@ -309,48 +299,40 @@ impl DiscoveryClient {
         self.verified = true;
         match (self.step, parsed) {
             (NextCall::Size, ServiceResponse::Node { entry, .. }) => {
-                let size = size(&entry.value)
+                let size = parse_size(&entry.value)
                     .ok_or_else(|| refusals::bad_size(&self.token, &entry.value))?;
                 self.schedule(NextCall::List { size }, now);
-                Ok(DiscoveryStatus::Wait)
             }
             (
                 NextCall::Size | NextCall::List { .. },
                 ServiceResponse::Error { code: KEY_NOT_FOUND, cause, .. },
-            ) => Err(refusals::no_size(&self.token, &cause)),
+            ) => return Err(refusals::no_size(&self.token, &cause)),
             (NextCall::List { size }, ServiceResponse::Node { children, index, .. }) => {
-                self.handle_listing(now, &TokenListing::new(children, index), size)
+                return self.handle_listing(now, &TokenListing::new(children, index), size);
             }
             (NextCall::Create, ServiceResponse::Node { .. }) => {
                 self.created = true;
-                self.maybe_registered();
+                self.mark_maybe_registered();
                 self.schedule(NextCall::Size, now);
-                Ok(DiscoveryStatus::Wait)
             }
-            (NextCall::Create, ServiceResponse::Error { code: NODE_EXIST, .. }) => {
+            (NextCall::Create, ServiceResponse::Error { code: NODE_EXIST, .. })
+            | (NextCall::Watch { .. }, ServiceResponse::Node { .. }) => {
                 self.schedule(NextCall::Size, now);
-                Ok(DiscoveryStatus::Wait)
-            }
-            (NextCall::Watch { .. }, ServiceResponse::Node { .. }) => {
-                self.schedule(NextCall::Size, now);
-                Ok(DiscoveryStatus::Wait)
             }
             (NextCall::Watch { .. }, ServiceResponse::Error { code: EVENT_INDEX_CLEARED, .. }) => {
                 self.schedule(NextCall::Size, now + RETRY_DELAY);
-                Ok(DiscoveryStatus::Wait)
             }
             (_, ServiceResponse::Error { code, message, cause }) => {
                 let url = self.request().map(|call| call.url).unwrap_or_default();
                 let description = format!("error {code}: {message} ({cause})");
-                Err(refusals::bad_request(&url, &description))
+                return Err(refusals::bad_request(&url, &description));
             }
-            (NextCall::Hold | NextCall::Done, ServiceResponse::Node { .. }) => {
-                Ok(DiscoveryStatus::Wait)
-            }
+            (NextCall::Hold | NextCall::Done, ServiceResponse::Node { .. }) => {}
         }
+        Ok(DiscoveryStatus::Wait)
     }
 
-    /// Follows a redirection. Returns false if the answer is none, or one too many.
+    /// Follows a redirect. Returns false if the response is not a redirect, or there were too many.
     fn redirect(&mut self, now: Instant, response: &CallResponse) -> bool {
         let Some(location) = response.header("location").filter(|_| response.status / 100 == 3)
         else {
@@ -369,18 +351,18 @@ impl DiscoveryClient {
         redirects <= MAX_REDIRECTS
     }
 
-    /// From now on, a registration like this member's may be its own.
-    const fn maybe_registered(&mut self) {
+    /// Records that the service may now hold a registration from this member.
+    const fn mark_maybe_registered(&mut self) {
         if let Some(local) = &mut self.local {
             local.maybe_registered = true;
         }
     }
 
-    /// The call has failed, so the service is asked again after a pause.
+    /// Schedules a retry with backoff.
     fn handle_failure(&mut self, now: Instant, cause: String) -> DiscoveryStatus {
         let mut pause = RETRY_DELAY;
-        // A watch may end without an event, and a proxy on the way may cut it off. So this is no
-        // failure: the next request shows whether the service is down.
+        // A watch may time out, or be cut off by a proxy. That does not count as a failure: the
+        // next request shows whether the service is down.
         let is_watch = matches!(self.step, NextCall::Watch { .. });
         if !is_watch {
             // A proxy does not back off: it has nothing else to do, and its clients wait for it.
@@ -388,7 +370,7 @@ impl DiscoveryClient {
             pause = RETRY_DELAY.saturating_mul(1 << self.failures.min(doublings));
             self.failures += 1;
         }
-        // Members that were started together must not retry together.
+        // Jitter keeps members that started together from retrying together.
         let millis = u64::try_from(pause.as_millis()).unwrap_or_default();
         pause += Duration::from_millis(self.rng.below(millis / 2 + 1));
         if !is_watch {
@@ -396,7 +378,7 @@ impl DiscoveryClient {
             self.notes.push(Note::DiscoveryFailed { service, cause, pause });
         }
         if self.step == NextCall::Create {
-            self.maybe_registered();
+            self.mark_maybe_registered();
             if planted!(RegisterTwice)
                 && let Some(local) = &mut self.local
             {
@@ -433,7 +415,7 @@ impl DiscoveryClient {
             }
             DiscoveryStatus::Register => self.schedule(NextCall::Create, now),
             DiscoveryStatus::Wait => {
-                self.schedule(NextCall::Watch { since: listing.index + 1 }, now)
+                self.schedule(NextCall::Watch { since: listing.index + 1 }, now);
             }
         }
         self.failures = 0;
@@ -441,12 +423,8 @@ impl DiscoveryClient {
     }
 
     fn report_progress(&mut self, listing: &TokenListing, size: usize) {
-        let registered: Vec<String> = listing
-            .entries
-            .iter()
-            .take(size)
-            .map(|entry| redact(&entry.value).into_owned())
-            .collect();
+        let entries = listing.entries.iter().take(size);
+        let registered: Vec<String> = entries.map(|entry| redact(&entry.value).into()).collect();
         let missing = size - registered.len();
         let note = Note::Discovered { registered, missing };
         if self.last_note.as_ref() != Some(&note) {
@@ -456,8 +434,8 @@ impl DiscoveryClient {
     }
 }
 
-/// A whole decimal number from 1.
-fn size(text: &str) -> Option<usize> {
+/// Parses a positive decimal integer without a sign.
+fn parse_size(text: &str) -> Option<usize> {
     let digits = text.bytes().all(|byte| byte.is_ascii_digit());
     text.parse().ok().filter(|size| digits && *size > 0)
 }

@@ -1,10 +1,9 @@
-//! The refusals of a start with a discovery service, in the words of the guide and of etcd.
+//! The fatal errors of discovery, worded as in etcd and its clustering guide.
 
 use alloc::format;
-use alloc::string::String;
-use alloc::vec::Vec;
 
-use super::registered::Registrant;
+use super::registration::Registrant;
+use super::response::join_values;
 use super::{DiscoveryEntry, DiscoveryToken, Registration};
 use crate::base::error::Refusal;
 use crate::base::secret::redact;
@@ -12,7 +11,7 @@ use crate::base::secret::redact;
 const NEW_TOKEN_HINT: &str = "a token forms only one cluster: create a new token for this cluster, and \
                          use it on all its members";
 
-/// There is no size. `cause` is the path that the service does not have.
+/// The size key is missing. `cause` is the path that the service did not find.
 pub(super) fn no_size(token: &DiscoveryToken, cause: &str) -> Refusal {
     let config_url = token.url("_config");
     let refusal = Refusal::new(format!(
@@ -61,8 +60,7 @@ pub(super) fn bad_request(url: &str, cause: &str) -> Refusal {
         .hint(format!("the request was for {url}"))
 }
 
-/// No place is left for this member.
-pub(crate) fn cluster_full(
+pub(super) fn cluster_full(
     token: &DiscoveryToken,
     size: usize,
     members: &[DiscoveryEntry],
@@ -70,14 +68,14 @@ pub(crate) fn cluster_full(
     Refusal::new("discovery: cluster is full")
         .hint(format!(
             "its size is {size}, and that many members are registered: {}",
-            describe(members)
+            redact(&join_values(members, ", "))
         ))
         .hint("with -discovery-fallback proxy, this process forwards requests to that cluster")
         .hint("to add a member to a running cluster, see -initial-cluster-state existing")
         .hint(format!("{token} is used up. {NEW_TOKEN_HINT}"))
 }
 
-/// The key is taken, and nothing in the data directory says that this member took it.
+/// This member's key exists, but the data directory has no record of creating it.
 pub(super) fn already_registered(
     local: &Registrant,
     token: &DiscoveryToken,
@@ -97,7 +95,7 @@ pub(super) fn already_registered(
     .hint("if it is lost, or the bootstrap has failed, use a new discovery token for all members")
 }
 
-/// The key is taken by a member with the same peer URLs and another name.
+/// This member's key belongs to a member with the same peer URLs and another name.
 pub(super) fn id_taken(
     local: &Registrant,
     token: &DiscoveryToken,
@@ -147,8 +145,7 @@ pub(super) fn duplicate_name(token: &DiscoveryToken, name: &str, owners: &[&str]
 }
 
 pub(super) fn duplicate_url(token: &DiscoveryToken, list: &[DiscoveryEntry], url: &str) -> Refusal {
-    let values: Vec<&str> = list.iter().map(|entry| entry.value.as_str()).collect();
-    Refusal::new(format!("discovery cluster {} has duplicate url", redact(&values.join(","))))
+    Refusal::new(format!("discovery cluster {} has duplicate url", redact(&join_values(list, ","))))
         .hint(format!("more than one member has registered {} with {token}", redact(url)))
         .hint("use different peer URLs for each member, and a new discovery token for all of them")
 }
@@ -161,9 +158,4 @@ pub(super) fn bad_value(token: &DiscoveryToken, entry: &DiscoveryEntry, cause: &
             redact(&entry.value)
         ))
         .hint(format!("it takes the place of a member. {NEW_TOKEN_HINT}"))
-}
-
-fn describe(members: &[DiscoveryEntry]) -> String {
-    let values: Vec<&str> = members.iter().map(|entry| entry.value.as_str()).collect();
-    redact(&values.join(", ")).into_owned()
 }

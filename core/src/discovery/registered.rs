@@ -1,12 +1,14 @@
-//! Decides by the registrations below a token.
+//! Evaluates the registrations under a token.
 //!
-//! The first registrations, up to the size, are the cluster. No registration is ever taken back, so
-//! all members see the same ones for good. An error in one of them is permanent too.
+//! The first `size` registrations form the cluster. Registrations are never removed, so all members
+//! see the same ones, and an error in one of them is permanent.
 
 use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::vec::Vec;
 
+use super::registration::Registrant;
+use super::response::join_values;
 use super::{
     DiscoveryEntry, DiscoveryStatus, DiscoveryToken, Registration, TokenListing, refusals,
 };
@@ -14,22 +16,8 @@ use crate::base::error::Refusal;
 use crate::base::url::Url;
 use crate::state::cluster::list::InitialCluster;
 
-/// The member that asks.
-#[derive(Clone, Debug)]
-pub(super) struct Registrant {
-    pub(super) name: String,
-    pub(super) registration: Registration,
-    /// The registration that the data directory has recorded before.
-    pub(super) recorded: Option<Registration>,
-    /// Whether a registration like this one may be its own: an earlier process has recorded it, or
-    /// this one has sent it, and was not told that the key existed already.
-    pub(super) maybe_registered: bool,
-}
-
-/// Decides by the registrations. Without `local`, a proxy only looks for the members.
-///
-/// # Errors
-/// This member can never get into the cluster, or the cluster can never form.
+/// Decides what to do next. `local` is `None` for a proxy, which only looks for the members. An
+/// error means that this member can never join, or that the cluster can never form.
 pub(super) fn evaluate(
     token: &DiscoveryToken,
     local: Option<&Registrant>,
@@ -38,13 +26,15 @@ pub(super) fn evaluate(
     size: usize,
 ) -> Result<DiscoveryStatus, Refusal> {
     let first = &listing.entries[..size.min(listing.entries.len())];
-    let complete = first.len() == size || planted!(FormBeforeLast) && first.len() + 1 == size;
+    let mut complete = first.len() == size;
+    if planted!(FormBeforeLast) && first.len() + 1 == size {
+        complete = true;
+    }
     let Some(local) = local else {
-        return if complete {
-            cluster(token, first).map(DiscoveryStatus::Complete)
-        } else {
-            Ok(DiscoveryStatus::Wait)
-        };
+        if !complete {
+            return Ok(DiscoveryStatus::Wait);
+        }
+        return build_list(token, first).map(DiscoveryStatus::Complete);
     };
     let Some(entry) = first.iter().find(|entry| entry.key == local.registration.key) else {
         if complete {
@@ -55,14 +45,9 @@ pub(super) fn evaluate(
         if let Some(recorded) = recorded.filter(|r| first.iter().any(|entry| entry.key == r.key)) {
             return Err(refusals::flags_changed(local, token, recorded));
         }
-        let mut with_local = first.to_vec();
-        let Registration { key, value, .. } = &local.registration;
-        with_local.push(DiscoveryEntry {
-            key: key.clone(),
-            value: value.clone(),
-            created: u64::MAX,
-        });
-        cluster(token, &with_local)?.check(&local.name, token.as_str())?;
+        let Registration { key, value, .. } = local.registration.clone();
+        let with_local = [first, &[DiscoveryEntry { key, value, created: u64::MAX }]].concat();
+        build_list(token, &with_local)?.check(&local.name, token.as_str())?;
         return Ok(DiscoveryStatus::Register);
     };
     if entry.value != local.registration.value {
@@ -71,17 +56,19 @@ pub(super) fn evaluate(
     if !local.maybe_registered {
         return Err(refusals::already_registered(local, token, data_dir));
     }
-    let list = cluster(token, first)?;
+    let list = build_list(token, first)?;
     list.check(&local.name, token.as_str())?;
     Ok(if complete { DiscoveryStatus::Complete(list) } else { DiscoveryStatus::Wait })
 }
 
-/// The member list that these registrations make up.
-fn cluster(token: &DiscoveryToken, entries: &[DiscoveryEntry]) -> Result<InitialCluster, Refusal> {
+fn build_list(
+    token: &DiscoveryToken,
+    entries: &[DiscoveryEntry],
+) -> Result<InitialCluster, Refusal> {
     let mut names: BTreeMap<String, &str> = BTreeMap::new();
     let mut urls: BTreeMap<String, &str> = BTreeMap::new();
     for entry in entries {
-        let (name, member_urls) = member(token, entry)?;
+        let (name, member_urls) = parse_entry(token, entry)?;
         if let Some(first) = names.insert(name.clone(), &entry.value) {
             return Err(refusals::duplicate_name(token, &name, &[first, &entry.value]));
         }
@@ -91,11 +78,14 @@ fn cluster(token: &DiscoveryToken, entries: &[DiscoveryEntry]) -> Result<Initial
             }
         }
     }
-    InitialCluster::parse(&join_values(entries))
+    InitialCluster::parse(&join_values(entries, ","))
 }
 
-/// The one member that a registration names.
-fn member(token: &DiscoveryToken, entry: &DiscoveryEntry) -> Result<(String, Vec<Url>), Refusal> {
+/// Returns the name and the peer URLs of the single member in a registration.
+fn parse_entry(
+    token: &DiscoveryToken,
+    entry: &DiscoveryEntry,
+) -> Result<(String, Vec<Url>), Refusal> {
     let list = InitialCluster::parse(&entry.value)
         .map_err(|refusal| refusals::bad_value(token, entry, &refusal.message))?;
     let mut members = list.iter();
@@ -106,22 +96,19 @@ fn member(token: &DiscoveryToken, entry: &DiscoveryEntry) -> Result<(String, Vec
     }
 }
 
-/// The members whose registrations are valid, for a proxy, which only has to find the cluster.
+/// Skips invalid registrations, because a proxy only has to find the cluster.
 fn valid_members(
     token: &DiscoveryToken,
     entries: &[DiscoveryEntry],
 ) -> Result<InitialCluster, Refusal> {
     let valid: Vec<DiscoveryEntry> =
-        entries.iter().filter(|entry| member(token, entry).is_ok()).cloned().collect();
-    if let (true, Some(entry)) = (valid.is_empty(), entries.first()) {
-        member(token, entry)?;
+        entries.iter().filter(|entry| parse_entry(token, entry).is_ok()).cloned().collect();
+    if valid.is_empty()
+        && let Some(entry) = entries.first()
+    {
+        parse_entry(token, entry)?;
     }
-    InitialCluster::parse(&join_values(&valid))
-}
-
-fn join_values(entries: &[DiscoveryEntry]) -> String {
-    let values: Vec<&str> = entries.iter().map(|entry| entry.value.as_str()).collect();
-    values.join(",")
+    InitialCluster::parse(&join_values(&valid, ","))
 }
 
 #[cfg(test)]
@@ -167,7 +154,7 @@ mod tests {
         InitialCluster::parse(&values.join(",")).unwrap()
     }
 
-    /// The members that have the places, if all are taken without this one.
+    /// Returns the members if the cluster is full without the local member.
     fn members_if_full(verdict: Result<DiscoveryStatus, Refusal>) -> Option<InitialCluster> {
         match verdict {
             Ok(DiscoveryStatus::Full(list, _)) => Some(list),
@@ -177,7 +164,7 @@ mod tests {
 
     #[test]
     fn first_registrations_form_the_cluster() {
-        let (b, c) = ("b=http://b:1", "c=http://c:1");
+        let [b, c] = ["b=http://b:1", "c=http://c:1"];
         let mine = local(true);
         for (values, size, expected) in [
             (&[][..], 1, DiscoveryStatus::Register),
@@ -224,8 +211,8 @@ mod tests {
             let refusal = status(&local(false), values, 4).unwrap_err();
             assert!(refusal.message.contains(message), "{values:?}: {refusal:?}");
         }
-        // An error after the first registrations does not matter, and none does to a member that is
-        // too late.
+        // Errors after the first `size` registrations are ignored. A member that is too late skips
+        // invalid registrations.
         assert_eq!(status(&local(true), &[A, "foo"], 1), Ok(DiscoveryStatus::Complete(list(&[A]))));
         let found = status(&local(true), &["foo", "b=http://b:1"], 2);
         assert_eq!(members_if_full(found), Some(list(&["b=http://b:1"])));

@@ -1,8 +1,7 @@
-//! What a member registers, and the record of it in its own data directory.
+//! A member's registration with a discovery service, and its record in the data directory.
 //!
-//! The record is durable before the member registers. So a member that is started again can tell
-//! its own registration from another member's, and an empty directory does not pass for the one
-//! that registered.
+//! The record is durable before the member registers. So a restarted member recognizes its own
+//! registration, and a member with an empty directory cannot claim it.
 
 use alloc::string::{String, ToString as _};
 
@@ -28,23 +27,35 @@ pub struct Registration {
     pub value: String,
 }
 
+/// The local member, while it registers.
+#[derive(Clone, Debug)]
+pub(super) struct Registrant {
+    pub(super) name: String,
+    pub(super) registration: Registration,
+    /// The registration that an earlier process persisted.
+    pub(super) recorded: Option<Registration>,
+    /// Whether a matching key in the service may be this member's own: an earlier process persisted
+    /// the registration, or this process sent it and got no "key exists" error.
+    pub(super) maybe_registered: bool,
+}
+
 impl Registration {
-    /// What the only member of `local` registers.
+    /// Creates the registration of the only member in `local`.
     pub fn new(token: &DiscoveryToken, local: &InitialCluster) -> Self {
         let urls = local.iter().next().map(|(_, urls)| urls).unwrap_or_default();
         let key = MemberId::derive(urls, token.as_str()).to_string();
         Self { token: token.as_str().into(), key, value: local.expose() }
     }
 
-    /// Reads the record.
+    /// Decodes the record in the data directory.
     ///
     /// # Errors
-    /// The format is newer, or the file is damaged.
+    /// The format is newer, or the file is corrupt.
     pub fn decode(file: &[u8]) -> Result<Self, Refusal> {
         serde_json::from_slice(FILE.decode(file)?).map_err(|_| FILE.damaged())
     }
 
-    /// Begins to write the record.
+    /// Starts an atomic write of the record.
     pub fn write(&self, ops: &mut DiskOps) -> AtomicWrite {
         let content = serde_json::to_vec(self).expect("strings can be encoded as JSON");
         FILE.write(&content, ops)
@@ -68,7 +79,7 @@ mod tests {
 
     #[test]
     fn key_is_the_member_id_derived_from_the_whole_token_url() {
-        // As etcd registered them in the recordings.
+        // These are the keys that etcd registered in captured traffic.
         let url = "http://127.0.2.1:21501/v2/keys/discovery/";
         for (token, member, key) in [
             (

@@ -1,4 +1,4 @@
-//! The answers of a discovery service, in the JSON of the v2 API.
+//! Parses the responses of a discovery service, which use the JSON of the v2 API.
 
 use alloc::format;
 use alloc::string::{String, ToString as _};
@@ -8,14 +8,14 @@ use serde::Deserialize;
 
 use crate::base::http::CallResponse;
 
-/// A key of the service.
+/// A key in the discovery service.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DiscoveryEntry {
-    /// The last component of its path.
+    /// The last component of the key's path.
     pub key: String,
-    /// Its value; empty for a directory.
+    /// The value; empty for a directory.
     pub value: String,
-    /// When it was created; later ones have higher indexes.
+    /// The index at which the key was created.
     pub created: u64,
 }
 
@@ -24,43 +24,27 @@ pub struct DiscoveryEntry {
 pub struct TokenListing {
     /// The registrations, in the order of their creation.
     pub entries: Vec<DiscoveryEntry>,
-    /// The service's index at the time of the answer.
+    /// The service's index at the time of the response.
     pub index: u64,
 }
 
-/// An answer in the form of the v2 API.
+/// A response of the v2 API.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum ServiceResponse {
-    /// A key, or an event on one.
-    Node {
-        /// The key itself.
-        entry: DiscoveryEntry,
-        /// When it was changed.
-        modified: u64,
-        /// What is below it.
-        children: Vec<DiscoveryEntry>,
-        /// `X-Etcd-Index`
-        index: u64,
-    },
-    /// An error.
-    Error {
-        /// etcd's error code.
-        code: u64,
-        /// The error message.
-        message: String,
-        /// The path or value that it is about.
-        cause: String,
-    },
+    /// A key or an event, with its `modifiedIndex`, and the `X-Etcd-Index` of the response.
+    Node { entry: DiscoveryEntry, modified: u64, children: Vec<DiscoveryEntry>, index: u64 },
+    /// An error with etcd's error code. `cause` is the path or value that it concerns.
+    Error { code: u64, message: String, cause: String },
 }
 
-/// Why an answer does not count.
+/// Why a response is unusable. Each variant holds a description of the response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum ServiceError {
-    /// The failure may pass; the cause in words.
+    /// A retry may succeed.
     Transient(String),
-    /// The server is not a discovery service; what it answered instead.
+    /// The server is not a discovery service.
     NotDiscovery(String),
-    /// The service refuses access; its words.
+    /// The service denies access.
     Denied(String),
 }
 
@@ -95,7 +79,6 @@ impl RawNode {
 }
 
 impl ServiceResponse {
-    /// Reads an answer.
     pub(crate) fn parse(response: &CallResponse) -> Result<Self, ServiceError> {
         let status = response.status;
         let raw = serde_json::from_slice::<RawResponse>(&response.body).ok();
@@ -105,7 +88,7 @@ impl ServiceResponse {
         } else {
             format!("it answered with status {status}: {detail}")
         };
-        // 408 and 429 mean that the moment is wrong, not the request.
+        // 408 and 429 mean that the same request may succeed later.
         if status >= 500 || matches!(status, 408 | 429) {
             return Err(ServiceError::Transient(description));
         }
@@ -135,16 +118,18 @@ impl ServiceResponse {
 }
 
 impl TokenListing {
-    /// The registrations among the keys below a token. Keys that begin with an underscore are
-    /// hidden.
-    pub(crate) fn new(children: Vec<DiscoveryEntry>, index: u64) -> Self {
-        let mut entries: Vec<DiscoveryEntry> =
-            children.into_iter().filter(|entry| !entry.key.starts_with('_')).collect();
+    /// Selects the registrations among a token's keys. Keys with a leading underscore are hidden.
+    pub(crate) fn new(mut entries: Vec<DiscoveryEntry>, index: u64) -> Self {
+        entries.retain(|entry| !entry.key.starts_with('_'));
         entries.sort_by(|a, b| (a.created, &a.key).cmp(&(b.created, &b.key)));
-        // A key is created only once, so a service that lists it twice means the same one.
+        // A key is created only once, so a repeated key is the same registration.
         entries.dedup_by(|a, b| a.key == b.key);
         Self { entries, index }
     }
+}
+
+pub(super) fn join_values(entries: &[DiscoveryEntry], separator: &str) -> String {
+    entries.iter().map(|entry| entry.value.as_str()).collect::<Vec<_>>().join(separator)
 }
 
 #[cfg(test)]
@@ -172,7 +157,7 @@ mod tests {
         let Ok(ServiceResponse::Node { children, index, .. }) =
             ServiceResponse::parse(&response(200, body))
         else {
-            panic!("it is a directory");
+            panic!("expected a directory");
         };
         let listing = TokenListing::new(children, index);
         let entry = |key: &str, value: &str, created| DiscoveryEntry {
@@ -221,7 +206,7 @@ mod tests {
         let Ok(ServiceResponse::Error { code: 100, cause, .. }) =
             ServiceResponse::parse(&response(404, missing))
         else {
-            panic!("it is an error of the API");
+            panic!("expected an API error");
         };
         assert_eq!(cause, "/t");
     }

@@ -1,4 +1,4 @@
-//! The URL of a token.
+//! The discovery token: the URL that `-discovery` names.
 
 use alloc::borrow::ToOwned as _;
 use alloc::format;
@@ -7,7 +7,7 @@ use alloc::string::String;
 use crate::base::secret::Secret;
 use crate::base::server_url::ServerUrl;
 
-/// The URL of a token. The URLs of all requests are made from it.
+/// The URL of a discovery token, from which all request URLs are built.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DiscoveryToken {
     text: Secret,
@@ -16,26 +16,23 @@ pub struct DiscoveryToken {
 }
 
 impl DiscoveryToken {
-    /// Reads the value of `-discovery`.
+    /// Parses the value of `-discovery`.
     ///
     /// # Errors
-    /// The cause in words.
+    /// A message that names the cause.
     pub fn parse(text: &str) -> Result<Self, String> {
         let (server, rest) = ServerUrl::parse(text)?;
         let path = &rest[..rest.find(['?', '#']).unwrap_or(rest.len())];
-        Ok(Self {
-            text: Secret::new(text.to_owned()),
-            server,
-            path: path.trim_end_matches('/').to_owned(),
-        })
+        let path = path.trim_end_matches('/').to_owned();
+        Ok(Self { text: Secret::new(text.to_owned()), server, path })
     }
 
-    /// The URL as it was given: the token of the cluster, so a slash at its end counts.
+    /// The URL exactly as given. It serves as the cluster token, so a trailing slash matters.
     pub fn as_str(&self) -> &str {
         self.text.expose()
     }
 
-    /// The service.
+    /// The discovery service.
     pub const fn server(&self) -> &ServerUrl {
         &self.server
     }
@@ -48,7 +45,7 @@ impl DiscoveryToken {
 }
 
 impl core::fmt::Display for DiscoveryToken {
-    /// The URL without credentials.
+    /// Writes the URL without its credentials.
     fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
         match self.server.credentials {
             Some(_) => f.write_str(&self.url("")),

@@ -1,5 +1,4 @@
-//! Recorded traffic between two members of etcd 2.3.8: the heads of their requests, and the
-//! beginnings of their streams.
+//! Tests against traffic captured between two etcd 2.3.8 members.
 
 use alloc::collections::BTreeMap;
 use alloc::string::{String, ToString as _};
@@ -176,10 +175,10 @@ fn captured_stream_request_is_checked_by_version() {
     assert_eq!(status(VersionProfile::V2_3, &head, &cluster), 200);
     assert_eq!(status(VersionProfile::UNDECIDED, &head, &cluster), 200);
     assert_eq!(status(VersionProfile::V3_4, &head, &cluster), 412);
-    // A member of Quorate may announce 2.3 a moment longer than the others.
+    // A Quorate member may still announce 2.3 briefly after the others have moved to 3.4.
     let directory = ("x-quorate-incarnation", "00000000000000000000000000000001");
     assert_eq!(status(VersionProfile::V3_4, &stream_request(&[directory]), &cluster), 200);
-    // A removed member learns of it, although the others have moved on.
+    // A removed member learns of its removal even if its version is no longer accepted.
     cluster.members.remove(&FOLLOWER);
     cluster.removed.insert(FOLLOWER);
     assert_eq!(status(VersionProfile::V3_4, &head, &cluster), 410);

@@ -1,4 +1,4 @@
-//! Chooses the channel for a message.
+//! Chooses the stream or HTTP request that carries a Raft message to a peer.
 
 use crate::raft::Body;
 
@@ -15,18 +15,18 @@ pub enum Channel {
     Snapshot,
 }
 
-/// The streams that are open to a peer at the moment. Requests can always be made.
+/// The streams that are currently open to a peer. The pipeline is always available.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct OpenStreams {
-    /// Whether its stream of appends is attached.
+    /// Whether the append stream is open.
     pub msgapp: bool,
-    /// Whether its stream of other messages is attached.
+    /// Whether the stream for all other messages is open.
     pub message: bool,
 }
 
 impl Channel {
-    /// The channel for a message. etcd 2.3 takes snapshots only through the pipeline
-    /// (`snapshots_by_pipeline`). etcd 3.4 crashes if one comes there.
+    /// Chooses the channel for a message. etcd 2.3 accepts snapshots only through the pipeline
+    /// (`snapshots_by_pipeline`), whereas etcd 3.4 crashes if one arrives there.
     pub const fn choose(body: &Body, open: OpenStreams, snapshots_by_pipeline: bool) -> Self {
         match body {
             Body::Snapshot(_) if snapshots_by_pipeline => Self::Pipeline,

@@ -1,8 +1,7 @@
-//! The heads of requests between peers: what a sender says, and what a receiver checks before it
-//! reads the body.
+//! The headers of peer requests: what a sender sets, and what a receiver checks before the body.
 //!
-//! The checks have etcd's order and etcd's words, because peers of etcd act on both. A 403 makes
-//! the sender shut itself down. A 410 makes it stop dialling.
+//! The checks use etcd's order and messages, because etcd peers act on both. A 403 makes the sender
+//! shut down, and a 410 makes it stop dialling.
 
 mod mismatch;
 mod reply;
@@ -26,7 +25,7 @@ use crate::state::cluster::version::{DEFAULT_VERSION, Version, VersionProfile};
 pub const SERVER_FROM: &str = "X-Server-From";
 /// The version of the sender; on every request, and on replies that open a stream.
 pub const SERVER_VERSION: &str = "X-Server-Version";
-/// The lowest version of a cluster that the sender joins; on every request.
+/// The lowest cluster version that the sender supports; on every request.
 pub const MIN_CLUSTER_VERSION: &str = "X-Min-Cluster-Version";
 /// The ID of the cluster; on every request and every reply.
 pub const CLUSTER_ID: &str = "X-Etcd-Cluster-ID";
@@ -34,35 +33,33 @@ pub const CLUSTER_ID: &str = "X-Etcd-Cluster-ID";
 pub const RAFT_TO: &str = "X-Raft-To";
 /// The peer URLs of the sender; on every request, if they are known.
 pub const PEER_URLS: &str = "X-PeerURLs";
-
-/// The data directory by which the receiver knows the sender; on a 412, if the sender has come with
-/// another one.
+/// The incarnation that the receiver has on record for the sender; on a 412, if the sender has
+/// presented another one.
 pub const KNOWN_INCARNATION: &str = "X-Quorate-Known-Incarnation";
-
-/// The members of the cluster by name and URL; between members of different clusters.
+/// The member list, by name and URL; exchanged to explain a cluster ID mismatch.
 pub const MEMBERS: &str = "X-Quorate-Members";
 
 /// The path of the pipeline.
 pub const PIPELINE_PATH: &str = "/raft";
 /// The path of snapshots.
 pub const SNAPSHOT_PATH: &str = "/raft/snapshot";
-/// The beginning of the paths of streams.
+/// The prefix of the stream paths.
 pub const STREAM_PREFIX: &str = "/raft/stream/";
 
-/// The member that sends or receives.
+/// The state of this member that is needed to send and to check peer requests.
 #[derive(Clone, Copy, Debug)]
 pub struct LocalMember<'a> {
-    /// Its ID.
+    /// The member ID.
     pub member: MemberId,
-    /// Its cluster.
+    /// The cluster ID.
     pub cluster_id: ClusterId,
-    /// The release of etcd that it presents itself as.
+    /// The etcd versions that this member reports.
     pub personality: VersionProfile,
-    /// The members that it knows.
+    /// The current membership.
     pub cluster: &'a Cluster,
-    /// What it tells other members of Quorate beyond that.
+    /// The Quorate-specific headers that this member sends.
     pub said: Introduction,
-    /// What it remembers of its peers.
+    /// This member's records of its peers.
     pub peers: &'a BTreeMap<MemberId, KnownPeer>,
 }
 
@@ -80,7 +77,7 @@ pub enum StreamKind {
 pub struct StreamRequest {
     /// The kind of the stream.
     pub kind: StreamKind,
-    /// The member that dialled, and will read.
+    /// The member that dialled the stream, and reads it.
     pub from: MemberId,
 }
 
@@ -111,7 +108,7 @@ impl LocalMember<'_> {
         self.request_headers(to, (RAFT_TO, to.to_string()))
     }
 
-    /// What this member tells a peer about itself, and about that peer's past.
+    /// This member's introduction to `peer`, including its record of that peer's history.
     pub fn intro_for(&self, peer: MemberId) -> Introduction {
         Introduction { evidence: self.peers.get(&peer).copied(), ..self.said }
     }
@@ -137,33 +134,29 @@ impl LocalMember<'_> {
     /// Checks the head of `POST /raft`.
     ///
     /// # Errors
-    /// The answer that refuses it.
+    /// The reply that rejects the request.
     pub fn check_pipeline(&self, head: &RequestHead) -> Result<(), Reply> {
         self.check_method(head, Method::Post, "POST")?;
         self.check_cluster(head)?;
-        match header(head, SERVER_FROM).and_then(|from| MemberId::parse_hex(&from)) {
-            Some(from) => self.check_incarnation(head, from),
-            None => Ok(()),
-        }
+        sender_id(head).map_or(Ok(()), |from| self.check_incarnation(head, from))
     }
 
     /// Checks the head of `POST /raft/snapshot`.
     ///
     /// # Errors
-    /// The answer that refuses it.
+    /// The reply that rejects the request.
     pub fn check_snapshot(&self, head: &RequestHead) -> Result<(), Reply> {
         self.check_pipeline(head)
     }
 
-    /// Checks the head of a request for a file of a checkpoint. Returns the member that asks.
+    /// Checks the head of a request for a checkpoint file, and returns the requesting member.
     ///
     /// # Errors
-    /// The answer that refuses it.
+    /// The reply that rejects the request.
     pub fn check_download(&self, head: &RequestHead) -> Result<MemberId, Reply> {
         self.check_method(head, Method::Get, "GET")?;
         self.check_cluster(head)?;
-        let from = header(head, SERVER_FROM).and_then(|from| MemberId::parse_hex(&from));
-        let from = from.filter(|from| self.cluster.members.contains_key(from));
+        let from = sender_id(head).filter(|from| self.cluster.members.contains_key(from));
         let from = from.ok_or_else(|| self.text_error(404, "error sender not found"))?;
         self.check_incarnation(head, from)?;
         Ok(from)
@@ -172,8 +165,8 @@ impl LocalMember<'_> {
     /// Checks the head of `GET /raft/stream/…`.
     ///
     /// # Errors
-    /// The answer that refuses it. A member that was just added may get a 404 for a while, because
-    /// this member does not know it yet.
+    /// The reply that rejects the request. A new member gets a 404 until this member has applied
+    /// its addition.
     pub fn check_stream(&self, head: &RequestHead) -> Result<StreamRequest, Reply> {
         self.stream_request(head).map_err(|mut reply| {
             reply.headers.push((SERVER_VERSION, self.personality.server.to_string()));
@@ -194,48 +187,43 @@ impl LocalMember<'_> {
         if self.cluster.removed.contains(&from) {
             return Err(self.text_error(410, "removed member"));
         }
-        if header(head, SERVER_FROM).is_some_and(|value| MemberId::parse_hex(&value) != Some(from))
-        {
+        if header(head, SERVER_FROM).is_some_and(|value| MemberId::parse_hex(value) != Some(from)) {
             return Err(self.text_error(412, "from field mismatch"));
         }
         if from == self.member || !self.cluster.members.contains_key(&from) {
             return Err(self.text_error(404, "error sender not found"));
         }
         self.check_incarnation(head, from)?;
-        let to = header(head, RAFT_TO).and_then(|to| MemberId::parse_hex(&to));
-        if to != Some(self.member) {
+        if header(head, RAFT_TO).and_then(MemberId::parse_hex) != Some(self.member) {
             return Err(self.text_error(412, "to field mismatch"));
         }
         Ok(StreamRequest { kind, from })
     }
 
-    /// Returns the sender of a message. The head names it; if not, as with etcd 2.0, the message
-    /// does. Both must be the same member, except for messages that members forward for others.
+    /// Returns the sender of a message: from the header or, as with etcd 2.0, from the message if
+    /// there is no header. The two must agree, unless the message was forwarded.
     ///
     /// # Errors
-    /// The answer that refuses it.
+    /// The reply that rejects the request.
     pub fn sender(&self, head: &RequestHead, message: &Message) -> Result<MemberId, Reply> {
         let Some(header_from) = header(head, SERVER_FROM) else { return Ok(message.from) };
         let forwarded = matches!(message.body, Body::Propose { .. } | Body::TransferLeader);
-        match MemberId::parse_hex(&header_from) {
+        match MemberId::parse_hex(header_from) {
             Some(sender) if sender == message.from || forwarded => Ok(sender),
             _ => {
                 let from = message.from;
-                Err(self.text_error(
-                    412,
-                    &format!("the message is from {from}, but was sent by {header_from}"),
-                ))
+                let error = format!("the message is from {from}, but was sent by {header_from}");
+                Err(self.text_error(412, &error))
             }
         }
     }
 
-    /// Checks that the holder of a certificate may speak for the member `from`. The certificate
-    /// must be valid for one of that member's peer URLs. If this member does not know `from`, the
-    /// URLs in `said` count. Without a certificate nothing is checked: the handshake decides
-    /// whether one is required.
+    /// Checks that a certificate is valid for one of the peer URLs of the member `from`, or for the
+    /// `claimed` URLs if that member is unknown. An absent certificate passes, because the
+    /// handshake enforces whether one is required.
     ///
     /// # Errors
-    /// The answer that refuses it. Its status makes etcd neither stop nor give up.
+    /// The reply that rejects the request, with a status after which etcd keeps retrying.
     pub fn check_certificate(
         &self,
         from: MemberId,
@@ -248,24 +236,21 @@ impl LocalMember<'_> {
         if urls.iter().any(|url| certificate.is_valid_for(url)) {
             return Ok(());
         }
-        let urls: Vec<String> = urls.iter().map(|url| format!("{url}")).collect();
-        let (names, urls) = (certificate.names(), urls.join(", "));
-        Err(self.text_error(
-            401,
-            &format!("the certificate is for {names}; member {from} is at {urls}"),
-        ))
+        let names = certificate.names();
+        let urls = join_urls(urls);
+        let error = format!("the certificate is for {names}; member {from} is at {urls}");
+        Err(self.text_error(401, &error))
     }
 
-    /// Checks the sender of the message in a body.
+    /// Checks that the sender of a message has not been removed from the cluster.
     ///
     /// # Errors
-    /// The answer that tells a removed member that it was removed.
+    /// The reply that tells a removed member to shut down.
     pub fn check_sender(&self, from: MemberId) -> Result<(), Reply> {
         if self.cluster.removed.contains(&from) { Err(self.removed_sender()) } else { Ok(()) }
     }
 
-    /// Refuses a member that comes with another data directory than before: it has lost what it may
-    /// have acknowledged.
+    /// Rejects a member whose data directory was replaced: it may have lost acknowledged data.
     fn check_incarnation(&self, head: &RequestHead, from: MemberId) -> Result<(), Reply> {
         let presented = sender_intro(head).incarnation;
         match (self.peers.get(&from), presented) {
@@ -276,13 +261,8 @@ impl LocalMember<'_> {
         }
     }
 
-    fn was_removed(&self, head: &RequestHead) -> bool {
-        let from = header(head, SERVER_FROM).and_then(|from| MemberId::parse_hex(&from));
-        from.is_some_and(|from| self.cluster.removed.contains(&from))
-    }
-
-    /// Whether a snapshot for `to` must go through the pipeline. etcd 2.3 takes it nowhere else,
-    /// and 3.4 crashes if one comes there.
+    /// Whether a snapshot for `to` must go through the pipeline. etcd 2.3 accepts it nowhere else,
+    /// whereas etcd 3.4 crashes if one arrives there.
     pub fn takes_snapshots_by_pipeline(&self, to: MemberId) -> bool {
         self.personality == VersionProfile::V2_3 && !self.peers.contains_key(&to)
     }
@@ -296,50 +276,58 @@ impl LocalMember<'_> {
         Err(reply)
     }
 
-    /// Checks the version first, because other versions may identify clusters differently. Two
-    /// kinds of senders pass with any version. Members of Quorate announce the version of the
-    /// members around them, which may be changing. Removed members must learn of their removal,
-    /// whatever the cluster has become since.
+    /// Checks the version first, because other versions may identify clusters differently. Quorate
+    /// members pass with any version: they announce that of the cluster, which may be changing.
+    /// Removed members pass too, so that they always learn of their removal.
     fn check_cluster(&self, head: &RequestHead) -> Result<(), Reply> {
         let (server, min_cluster) = sender_versions(head);
         let accepts = |(server, min)| self.personality.accepts(server, min);
         let compatible = sender_intro(head).incarnation.is_some()
             || server.zip(min_cluster).is_some_and(accepts)
-            || self.was_removed(head);
+            || sender_id(head).is_some_and(|from| self.cluster.removed.contains(&from));
         if !compatible {
             return Err(self.text_error(412, "incompatible version"));
         }
-        let cluster = header(head, CLUSTER_ID).and_then(|id| ClusterId::parse_hex(&id));
-        if cluster != Some(self.cluster_id) {
-            return Err(self.with_member_list(self.text_error(412, "cluster ID mismatch")));
+        if sender_cluster(head) != Some(self.cluster_id) {
+            let mut reply = self.text_error(412, "cluster ID mismatch");
+            reply.headers.push((MEMBERS, self.member_list()));
+            return Err(reply);
         }
         Ok(())
     }
 }
 
-/// The server version and the lowest cluster version that a request announces. A missing one counts
-/// as 2.0.0. A malformed one is `None`, and not acceptable.
+/// Returns the server version and the lowest cluster version that a request announces. A missing
+/// version counts as 2.0.0; a malformed one is `None`.
 pub fn sender_versions(head: &RequestHead) -> (Option<Version>, Option<Version>) {
-    let version = |name| match header(head, name) {
-        Some(text) => Version::parse(&text),
-        None => Some(DEFAULT_VERSION),
-    };
+    let version = |name| header(head, name).map_or(Some(DEFAULT_VERSION), Version::parse);
     (version(SERVER_VERSION), version(MIN_CLUSTER_VERSION))
 }
 
-/// The URLs at which the sender of a request says that it can be reached. Empty if the header is
-/// missing or malformed.
+/// Returns the peer URLs that the sender announces; empty if the header is missing or malformed.
 pub fn sender_peer_urls(head: &RequestHead) -> Vec<Url> {
-    header(head, PEER_URLS).and_then(|urls| Url::parse_list(&urls).ok()).unwrap_or_default()
+    header(head, PEER_URLS).and_then(|urls| Url::parse_list(urls).ok()).unwrap_or_default()
 }
 
-/// What the sender of a request says beyond etcd's headers.
+/// Parses the Quorate-specific headers of a request.
 pub fn sender_intro(head: &RequestHead) -> Introduction {
     Introduction::read(|name| head.header(name))
 }
 
-fn header(head: &RequestHead, name: &str) -> Option<String> {
-    head.header(&name.to_ascii_lowercase()).map(String::from)
+fn sender_id(head: &RequestHead) -> Option<MemberId> {
+    header(head, SERVER_FROM).and_then(MemberId::parse_hex)
+}
+
+fn sender_cluster(head: &RequestHead) -> Option<ClusterId> {
+    header(head, CLUSTER_ID).and_then(ClusterId::parse_hex)
+}
+
+fn header<'a>(head: &'a RequestHead, name: &str) -> Option<&'a str> {
+    head.header(&name.to_ascii_lowercase())
+}
+
+fn join_urls(urls: &[Url]) -> String {
+    urls.iter().map(Url::to_string).collect::<Vec<_>>().join(", ")
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! What members of Quorate tell each other in addition to etcd's headers.
+//! The headers that Quorate members send to each other in addition to etcd's.
 
 use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
@@ -7,19 +7,19 @@ use crate::state::cluster::boots::{BootHistory, KnownPeer};
 use crate::state::cluster::identity::{Incarnation, Introduction, Nonce};
 use crate::state::cluster::version::Version;
 
-/// The header that names the data directory of the sender. Only members of Quorate send it.
+/// The incarnation of the sender's data directory. Only Quorate members send this header.
 pub const INCARNATION: &str = "X-Quorate-Incarnation";
-/// The header that names the cluster of the sender, once all its members are Quorate.
+/// The nonce of the sender's cluster, once the cluster has left mixed mode.
 pub const NONCE: &str = "X-Quorate-Nonce";
-/// The header that tells whether the sender knows the v3 API.
+/// Set to `3` if the sender supports the v3 API.
 pub const API: &str = "X-Quorate-API";
-/// The header with the last starts of the sender's data directory.
+/// The recent boot IDs of the sender's data directory.
 pub const BOOTS: &str = "X-Quorate-Boots";
-/// The header with what the sender remembers of the receiver.
+/// The sender's record of the receiver, from which the receiver can detect its own data loss.
 pub const EVIDENCE: &str = "X-Quorate-Evidence";
 
 impl Introduction {
-    /// Reads an introduction from headers. `header` takes their names in lower case.
+    /// Parses an introduction. `header` looks up a header by its lower-case name.
     pub fn read<'a>(header: impl Fn(&str) -> Option<&'a str>) -> Self {
         Self {
             incarnation: header("x-quorate-incarnation").and_then(Incarnation::parse),
@@ -31,7 +31,7 @@ impl Introduction {
         }
     }
 
-    /// The headers of an introduction, without the version: the sender has another header for that.
+    /// Encodes the introduction as headers, except for the version, which has etcd's own header.
     pub fn headers(self) -> Vec<(&'static str, String)> {
         let incarnation = self.incarnation.map(|it| (INCARNATION, it.to_string()));
         let nonce = self.nonce.map(|it| (NONCE, it.to_string()));

@@ -1,26 +1,26 @@
-//! Questions about leases among members, in etcd's form: the leader answers on its peer port.
+//! Lease requests that followers forward to the leader's peer port, in etcd's format.
 
 use crate::proto::lease::{LeaseTimeToLiveRequest, LeaseTimeToLiveResponse};
 
-/// The path of renewals. The body is a
-/// [`LeaseKeepAliveRequest`](crate::proto::lease::LeaseKeepAliveRequest), and so for the answer.
+/// The path for renewals. The bodies are a
+/// [`LeaseKeepAliveRequest`](crate::proto::lease::LeaseKeepAliveRequest) and its response.
 pub const KEEP_ALIVE_PATH: &str = "/leases";
 
-/// The path of questions for the time that is left. The bodies are those below.
+/// The path for TTL queries. The bodies are a [`LeaseInternalRequest`] and its response.
 pub const TIME_TO_LIVE_PATH: &str = "/leases/internal";
 
-/// A question for the time that is left.
+/// A forwarded query for the remaining TTL of a lease.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
 pub struct LeaseInternalRequest {
-    /// The question.
+    /// The client's request.
     #[prost(message, optional, tag = "1")]
     pub request: Option<LeaseTimeToLiveRequest>,
 }
 
-/// The answer to that.
+/// The response to a [`LeaseInternalRequest`].
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct LeaseInternalResponse {
-    /// The answer.
+    /// The response for the client.
     #[prost(message, optional, tag = "1")]
     pub response: Option<LeaseTimeToLiveResponse>,
 }

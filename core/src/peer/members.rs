@@ -1,7 +1,7 @@
-//! `GET /members` on the peer port: what members of Quorate add to etcd's answer.
+//! Quorate's extensions to `GET /members` on the peer port.
 //!
-//! A member asks the others before it forms or joins a cluster. Header names are in lower case,
-//! because that is how they are read from an answer.
+//! A member sends this request before it forms or joins a cluster. The header names are in lower
+//! case, because responses are searched that way.
 
 use alloc::collections::BTreeSet;
 use alloc::format;
@@ -11,53 +11,50 @@ use alloc::vec::Vec;
 use crate::base::id::MemberId;
 use crate::state::cluster::identity::Incarnation;
 
-/// The query of `GET /members` that asks for a quorum to confirm the answer. etcd ignores it.
+/// The query string that asks for a quorum to confirm the response. etcd ignores it.
 pub const CONFIRM_QUERY: &str = "quorum=true";
 
-/// The header with the result: one of the two words below, or the reason why nothing was confirmed.
+/// The result of the confirmation: one of the two values below, or the reason why it failed.
 pub const CONFIRMED_HEADER: &str = "x-quorate-confirmed";
 
-/// A quorum has confirmed the answer.
+/// A quorum has confirmed the response.
 pub const CONFIRMED_BY_QUORUM: &str = "quorum";
 
-/// The cluster has members of etcd, which cannot confirm anything.
+/// The cluster is mixed, and etcd members cannot confirm a response.
 pub const UNCONFIRMED_AS_MIXED: &str = "mixed";
 
-/// The header that tells whether a member of Quorate has formed its cluster.
+/// The header that says whether a Quorate member has formed its cluster.
 pub const STATE_HEADER: &str = "x-quorate-state";
 
-/// The value while the member is still asking the others.
+/// The state while the member is still waiting for the other members.
 pub const STATE_FORMING: &str = "forming";
 
-/// The value once there is a log.
+/// The state once the member has a log.
 pub const STATE_FORMED: &str = "formed";
 
-/// The header with the ID of the member that answers.
+/// The header with the ID of the responding member.
 pub const MEMBER_HEADER: &str = "x-quorate-member";
 
-/// The header with the data directories by which a member knows its peers: pairs `ID=INCARNATION`,
-/// separated by commas.
+/// The header with the incarnations on record for peers: comma-separated `ID=INCARNATION` pairs.
 pub const KNOWN_HEADER: &str = "x-quorate-known";
 
-/// The value of [`KNOWN_HEADER`].
-pub fn encode_known(encode_known: impl IntoIterator<Item = (MemberId, Incarnation)>) -> String {
-    let known: Vec<String> =
-        encode_known.into_iter().map(|(id, dir)| format!("{id}={dir}")).collect();
-    known.join(",")
+/// Encodes the value of [`KNOWN_HEADER`].
+pub fn encode_known(known: impl IntoIterator<Item = (MemberId, Incarnation)>) -> String {
+    let pairs = known.into_iter().map(|(id, incarnation)| format!("{id}={incarnation}"));
+    pairs.collect::<Vec<_>>().join(",")
 }
 
-/// The data directory by which `header` knows a member.
+/// Looks up the incarnation of a member in the value of [`KNOWN_HEADER`].
 pub fn find_incarnation(member: MemberId, header: &str) -> Option<Incarnation> {
     let mut known = header.split(',').filter_map(|pair| pair.split_once('='));
     let found = known.find(|(id, _)| MemberId::parse_hex(id) == Some(member));
     found.and_then(|(_, incarnation)| Incarnation::parse(incarnation))
 }
 
-/// The header with the members that contact a forming member and are not on its list, separated by
-/// commas.
+/// The header with the comma-separated IDs of unlisted members that contact a forming member.
 pub const UNLISTED_HEADER: &str = "x-quorate-unlisted";
 
-/// The value of [`UNLISTED_HEADER`].
+/// Encodes the value of [`UNLISTED_HEADER`].
 pub fn encode_unlisted(members: &BTreeSet<MemberId>) -> String {
     members.iter().map(MemberId::to_string).collect::<Vec<_>>().join(",")
 }
@@ -68,7 +65,7 @@ mod tests {
 
     #[test]
     fn known_header_round_trips() {
-        let (one, two) = (Incarnation::new(&[1; 32]), Incarnation::new(&[2; 32]));
+        let [one, two] = [1, 2].map(|byte| Incarnation::new(&[byte; 32]));
         let header = encode_known([(MemberId(0x1f), one), (MemberId(2), two)]);
         assert_eq!(find_incarnation(MemberId(0x1f), &header), Some(one));
         assert_eq!(find_incarnation(MemberId(2), &header), Some(two));

@@ -1,4 +1,4 @@
-//! Converts Raft messages between their typed form and etcd's flat one.
+//! Converts Raft messages between their typed form and etcd's `raftpb.Message`.
 
 use alloc::vec;
 use alloc::vec::Vec;
@@ -6,16 +6,14 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use prost::Message as _;
 
-use super::state::{
-    check_entries, entry_from_raw, entry_to_raw, snapshot_from_raw, snapshot_to_raw,
-};
+use super::state::{check_entries, entry_from_raw, entry_to_raw};
+use super::state::{non_empty, snapshot_from_raw, snapshot_to_raw};
 use crate::base::id::{LogId, MemberId};
 use crate::raft::{Body, Entry, EntryKind, Message};
 use crate::state::entry::error::WireError;
 use crate::state::entry::raftpb;
 
-/// etcd's `MessageType`. It includes the types that never leave a member: they are received as
-/// `PeerFrame::Local`.
+/// etcd's `MessageType`, including the local types that a member never sends to a peer.
 mod kind {
     pub(super) const HUP: i32 = 0;
     pub(super) const BEAT: i32 = 1;
@@ -38,38 +36,38 @@ mod kind {
     pub(super) const PRE_VOTE_RESP: i32 = 18;
 }
 
-/// The context of a vote for an election that the leader itself has requested.
+/// The context of a vote request that is part of a leadership transfer.
 const CAMPAIGN_TRANSFER: &[u8] = b"CampaignTransfer";
 
-/// The context of an acknowledgement that does not count.
+/// The context of an acknowledgement from a member that has lost data.
 const DATA_LOST_CONTEXT: &[u8] = b"Behind";
 
-/// What was received.
+/// A decoded frame from a peer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PeerFrame {
-    /// A message of Raft.
+    /// A Raft message.
     Message(Message),
-    /// Only a heartbeat of the connection. Raft must not see it.
+    /// A keep-alive of the connection, which must not reach Raft.
     LinkHeartbeat,
-    /// A message that a member sends only to itself. From outside it means nothing.
+    /// A message type that is local to a member. It is meaningless when it comes from a peer.
     Local,
 }
 
-/// `raftpb.Message`
+/// Encodes a message as a `raftpb.Message`.
 pub fn encode_message(message: &Message) -> Bytes {
     to_raw(message).encode_to_vec().into()
 }
 
-/// A `raftpb.Message` that only shows that the connection is alive.
+/// Encodes the `raftpb.Message` that keeps a connection alive.
 pub fn encode_link_heartbeat() -> Bytes {
     raftpb::Message { kind: kind::HEARTBEAT, ..raftpb::Message::default() }.encode_to_vec().into()
 }
 
-/// Reads `raftpb.Message`. The parts of the message share `bytes` without copying.
+/// Decodes a `raftpb.Message`. The result shares `bytes` without copying.
 ///
 /// # Errors
-/// It is not such a message, its type or that of an entry is unknown, it lacks the sender or the
-/// term, or its content is impossible in Raft.
+/// The protobuf is malformed, the message or an entry has an unknown type, the sender or the term
+/// is missing, or the content violates Raft's invariants.
 pub fn decode_message(bytes: Bytes) -> Result<PeerFrame, WireError> {
     from_raw(raftpb::Message::decode(bytes)?)
 }
@@ -151,7 +149,7 @@ fn from_raw(raw: raftpb::Message) -> Result<PeerFrame, WireError> {
     if raw.kind == kind::HEARTBEAT && raw.from == 0 && raw.to == 0 {
         return Ok(PeerFrame::LinkHeartbeat);
     }
-    let (from, to, term) = (MemberId(raw.from), MemberId(raw.to), raw.term);
+    let raftpb::Message { from, to, term, .. } = raw;
     let context = raw.context.clone().unwrap_or_default();
     let body = match raw.kind {
         kind::HUP | kind::BEAT | kind::UNREACHABLE | kind::SNAP_STATUS | kind::CHECK_QUORUM => {
@@ -184,15 +182,13 @@ fn from_raw(raw: raftpb::Message) -> Result<PeerFrame, WireError> {
         }
         other => return Err(WireError::UnknownMessage(other)),
     };
-    if from == MemberId(0) {
+    if from == 0 {
         return Err(WireError::NoSender);
     }
-    let forwarded =
-        matches!(body, Body::Propose { .. } | Body::ReadIndex { .. } | Body::TransferLeader);
-    if term == 0 && !forwarded {
+    if term == 0 && !body.is_forwarded() {
         return Err(WireError::NoTerm);
     }
-    Ok(PeerFrame::Message(Message { from, to, term, body }))
+    Ok(PeerFrame::Message(Message { from: MemberId(from), to: MemberId(to), term, body }))
 }
 
 fn append_from_raw(raw: raftpb::Message) -> Result<Body, WireError> {
@@ -202,7 +198,7 @@ fn append_from_raw(raw: raftpb::Message) -> Result<Body, WireError> {
     Ok(Body::Append { prev, entries, commit: raw.commit })
 }
 
-/// The leader decides where proposals go, so the term and index from the sender are dropped.
+/// Drops the sender's term and index, because the leader assigns them.
 fn proposals_from_raw(raw: Vec<raftpb::Entry>) -> Result<Vec<Entry>, WireError> {
     let strip_id = |entry| Ok(Entry { term: 0, index: 0, ..entry_from_raw(entry)? });
     raw.into_iter().map(strip_id).collect()
@@ -215,10 +211,6 @@ fn read_index_entry(context: &Bytes) -> raftpb::Entry {
 fn read_index_context(entries: Vec<raftpb::Entry>) -> Result<Bytes, WireError> {
     let first = entries.into_iter().next().ok_or(WireError::Entries)?;
     Ok(first.data.unwrap_or_default())
-}
-
-fn non_empty(context: &Bytes) -> Option<Bytes> {
-    (!context.is_empty()).then(|| context.clone())
 }
 
 #[cfg(test)]

@@ -1,9 +1,8 @@
-//! The body of `POST /raft/snapshot`: a length, the message, and then a database of etcd 3 up to
-//! the end.
+//! The body of `POST /raft/snapshot`: a length, the Raft message, and then an etcd 3 database.
 //!
-//! The message has the v2 store. The database has etcd's v3 keyspace. This member sends an empty one,
-//! and cannot take over one that it receives. If that has data, the snapshot is incomplete without it:
-//! the decoder then replaces the snapshot's data by a marker, which no member installs.
+//! The message holds the v2 store, and the database holds etcd's v3 keyspace. Quorate sends an
+//! empty database, and cannot install a received one. If that has data, the snapshot would be
+//! incomplete, so the decoder replaces its data with a marker that no member installs.
 
 use alloc::vec::Vec;
 
@@ -14,18 +13,15 @@ use super::stream::FrameBuffer;
 use crate::proto::bbolt::read::Database;
 use crate::raft::{Body, Message};
 use crate::state::entry::error::WireError;
-use crate::storage::etcd_db;
-use crate::storage::{dump, etcd};
+use crate::storage::{dump, etcd, etcd_db};
 
-/// Bytes that the database may have. This is the highest quota that etcd recommends
-/// (`--quota-backend-bytes`).
+/// The highest `--quota-backend-bytes` that etcd recommends.
 const MAX_DATABASE_LEN: u64 = 8 << 30;
 
-/// Bytes of the largest database that is inspected. One without v3 data has a few pages, and only v3
-/// requests make it grow.
+/// A larger database is assumed to have v3 data, because an unused one has only a few pages.
 const MAX_INSPECTED_LEN: u64 = 16 << 20;
 
-/// The body of a request that sends a snapshot to a member, be it of etcd or of Quorate.
+/// Encodes the body of a snapshot request for an etcd or Quorate member.
 ///
 /// # Panics
 /// If the message is not a snapshot.
@@ -42,35 +38,31 @@ pub fn encode_snapshot_body(message: &Message) -> Bytes {
     out.freeze()
 }
 
-/// Reads the body as it arrives.
+/// Decodes the body of a snapshot request incrementally.
 #[derive(Debug, Default)]
 pub struct SnapshotDecoder {
     input: FrameBuffer,
     result: Option<Result<Message, WireError>>,
-    /// Bytes that followed the message.
+    /// The number of bytes after the message.
     database_len: u64,
-    /// Those bytes, unless they are more than [`MAX_INSPECTED_LEN`].
+    /// Those bytes, up to [`MAX_INSPECTED_LEN`].
     database: Vec<u8>,
 }
 
 impl SnapshotDecoder {
-    /// A decoder at the start of a body.
+    /// Creates a decoder at the start of a body.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Takes bytes that have arrived.
+    /// Feeds received bytes to the decoder.
     pub fn push(&mut self, bytes: &[u8]) {
         if self.result.is_some() {
             return self.push_database(bytes);
         }
         self.input.push(bytes);
-        let result = match self.input.take_frame(0) {
-            Ok(None) => return,
-            Ok(Some(frame)) => decode_snapshot_frame(frame),
-            Err(error) => Err(error),
-        };
-        self.result = Some(result);
+        let Some(frame) = self.input.take_frame(0).transpose() else { return };
+        self.result = Some(frame.and_then(decode_snapshot_frame));
         let rest = self.input.take_rest();
         self.push_database(&rest);
     }
@@ -84,7 +76,7 @@ impl SnapshotDecoder {
         }
     }
 
-    /// Whether the body is already refused, so that the rest need not be read.
+    /// Whether decoding has already failed, so that the rest of the body need not be read.
     pub const fn is_refused(&self) -> bool {
         matches!(self.result, Some(Err(_)))
     }
@@ -92,8 +84,8 @@ impl SnapshotDecoder {
     /// Returns the message, once the body has ended.
     ///
     /// # Errors
-    /// The body ended too early, is too large or has no message; [`WireError::Misplaced`] if the
-    /// message is not a snapshot.
+    /// The body is truncated, too large or malformed; [`WireError::Misplaced`] if its message is
+    /// not a snapshot.
     pub fn finish(self) -> Result<Message, WireError> {
         let unfinished = || Err(WireError::Malformed("unexpected EOF".into()));
         let mut message = self.result.unwrap_or_else(unfinished)?;
@@ -106,7 +98,7 @@ impl SnapshotDecoder {
     }
 }
 
-/// Whether clients have written to a database. One that opens but cannot be read counts as written.
+/// Whether clients have written to a database. If it opens but is unreadable, assume they have.
 fn has_v3_data(database: &Bytes) -> bool {
     Database::open(database).is_ok() && etcd::read(database).ok().is_none_or(|db| db.is_used())
 }

@@ -1,4 +1,4 @@
-//! Entries, snapshots, configurations and hard state in etcd's wire form.
+//! Encodes Raft's entries, snapshots and hard state as etcd's `raftpb` messages.
 
 use alloc::vec::Vec;
 
@@ -10,13 +10,13 @@ use crate::raft::{ConfState, Entry, EntryKind, HardState, Snapshot};
 use crate::state::entry::error::WireError;
 use crate::state::entry::raftpb;
 
-/// `raftpb.HardState`
+/// Encodes a `raftpb.HardState`.
 pub fn encode_hard_state(state: &HardState) -> Bytes {
     let vote = state.vote.unwrap_or_default().0;
     raftpb::HardState { term: state.term, vote, commit: state.commit }.encode_to_vec().into()
 }
 
-/// Reads `raftpb.HardState`.
+/// Decodes a `raftpb.HardState`.
 ///
 /// # Errors
 /// The bytes are malformed.
@@ -26,12 +26,12 @@ pub fn decode_hard_state(bytes: Bytes) -> Result<HardState, WireError> {
     Ok(HardState { term: raw.term, vote, commit: raw.commit })
 }
 
-/// `raftpb.Entry`
+/// Encodes a `raftpb.Entry`.
 pub fn encode_entry(entry: &Entry) -> Bytes {
     entry_to_raw(entry).encode_to_vec().into()
 }
 
-/// Reads `raftpb.Entry`.
+/// Decodes a `raftpb.Entry`.
 ///
 /// # Errors
 /// The bytes are malformed, or the type is unknown.
@@ -39,17 +39,21 @@ pub fn decode_entry(bytes: Bytes) -> Result<Entry, WireError> {
     entry_from_raw(raftpb::Entry::decode(bytes)?)
 }
 
-/// `raftpb.Snapshot`
+/// Encodes a `raftpb.Snapshot`.
 pub fn encode_snapshot(snapshot: &Snapshot) -> Bytes {
     snapshot_to_raw(snapshot).encode_to_vec().into()
 }
 
-/// Reads `raftpb.Snapshot`.
+/// Decodes a `raftpb.Snapshot`.
 ///
 /// # Errors
-/// The bytes are malformed, or the configuration is impossible.
+/// The bytes are malformed, or the configuration is invalid.
 pub fn decode_snapshot(bytes: Bytes) -> Result<Snapshot, WireError> {
     snapshot_from_raw(raftpb::Snapshot::decode(bytes)?)
+}
+
+pub(super) fn non_empty(bytes: &Bytes) -> Option<Bytes> {
+    (!bytes.is_empty()).then(|| bytes.clone())
 }
 
 pub(super) fn entry_to_raw(entry: &Entry) -> raftpb::Entry {
@@ -57,23 +61,23 @@ pub(super) fn entry_to_raw(entry: &Entry) -> raftpb::Entry {
         EntryKind::Normal => 0,
         EntryKind::ConfChange => 1,
     };
-    let data = (!entry.data.is_empty()).then(|| entry.data.clone());
-    raftpb::Entry { kind, term: entry.term, index: entry.index, data }
+    raftpb::Entry { kind, term: entry.term, index: entry.index, data: non_empty(&entry.data) }
 }
 
 pub(super) fn entry_from_raw(raw: raftpb::Entry) -> Result<Entry, WireError> {
+    if planted!(LoseEntryKind) && raw.kind == 1 && raw.index > 0 {
+        return entry_from_raw(raftpb::Entry { kind: 0, ..raw });
+    }
     let kind = match raw.kind {
         0 => EntryKind::Normal,
-        1 if planted!(LoseEntryKind) && raw.index > 0 => EntryKind::Normal,
         1 => EntryKind::ConfChange,
         other => return Err(WireError::UnknownEntry(other)),
     };
     Ok(Entry { term: raw.term, index: raw.index, kind, data: raw.data.unwrap_or_default() })
 }
 
-/// Checks that `entries` can follow `prev` in the log of a leader of `term`. Indexes must have no
-/// gap. Terms must never fall, nor exceed `term`. Other entries would break Raft's invariants,
-/// whichever member sent them.
+/// Checks that `entries` can follow `prev` in the log of a leader of `term`: indexes must be
+/// consecutive, and terms must neither decrease nor exceed `term`. Raft relies on this.
 pub(super) fn check_entries(prev: LogId, entries: &[Entry], term: u64) -> Result<(), WireError> {
     let mut last = prev;
     for entry in entries {
@@ -93,14 +97,9 @@ pub(super) fn snapshot_to_raw(snapshot: &Snapshot) -> raftpb::Snapshot {
         learners: numbers(&snapshot.conf.learners),
         ..raftpb::ConfState::default()
     };
-    raftpb::Snapshot {
-        data: (!snapshot.data.is_empty()).then(|| snapshot.data.clone()),
-        metadata: raftpb::SnapshotMetadata {
-            conf_state,
-            index: snapshot.last.index,
-            term: snapshot.last.term,
-        },
-    }
+    let LogId { term, index } = snapshot.last;
+    let metadata = raftpb::SnapshotMetadata { conf_state, index, term };
+    raftpb::Snapshot { data: non_empty(&snapshot.data), metadata }
 }
 
 pub(super) fn snapshot_from_raw(raw: raftpb::Snapshot) -> Result<Snapshot, WireError> {

@@ -1,21 +1,74 @@
-//! The two streams between peers: HTTP replies with an endless body. One carries appends, the other
-//! all other messages.
+//! The two streams between peers: long-lived HTTP responses, one for appends and one for all other
+//! messages. The member that dials a stream reads it.
 //!
-//! The member that dials a stream reads it. A decoder takes bytes as they arrive. It never holds
-//! more than has arrived and was not returned yet, nor more than [`MAX_FRAME_LEN`] and one piece of
-//! input. After an error the stream must be closed: the decoder returns the same error from then
-//! on.
+//! A decoder buffers only bytes that it has received and not yet returned: at most
+//! [`MAX_FRAME_LEN`] plus one chunk. After an error, it keeps returning that error, and the stream
+//! must be closed.
 
 mod buffer;
-mod message;
 mod msgapp;
 
 pub(super) use buffer::FrameBuffer;
-pub use message::{MessageStreamDecoder, MessageStreamEncoder};
 pub use msgapp::{MsgAppStreamDecoder, MsgAppStreamEncoder};
 
-/// The largest frame that is read, in bytes. etcd 3.4 has the same limit.
+use bytes::{BufMut as _, BytesMut};
+
+use super::message::{PeerFrame, decode_message, encode_link_heartbeat, encode_message};
+use crate::raft::Message;
+use crate::state::entry::error::WireError;
+
+/// The maximum size of a frame in bytes, as in etcd 3.4.
 pub const MAX_FRAME_LEN: u64 = 512 * 1024 * 1024;
+
+/// Encodes the stream for all messages except appends: a sequence of length-prefixed messages.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct MessageStreamEncoder;
+
+impl MessageStreamEncoder {
+    /// Appends a message to `out`.
+    pub fn encode(self, message: &Message, out: &mut BytesMut) {
+        put_frame(&encode_message(message), out);
+    }
+
+    /// Appends a keep-alive to `out`. etcd drops a connection that is idle for five seconds.
+    pub fn link_heartbeat(self, out: &mut BytesMut) {
+        put_frame(&encode_link_heartbeat(), out);
+    }
+}
+
+fn put_frame(bytes: &[u8], out: &mut BytesMut) {
+    out.put_u64(bytes.len() as u64);
+    out.put_slice(bytes);
+}
+
+/// Decodes the stream that [`MessageStreamEncoder`] writes.
+#[derive(Debug, Default)]
+pub struct MessageStreamDecoder {
+    input: FrameBuffer,
+}
+
+impl MessageStreamDecoder {
+    /// Creates a decoder at the start of a stream.
+    pub fn new() -> Self {
+        Self::default()
+    }
+
+    /// Feeds received bytes to the decoder.
+    pub fn push(&mut self, bytes: &[u8]) {
+        self.input.push(bytes);
+    }
+
+    /// Returns the next frame, if it is complete.
+    ///
+    /// # Errors
+    /// The stream is corrupt, and must be closed.
+    pub fn decode(&mut self) -> Result<Option<PeerFrame>, WireError> {
+        self.input.check()?;
+        let result =
+            self.input.take_frame(0).and_then(|frame| frame.map(decode_message).transpose());
+        result.inspect_err(|error| self.input.fail(error))
+    }
+}
 
 #[cfg(test)]
 mod tests;

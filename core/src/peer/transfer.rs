@@ -1,12 +1,12 @@
-//! How a follower fetches a checkpoint from its leader. Only members of Quorate do that.
+//! The protocol by which a follower fetches a checkpoint from its leader. etcd does not have it.
 //!
-//! 1. The leader asks the follower for [`STATUS_PATH`]. etcd and earlier releases answer 404, and get
-//!    the whole state in one message.
-//! 2. The leader sends a snapshot message whose data is only an offer: a byte 3, and a list of files in
-//!    protobuf.
-//! 3. The follower requests the files that it lacks, chunk by chunk, as
-//!    `GET /quorate/checkpoint/NAME?offset=N&length=N`. A 404 means that the offer has ended.
-//! 4. The leader keeps asking for the status, until the follower acknowledges the snapshot.
+//! 1. The leader requests [`STATUS_PATH`] from the follower. etcd and earlier releases respond with
+//!    404, and get the whole state in one message.
+//! 2. The leader sends a snapshot message whose data is only an offer: the byte 3, followed by a
+//!    list of files in protobuf.
+//! 3. The follower requests the files that it lacks, chunk by chunk, with
+//!    `GET /quorate/checkpoint/NAME?offset=N&length=N`. A 404 means that the offer was withdrawn.
+//! 4. The leader polls the status until the follower acknowledges the snapshot.
 
 use alloc::format;
 use alloc::string::{String, ToString as _};
@@ -32,14 +32,14 @@ use crate::storage::snap::SnapshotDataInfo;
 /// The path at which a member reports on its last transfer, in JSON.
 pub const STATUS_PATH: &str = "/quorate/transfer";
 
-/// The beginning of the paths of offered files.
+/// The prefix of the paths of offered files.
 pub const FILE_PREFIX: &str = "/quorate/checkpoint/";
 
-/// The header of a chunk that has the bytes of all entries that the leader has applied since its start.
-/// By its growth, the follower knows how busy the cluster is.
+/// A header on each chunk with the bytes that the leader has applied since it started. The follower
+/// derives the cluster's write rate from it.
 pub(crate) const APPLIED_BYTES_HEADER: &str = "x-quorate-applied-bytes";
 
-/// The first byte of an offer. No dump begins with it.
+/// The first byte of an offer. No state snapshot starts with it.
 const OFFER_TAG: u8 = 3;
 
 /// The files of a checkpoint, and where to get them.
@@ -48,7 +48,7 @@ pub(crate) struct CheckpointOffer {
     /// The leader's peer URLs. A follower that lags may not know them.
     #[prost(string, repeated, tag = "1")]
     pub(crate) urls: Vec<String>,
-    /// The data of the snapshot file.
+    /// The length and checksum of the snapshot file's data.
     #[prost(message, required, tag = "2")]
     pub(crate) data: SnapshotDataInfo,
     #[prost(message, repeated, tag = "3")]
@@ -73,17 +73,17 @@ impl CheckpointOffer {
         Self { urls, data, segments }
     }
 
-    /// Whether the data of a snapshot message is meant as an offer.
+    /// Whether the data of a snapshot message is tagged as an offer.
     pub(crate) fn is_offer(data: &[u8]) -> bool {
         data.first() == Some(&OFFER_TAG)
     }
 
-    /// The data of the snapshot message.
+    /// Encodes the offer as the data of a snapshot message.
     pub(crate) fn to_data(&self) -> Bytes {
         [&[OFFER_TAG][..], &self.encode_to_vec()].concat().into()
     }
 
-    /// Reads the data of a snapshot message. `None` if it is malformed.
+    /// Decodes the data of a snapshot message. Returns `None` if it is malformed.
     pub(crate) fn from_data(data: &[u8]) -> Option<Self> {
         let offer = Self::decode(data.strip_prefix(&[OFFER_TAG])?).ok()?;
         let mut lengths = offer.segments.iter().map(|segment| segment.len).chain([offer.data.len]);
@@ -98,7 +98,7 @@ impl CheckpointOffer {
         self.segments.iter().filter_map(known).map(|(id, len)| (SegmentId(id), len))
     }
 
-    /// Bytes of all files.
+    /// The total size of all files in bytes.
     pub(crate) fn total(&self) -> u64 {
         self.segments().map(|(_, len)| len).sum::<u64>() + self.data.len
     }
@@ -109,26 +109,27 @@ impl CheckpointOffer {
     }
 }
 
-/// What a member answers at [`STATUS_PATH`].
+/// The body of the response at [`STATUS_PATH`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct TransferReport {
     pub(crate) member: MemberId,
     pub(crate) status: TransferStatus,
-    /// The name of the offered file that has arrived damaged. The leader then verifies its own.
+    /// The name of an offered file that arrived corrupt. The leader then verifies its own copy.
     pub(crate) damaged: Option<String>,
 }
 
-/// The request for a chunk of an offered file, to the leader at `url`.
+/// Builds the request for a chunk of an offered file, to the leader at `url`.
 pub(crate) fn chunk_request(
     url: &str,
     name: &str,
     range: Range<u64>,
-    (owner, incarnation): (LogOwner, Incarnation),
+    owner: LogOwner,
+    incarnation: Incarnation,
     timeout: Duration,
 ) -> Call {
-    let (offset, length) = (range.start, range.end - range.start);
-    let url = format!("{url}{FILE_PREFIX}{name}?offset={offset}&length={length}");
+    let Range { start, end } = range;
+    let url = format!("{url}{FILE_PREFIX}{name}?offset={start}&length={}", end - start);
     let headers = Vec::from([
         (SERVER_FROM.into(), owner.member.to_string()),
         (CLUSTER_ID.into(), owner.cluster.to_string()),
@@ -137,13 +138,10 @@ pub(crate) fn chunk_request(
     Call { headers, ..Call::get(url, TlsRole::Peer, timeout) }
 }
 
-/// The bytes that the query of a [`chunk_request`] asks for. `None` if it is malformed.
+/// Parses the byte range in the query of a [`chunk_request`]. Returns `None` if it is malformed.
 pub(crate) fn requested_range(query: &str) -> Option<Range<usize>> {
-    let number = |wanted: &str| {
-        let (_, value) =
-            form_urlencoded::parse(query.as_bytes()).find(|(name, _)| name == wanted)?;
-        value.parse::<usize>().ok()
-    };
-    let offset = number("offset")?;
+    let params = || form_urlencoded::parse(query.as_bytes());
+    let number = |wanted: &str| params().find(|(name, _)| name == wanted)?.1.parse().ok();
+    let offset: usize = number("offset")?;
     Some(offset..offset.checked_add(number("length")?)?)
 }

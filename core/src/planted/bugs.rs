@@ -1,4 +1,4 @@
-//! The bugs, and the switch that turns one of them on.
+//! The catalogue of planted bugs, and the process-wide setting that enables one of them.
 
 use core::sync::atomic::{AtomicUsize, Ordering};
 
@@ -11,12 +11,12 @@ macro_rules! bugs {
         }
 
         impl Bug {
-            /// All of them.
+            /// All planted bugs.
             pub const ALL: &[Self] = &[$(Self::$name),+];
 
             const NAMES: &[&str] = &[$(stringify!($name)),+];
 
-            /// What is wrong, in words.
+            /// Describes the bug in one sentence.
             pub const fn what(self) -> &'static str {
                 match self {
                     $(Self::$name => concat!($($doc),+).trim_ascii(),)+
@@ -29,20 +29,19 @@ macro_rules! bugs {
 bugs! {
     /// A majority of the listed members forms the cluster without hearing from the others.
     FormWithMajority,
-    /// A member that starts late relies on the first running member.
+    /// A member that starts late trusts the first running member alone.
     LateByOne,
     /// Members with different lists form a cluster.
     IgnoreOtherList,
-    /// A member whose SRV record names a host without an address is left out of the list (as in
-    /// etcd).
+    /// An SRV target without an address is left out of the member list (as in etcd).
     SkipUnresolvable,
     /// A cluster is formed when all but one of its members have registered.
     FormBeforeLast,
-    /// A member whose registration got no answer registers again under another ID.
+    /// A member whose registration got no response registers again under another ID.
     RegisterTwice,
-    /// A first start that was cut off draws another incarnation the next time.
+    /// An interrupted first start generates a new incarnation the next time.
     DrawAgain,
-    /// A member that has lost its data takes part again (as in etcd).
+    /// A member whose data directory was wiped takes part again (as in etcd).
     AcceptWiped,
     /// A member that has lost acknowledged data votes and acknowledges again.
     CountBehind,
@@ -68,7 +67,7 @@ bugs! {
     SkipNoOp,
     /// Heartbeats carry a commit index beyond what the follower is known to hold.
     HeartbeatBeyondMatch,
-    /// The same, and the follower believes it: etcd's panic `tocommit(N) is out of range`.
+    /// A follower commits beyond the end of its log: etcd's panic `tocommit(N) is out of range`.
     CommitOutOfRange,
     /// A vote is forgotten at a restart.
     ForgetVote,
@@ -82,7 +81,7 @@ bugs! {
     CompareTermsOnly,
     /// A member campaigns again in a term in which it voted for itself.
     CampaignAgain,
-    /// Answers to a pre-vote count as votes.
+    /// Responses to a pre-vote count as votes.
     CountPreVotes,
     /// Entries are acknowledged before they are durable.
     AckBeforeSync,
@@ -96,7 +95,7 @@ bugs! {
     CountTheRemoved,
     /// A learner votes and counts like any other member.
     CountLearners,
-    /// The leader applies a removal when it appends the entry, the others once it is committed.
+    /// The leader applies a removal when it appends the entry, followers once it is committed.
     CountAtAppend,
     /// A follower reads a configuration change as a normal entry.
     LoseEntryKind,
@@ -106,9 +105,9 @@ bugs! {
     ReuseRequestIds,
     /// Two successive in-order creates get the same name.
     InsertUnderOneName,
-    /// A leader answers quorum reads by itself (etcd 0.4, found by Jepsen in 2014).
+    /// A leader serves quorum reads without a quorum (etcd 0.4, found by Jepsen in 2014).
     ReadWithoutQuorum,
-    /// A restarted member answers plain reads before it has caught up.
+    /// A restarted member serves local reads before it has caught up.
     ReadTooEarly,
     /// An entry is applied again after a restart: the index of the snapshot is too low.
     ApplyTwice,
@@ -135,31 +134,31 @@ bugs! {
     ExpireByOwnClock,
     /// A leader expires keys a little early.
     ExpireAhead,
-    /// A member retries on a full disk without a pause.
+    /// A member retries on a full disk without a delay.
     RetryWithoutPause,
     /// A log that found no space for its next segment never tries again.
     NeverRetrySpare,
     /// After a failed sync and a restart, the end of the log is trusted as it is read (fsyncgate).
     TrustCache,
-    /// A write without a time to live keeps the old one.
+    /// A write without a TTL keeps the old TTL.
     KeepOldExpiry,
-    /// A leader that has lost its quorum goes on leading.
+    /// A leader that has lost its quorum does not step down.
     LeadWithoutQuorum,
-    /// A learner becomes a voter before it has said that it has started.
+    /// A learner becomes a voter before it has published its attributes.
     PromoteUnstarted,
-    /// A member that was added as a learner is promoted although no client has asked.
+    /// A member that was added as a learner is promoted without a client's request.
     PromoteUnasked,
-    /// A cluster that was imported from etcd 3.5 keeps that version, and joining members refuse it.
+    /// A cluster imported from etcd 3.5 keeps that version, and joining members refuse it.
     KeepImportedVersion,
     /// A new cluster enables the v3 API only once its leader has heard from every member.
     V3WaitsForAll,
-    /// A follower that has no room for the leader's entries still forwards writes, which then time out.
+    /// A follower without space for the leader's entries still forwards writes, which time out.
     ForwardWhileFull,
-    /// An older publication of a member counts as its newest.
+    /// An earlier publication of a member's attributes counts as its latest.
     CountOldPublication,
     /// Followers do not report what they commit.
     SilentCommit,
-    /// A deleted key is still there.
+    /// A delete leaves the key in place.
     DeleteKeepsKey,
     /// A refresh loses the value.
     RefreshLosesValue,
@@ -169,54 +168,54 @@ bugs! {
     SwapKeepsIndex,
     /// A snapshot loses the created index of keys.
     LoseCreatedIndex,
-    /// After a snapshot, silent refreshes pass for changes.
+    /// After a snapshot, TTL refreshes are reported to watchers as changes.
     LoseRefreshMark,
     /// A watch that begins in the past misses its first event.
     MissFirstEvent,
-    /// A watch that begins before the kept history silently skips the events that are gone.
+    /// A watch that starts before the retained history silently skips the discarded events.
     SkipCleared,
     /// A watcher gets events from before the index that it asked for.
     EventBeforeAsked,
     /// The log is kept only for the newest snapshot, and not for the one before it.
     KeepLogForNewest,
-    /// A snapshot has the term of its member, not that of its last entry.
+    /// A snapshot has the member's current term, not that of its last entry.
     SnapshotOfOwnTerm,
-    /// A snapshot has the members of the time when it is written, not when it was taken.
+    /// A snapshot has the membership from when it is written, not from when it was taken.
     SnapshotOfLaterMembers,
     /// A failed sync of a directory is treated as a success.
     IgnoreFailedDirSync,
-    /// Appends without an answer count for ever as on their way to a follower.
+    /// Unacknowledged appends count as in flight forever.
     KeepInflight,
-    /// A member that installs a snapshot tells its watchers nothing (as in etcd).
+    /// A member that installs a snapshot does not notify its watchers (as in etcd).
     SilentSnapshot,
-    /// A nested transaction of the v3 API compares keys as earlier operations have left them.
+    /// A nested v3 transaction evaluates its comparisons after the earlier operations' writes.
     CompareAfterWrites,
-    /// A deletion of the v3 API takes no revision of its own.
+    /// A v3 delete does not get a revision of its own.
     DeleteWithoutRevision,
     /// The sweep after a compaction drops the newest record of a key.
     SweepNewest,
-    /// A watch of the v3 API that begins in the past misses its first revision.
+    /// A v3 watch that starts in the past misses its first revision.
     WatchFromNext,
-    /// A watch of the v3 API repeats the last revision when it gets another one.
+    /// A v3 watch repeats the last revision when the next one arrives.
     WatchLastAgain,
-    /// The end of a lease leaves one of its keys.
+    /// Revoking a lease leaves one of its keys behind.
     RevokeLeavesKey,
     /// A snapshot loses the leases, and only their keys are left.
     LoseLeases,
-    /// Followers end leases by their own clocks, and know of no renewal.
+    /// Followers expire leases by their own clocks, unaware of renewals.
     EndLeasesAnywhere,
-    /// A new leader ends the leases that it finds at once.
+    /// A new leader expires all existing leases immediately.
     EndLeasesAtElection,
-    /// A renewal is answered, but does not count.
+    /// A renewal is acknowledged, but has no effect.
     IgnoreRenewal,
-    /// No lease ever ends, unless a client revokes it.
+    /// Leases never expire.
     NeverEndLeases,
-    /// A renewal does not go through the log, although the log says that less is left of the lease.
+    /// A renewal bypasses the log, although the log records a shorter remaining TTL.
     RenewInMemory,
-    /// A leader answers for leases before a majority has shown that it still leads, and before it has
-    /// applied what is committed.
+    /// A leader serves lease requests before a quorum has confirmed its leadership, and before it
+    /// has applied all committed entries.
     AnswerForLeasesAlone,
-    /// The log learns what is left of a lease only at half of its TTL, and nothing of the time since.
+    /// A lease's remaining TTL is logged only at half of its TTL, and the time since is not.
     CheckpointAtHalfTtl,
     /// A renewal is refused as soon as its member knows no leader.
     RefuseRenewalInElection,
@@ -228,11 +227,11 @@ bugs! {
     ProgressGoesBack,
     /// The first event of a watch has a `prev_kv` that is compacted.
     CompactedPrevKv,
-    /// The response to a lock or campaign has the revision at which the client began to wait.
+    /// A lock or campaign response has the revision at which the client began to wait.
     LockRevisionOfEntry,
-    /// An abandoned call for a lock deletes the key that a later call relies on (as in etcd).
+    /// An abandoned lock request deletes the key that a later request relies on (as in etcd).
     AbandonSharedLock,
-    /// A leader answers linearizable reads of the v3 API by itself.
+    /// A leader serves linearizable v3 reads without a quorum.
     ReadAtOldLeader,
     /// A swept deletion is not listed as dropped, so it stays in its segment.
     KeepSweptDeletion,
@@ -246,15 +245,15 @@ bugs! {
     LeaveSegmentNamesUnsynced,
     /// A segment counts as written although the disk was full.
     IgnoreFullDiskInSegment,
-    /// Rewritten segments are removed before the checkpoint that replaces them counts.
+    /// Rewritten segments are removed before the checkpoint that replaces them is committed.
     RemoveSegmentsBeforeMark,
     /// The segments of the checkpoint before the newest are removed.
     RemoveFallbackSegments,
     /// A segment is used although its checksum is wrong.
     UseDamagedSegment,
-    /// A follower keeps a segment that has arrived damaged, and resumes with it.
+    /// A follower keeps a segment that arrived corrupt, and resumes with it.
     ResumeWithDamagedSegment,
-    /// A leader does not verify a file that a follower reports as damaged.
+    /// A leader does not verify a file that a follower reports as corrupt.
     OfferDamagedFileAgain,
     /// A follower keeps fetching a checkpoint from a leader that was replaced.
     FetchFromFormerLeader,
@@ -263,16 +262,15 @@ bugs! {
 /// 0 for none, else one more than the position of the bug in [`Bug::ALL`].
 static CHOSEN: AtomicUsize = AtomicUsize::new(0);
 
-/// Turns one bug on, for the whole process, or none.
+/// Enables one bug, or none, for the whole process.
 pub fn choose(bug: Option<Bug>) {
     CHOSEN.store(bug.map_or(0, |bug| bug as usize + 1), Ordering::SeqCst);
 }
 
-/// Whether this is the bug that is turned on.
+/// Whether this bug is enabled.
 ///
 /// # Panics
-/// Never. The message puts the names of all bugs into every program that contains them, where a
-/// test looks for them.
+/// Never. The assertion message embeds all bug names in the binary, where a test looks for them.
 pub fn is(bug: Bug) -> bool {
     let chosen = CHOSEN.load(Ordering::Relaxed);
     assert!(chosen <= Bug::ALL.len(), "the planted bugs are {:?}", Bug::NAMES);

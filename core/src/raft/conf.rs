@@ -1,15 +1,14 @@
-//! The configuration: voters and learners.
+//! Raft's configuration (the voters and learners), and changes to it.
 
 use alloc::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use super::leader::Leader;
 use super::progress::Progress;
 use super::{ConfState, Raft, RaftRole};
 use crate::base::id::MemberId;
 
-/// The members as Raft counts them.
+/// The voters and learners of the cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Conf {
     /// Members that vote and count for a quorum.
@@ -18,7 +17,7 @@ pub struct Conf {
     pub learners: BTreeSet<MemberId>,
 }
 
-/// A change of one member.
+/// A configuration change that affects one member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MemberChange {
     /// The member votes from now on; it may have been a learner before.
@@ -40,7 +39,7 @@ impl Conf {
         self.voters.len() + self.learners.len() == 1
     }
 
-    /// Whether the member is in the configuration at all.
+    /// Whether the member is a voter or a learner.
     pub fn contains(&self, id: MemberId) -> bool {
         self.voters.contains(&id) || self.learners.contains(&id)
     }
@@ -52,15 +51,18 @@ impl Conf {
                 self.learners.remove(&id);
                 self.voters.insert(id);
             }
-            MemberChange::AddLearner(id) if planted!(CountLearners) => {
-                self.voters.insert(id);
-            }
             MemberChange::AddLearner(id) => {
+                if planted!(CountLearners) {
+                    self.voters.insert(id);
+                    return;
+                }
                 self.voters.remove(&id);
                 self.learners.insert(id);
             }
-            MemberChange::Remove(_) if planted!(CountTheRemoved) => {}
             MemberChange::Remove(id) => {
+                if planted!(CountTheRemoved) {
+                    return;
+                }
                 self.voters.remove(&id);
                 self.learners.remove(&id);
             }
@@ -93,32 +95,20 @@ impl Raft {
         let RaftRole::Leader(leader) = &mut self.role else { return };
         match change {
             MemberChange::AddVoter(id) | MemberChange::AddLearner(id) if id != self.settings.id => {
-                // As in etcd 3.4, start at the last entry and treat the member as heard from.
-                // Otherwise the quorum check could fail before the member had a chance to answer.
+                // As in etcd 3.4, probe from the last entry and mark the member as active.
+                // Otherwise the quorum check could fail before the member can respond.
                 let next = self.log.last().index.max(1);
                 let interval = self.settings.heartbeat_interval;
                 let fresh = Progress { active: true, ..Progress::new(next, interval) };
                 leader.progress.entry(id).or_insert(fresh);
             }
             MemberChange::AddVoter(_) | MemberChange::AddLearner(_) => {}
-            MemberChange::Remove(id) => remove_follower(leader, id),
+            MemberChange::Remove(id) => {
+                leader.progress.remove(&id);
+                leader.needs_snapshot.remove(&id);
+                leader.transfer.take_if(|transfer| transfer.to == id);
+            }
         }
         self.advance_commit();
-    }
-
-    /// Whether a configuration change is committed but not applied. Until it is, it is not known
-    /// who counts in an election.
-    pub(super) fn has_unapplied_conf_change(&self) -> bool {
-        (self.applied + 1..=self.commit)
-            .filter_map(|index| self.log.get(index))
-            .any(|entry| entry.kind == super::EntryKind::ConfChange)
-    }
-}
-
-fn remove_follower(leader: &mut Leader, id: MemberId) {
-    leader.progress.remove(&id);
-    leader.needs_snapshot.remove(&id);
-    if leader.transfer.is_some_and(|t| t.to == id) {
-        leader.transfer = None;
     }
 }

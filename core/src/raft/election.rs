@@ -1,4 +1,4 @@
-//! Elections: campaigning, voting, counting.
+//! Leader election: campaigning, voting and counting votes.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -6,50 +6,67 @@ use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
 use super::quorum::{VoteResult, vote_result};
-use super::{Body, Gate, Integrity, Message, Outgoing, Raft, RaftRole};
+use super::{Body, Integrity, Raft, RaftRole};
 use crate::base::id::{LogId, MemberId};
 use crate::base::note::Note;
 use crate::base::time::Instant;
 
-/// An election that this member runs.
+/// The state of a candidate.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Candidate {
     /// Whether this is a pre-vote: the member only asks whether it would win.
     pub(super) pre: bool,
-    /// Whether the leader asked for it.
+    /// Whether the election is part of a leadership transfer.
     pub(super) transfer: bool,
-    /// The answers so far, its own among them once its vote is durable.
+    /// The responses so far. They include the candidate's own vote once that is durable.
     pub(super) votes: BTreeMap<MemberId, bool>,
-    /// When the voters that have not answered are asked again.
+    /// When the request is resent to the voters that have not responded.
     pub(super) retry_at: Instant,
 }
 
+#[derive(Clone, Copy, PartialEq)]
+enum ElectionKind {
+    PreVote,
+    Vote,
+    Transfer,
+}
+
 impl Raft {
-    /// Begins an election, with a pre-vote first if the other members know pre-votes. So a member
-    /// that was cut off does not disturb the others when it comes back.
+    /// Starts an election, with a pre-vote if the other members support it. The pre-vote keeps a
+    /// partitioned member from disrupting the cluster when it returns.
     pub fn campaign(&mut self, now: Instant) {
         if self.may_campaign() {
-            self.become_candidate(now, self.release.has_pre_votes(), false);
+            let pre = self.release.has_pre_votes();
+            self.become_candidate(
+                now,
+                if pre { ElectionKind::PreVote } else { ElectionKind::Vote },
+            );
         }
     }
 
-    /// Whether this member may become the leader.
+    /// Whether this member may become the leader. While a committed configuration change is not
+    /// applied, the set of voters is uncertain.
     pub(super) fn may_campaign(&self) -> bool {
         self.conf.is_voter(self.settings.id)
             && self.integrity != Integrity::Behind
             && !self.leads()
             && !self.installing
             && !self.disk_full
-            && !self.has_unapplied_conf_change()
+            && self.first_conf_change(self.applied + 1, self.commit).is_none()
     }
 
-    fn become_candidate(&mut self, now: Instant, pre: bool, transfer: bool) {
+    fn become_candidate(&mut self, now: Instant, kind: ElectionKind) {
+        let pre = kind == ElectionKind::PreVote;
+        let transfer = kind == ElectionKind::Transfer;
         let mut votes = BTreeMap::new();
         if pre {
             votes.insert(self.settings.id, true);
         } else {
-            let same_term = planted!(CampaignAgain) && self.vote == Some(self.settings.id);
-            self.term += u64::from(!same_term);
+            if planted!(CampaignAgain) && self.vote == Some(self.settings.id) {
+                // The term is reused.
+            } else {
+                self.term += 1;
+            }
             self.vote = Some(self.settings.id);
             self.clear_reordered();
         }
@@ -63,38 +80,30 @@ impl Raft {
         self.tally_votes(now);
     }
 
-    /// Asks every voter that has not answered.
+    /// Sends the vote request to every voter that has not responded.
     fn request_votes(&mut self) {
         let RaftRole::Candidate(candidate) = &self.role else { return };
         let body =
             Body::Vote { pre: candidate.pre, last: self.log.last(), transfer: candidate.transfer };
         let term = self.term + u64::from(candidate.pre);
-        let from = self.settings.id;
-        let missing: Vec<MemberId> = self
-            .voters()
-            .iter()
-            .copied()
-            .filter(|id| *id != from && !candidate.votes.contains_key(id))
-            .collect();
-        self.outbox.extend(missing.into_iter().map(|to| Outgoing {
-            message: Message { from, to, term, body: body.clone() },
-            gate: Gate::HardState,
-        }));
+        let is_missing =
+            |id: &MemberId| *id != self.settings.id && !candidate.votes.contains_key(id);
+        let missing: Vec<MemberId> = self.conf.voters.iter().copied().filter(is_missing).collect();
+        for to in missing {
+            self.send_with_term(to, term, body.clone());
+        }
     }
 
-    /// Asks the silent voters again when it is time. Otherwise one lost message would cost a whole
-    /// election timeout.
+    /// Resends vote requests when due. Otherwise one lost message would cost an election timeout.
     pub(super) fn retry_vote_requests(&mut self, now: Instant) {
-        let interval = self.settings.heartbeat_interval;
         if let RaftRole::Candidate(candidate) = &mut self.role
             && now >= candidate.retry_at
         {
-            candidate.retry_at = now + interval;
+            candidate.retry_at = now + self.settings.heartbeat_interval;
             self.request_votes();
         }
     }
 
-    /// Handles a request for this member's vote.
     pub(super) fn handle_vote(
         &mut self,
         now: Instant,
@@ -103,35 +112,32 @@ impl Raft {
         pre: bool,
         last: LogId,
     ) {
-        // No answer is needed: the candidate will ask again.
-        if self.integrity != Integrity::Sound && !planted!(CountBehind) {
+        if planted!(CountBehind) {
+            // A member that may have lost data votes anyway.
+        } else if self.integrity != Integrity::Sound {
+            // No response is needed, because the candidate retries.
             return;
         }
         let can_vote = self.vote == Some(from)
             || self.vote.is_none() && self.leader.is_none()
             || pre && term > self.term;
         let local = self.log.last();
-        let up_to_date = (last.term, last.index) >= (local.term, local.index)
-            || planted!(CompareTermsOnly) && last.term >= local.term;
+        let mut up_to_date = (last.term, last.index) >= (local.term, local.index);
+        if planted!(CompareTermsOnly) {
+            up_to_date = last.term >= local.term;
+        }
         let granted = can_vote && up_to_date;
         if granted && !pre {
-            // A candidate asks until it is answered, but the vote is noted once.
+            // A candidate may repeat its request, but the vote is reported only once.
             if self.vote.replace(from) != Some(from) {
                 self.notes.push(Note::Voted { term, candidate: from });
             }
             self.reset_election_timer(now);
         }
         let response_term = if granted { term } else { self.term };
-        let message = Message {
-            from: self.settings.id,
-            to: from,
-            term: response_term,
-            body: Body::VoteResponse { pre, granted },
-        };
-        self.outbox.push(Outgoing { message, gate: Gate::HardState });
+        self.send_with_term(from, response_term, Body::VoteResponse { pre, granted });
     }
 
-    /// Handles a voter's answer.
     pub(super) fn handle_vote_response(
         &mut self,
         now: Instant,
@@ -139,42 +145,74 @@ impl Raft {
         pre: bool,
         granted: bool,
     ) {
-        if let RaftRole::Candidate(candidate) = &mut self.role
-            && (candidate.pre == pre || planted!(CountPreVotes))
-        {
-            candidate.votes.entry(from).or_insert(granted);
-            self.tally_votes(now);
+        let RaftRole::Candidate(candidate) = &mut self.role else { return };
+        if planted!(CountPreVotes) {
+            // A response counts for either kind of election.
+        } else if candidate.pre != pre {
+            return;
         }
+        candidate.votes.entry(from).or_insert(granted);
+        self.tally_votes(now);
     }
 
-    /// This member's own vote is durable.
+    /// Counts this member's vote for itself, once that vote is durable.
     pub(super) fn count_own_vote(&mut self, now: Instant) {
         self.handle_vote_response(now, self.settings.id, false, true);
     }
 
     fn tally_votes(&mut self, now: Instant) {
         let RaftRole::Candidate(candidate) = &self.role else { return };
-        match (vote_result(self.voters(), &candidate.votes), candidate.pre) {
-            (VoteResult::Won, true) => self.become_candidate(now, false, false),
+        match (vote_result(&self.conf.voters, &candidate.votes), candidate.pre) {
+            (VoteResult::Won, true) => self.become_candidate(now, ElectionKind::Vote),
             (VoteResult::Won, false) => self.become_leader(now),
             (VoteResult::Lost, _) => self.become_follower(now, self.term, None),
             (VoteResult::Pending, _) => {}
         }
     }
 
-    /// Handles the leader's request to take over. This needs no pre-vote, and the voters disregard
-    /// their lease.
+    /// Handles a leadership transfer to this member. The election skips the pre-vote, and voters
+    /// ignore their leader lease.
     pub(super) fn handle_timeout_now(&mut self, now: Instant) {
         let intact = self.integrity == Integrity::Sound;
         self.timeout_now_pending = intact && matches!(self.role, RaftRole::Follower);
         self.campaign_if_requested(now);
     }
 
-    /// Campaigns as the leader has requested, as soon as this member may. It may first have to
-    /// apply a committed configuration change, such as the removal of that leader.
+    /// Starts the election that the leader has requested, as soon as possible. This member may
+    /// first have to apply a committed configuration change, such as that leader's removal.
     pub(super) fn campaign_if_requested(&mut self, now: Instant) {
         if self.timeout_now_pending && self.may_campaign() {
-            self.become_candidate(now, false, true);
+            self.become_candidate(now, ElectionKind::Transfer);
         }
+    }
+}
+
+/// The etcd release whose Raft rules apply.
+///
+/// An etcd 2.3 member mishandles messages from later releases: it adopts their term and forgets its
+/// leader. It also relies on the other members to behave as it does.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub enum EtcdRelease {
+    /// 2.3: no pre-votes, no leader leases, no leadership transfer.
+    V2_3,
+    /// 3.4. These rules also apply if all members run Quorate.
+    #[default]
+    V3_4,
+}
+
+impl EtcdRelease {
+    pub(super) const fn has_pre_votes(self) -> bool {
+        matches!(self, Self::V3_4)
+    }
+
+    /// Whether a member with a live leader ignores candidates, and tells a deposed leader about the
+    /// new term. In 2.3, a partitioned member returns with a higher term, and only an election
+    /// raises the other members to it. Ignoring that member would lock it out forever.
+    pub(super) const fn has_leases(self) -> bool {
+        matches!(self, Self::V3_4)
+    }
+
+    pub(super) const fn has_leader_transfer(self) -> bool {
+        matches!(self, Self::V3_4)
     }
 }

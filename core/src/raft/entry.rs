@@ -1,4 +1,4 @@
-//! Log entries and positions in the log.
+//! The entries of Raft's log.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use crate::base::id;
 pub use crate::compat::raft::entry::*;
 
-/// What an entry holds.
+/// The kind of an entry's data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum EntryKind {
     /// A request to the state machine. Empty for the no-op of a new leader, and for a configuration
@@ -21,9 +21,9 @@ pub enum EntryKind {
 pub struct Entry {
     /// The term of the leader that appended it.
     pub term: u64,
-    /// Its index. The first entry has index 1.
+    /// The position in the log. The first entry has index 1.
     pub index: u64,
-    /// What `data` is.
+    /// The kind of `data`.
     pub kind: EntryKind,
     /// The same bytes as in etcd: `etcdserverpb.Request`, `raftpb.ConfChange`, or none.
     pub data: Bytes,

@@ -1,13 +1,11 @@
-//! Hashes of a member's state, for a model checker that explores all states.
+//! Hashes a member's Raft state, for the model checker.
 //!
-//! Time and randomness are left out, because the checker controls both. So are the limits, which do
-//! not change, and the notes, which have no effect. Every other field counts. All fields are named
-//! here, so that a new one cannot be forgotten.
+//! Time and randomness are omitted, because the checker controls both. So are the limits, which are
+//! constant, and the log events. The structs are destructured, so that no new field is forgotten.
 
 use core::hash::{Hash, Hasher};
 
 use super::Raft;
-use super::backoff::ResendBackoff;
 use super::election::Candidate;
 use super::leader::{Leader, LeaderTransfer};
 
@@ -81,11 +79,5 @@ impl Hash for LeaderTransfer {
     fn hash<H: Hasher>(&self, state: &mut H) {
         let Self { to, expires_at: _, timeout_now_sent } = self;
         (to, timeout_now_sent).hash(state);
-    }
-}
-
-impl Hash for ResendBackoff {
-    fn hash<H: Hasher>(&self, _: &mut H) {
-        let Self { heartbeat_interval: _, delay: _, deadline: _ } = self;
     }
 }

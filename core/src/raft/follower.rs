@@ -1,4 +1,4 @@
-//! How a follower handles the messages of its leader.
+//! The follower's side of replication: appends, heartbeats and snapshots from the leader.
 
 use alloc::format;
 use alloc::vec::Vec;
@@ -13,8 +13,7 @@ use crate::base::note::Note;
 use crate::base::time::Instant;
 
 impl Raft {
-    /// Follows the sender as the leader of the current term. Returns false if this member leads
-    /// that term itself.
+    /// Accepts the sender as this term's leader. Returns false if this member is the leader.
     fn accept_leader(&mut self, now: Instant, leader: MemberId) -> bool {
         if self.leads() {
             let cause = format!("{leader} also claims to lead term {}", self.term);
@@ -27,11 +26,14 @@ impl Raft {
         self.leader_contact = now;
         self.leader_closed = false;
         self.reset_election_timer(now);
-        self.restore_lost_vote(leader);
+        // A member that has lost data may have forgotten its vote in this term. Voting for the
+        // leader is always safe, because the leader has already won the term.
+        if self.integrity == Integrity::Behind && self.vote.is_none() {
+            self.vote = Some(leader);
+        }
         true
     }
 
-    /// Handles entries from the leader.
     pub(super) fn handle_append(
         &mut self,
         now: Instant,
@@ -40,8 +42,7 @@ impl Raft {
         mut entries: Vec<Entry>,
         commit: u64,
     ) {
-        // Without an answer, the leader tries again later: once the snapshot is installed, or the
-        // disk has space.
+        // Without a response, the leader retries until the snapshot is installed or space is free.
         if !self.accept_leader(now, from)
             || self.installing
             || self.disk_full && !entries.is_empty()
@@ -54,10 +55,8 @@ impl Raft {
         }
         match self.log.term_at(prev.index) {
             Some(term) if term == prev.term => self.reordered.drain_into(&mut entries),
-            None => {
-                // A leader sends no more than this without an answer.
-                self.reordered.insert(mem::take(&mut entries), self.limits.inflight_bytes);
-            }
+            // Flow control keeps the leader from sending more than this without a response.
+            None => self.reordered.insert(mem::take(&mut entries), self.limits.inflight_bytes),
             _ => {}
         }
         match self.log.offer(prev, entries, self.commit) {
@@ -68,7 +67,7 @@ impl Raft {
             }
             AppendResult::Gap => {
                 // The leader may believe that this member still has the entries that it lost, and
-                // would never go back beyond them.
+                // would never probe below them.
                 if self.integrity == Integrity::Behind {
                     self.acknowledge(from, self.commit);
                 }
@@ -83,14 +82,13 @@ impl Raft {
         }
     }
 
-    /// How far the log agrees with the leader's, if it does up to `index`. An entry of this term is
-    /// from this leader, and so is everything before it.
+    /// Returns the last index known to match the leader's log, given a match at `index`. An entry
+    /// of the current term came from this leader, and so all entries before it match too.
     pub(super) fn match_index(&self, index: u64) -> u64 {
         let last = self.log.last();
         if last.term == self.term { last.index } else { index }
     }
 
-    /// Handles a heartbeat.
     pub(super) fn handle_heartbeat(
         &mut self,
         now: Instant,
@@ -101,9 +99,10 @@ impl Raft {
         if !self.accept_leader(now, from) {
             return;
         }
-        let out_of_range = commit > self.log.last().index;
         let has_data = self.integrity != Integrity::Behind;
-        if !self.installing && has_data && out_of_range && !planted!(CommitOutOfRange) {
+        if planted!(CommitOutOfRange) {
+            // The commit index is trusted.
+        } else if !self.installing && has_data && commit > self.log.last().index {
             let cause = format!("its commit index {commit} is beyond the end of the log here");
             self.notes.push(Note::PeerRefused { peer: Some(from), cause });
             return;
@@ -113,15 +112,15 @@ impl Raft {
         } else if !self.installing {
             self.commit_to(commit);
         }
-        // The context would confirm that this member follows no later leader. A member that may have
-        // lost a vote does not know that.
+        // Echoing the context confirms that this member follows no later leader. A member that may
+        // have lost a vote cannot know that.
         let intact = self.integrity == Integrity::Sound;
         let context = if intact { context } else { Bytes::new() };
         self.send(from, Gate::HardState, Body::HeartbeatResponse { context });
     }
 
     fn commit_to(&mut self, index: u64) {
-        assert!(index <= self.log.last().index, "only entries that are here are committed");
+        assert!(index <= self.log.last().index, "the commit index is within the log");
         if index > self.commit {
             self.commit = index;
             if planted!(SilentCommit) {
@@ -132,14 +131,13 @@ impl Raft {
         }
     }
 
-    /// Handles a snapshot from the leader.
     pub(super) fn handle_snapshot(&mut self, now: Instant, from: MemberId, snapshot: Snapshot) {
         if !self.accept_leader(now, from) || self.installing {
             return;
         }
         let LogId { term, index } = snapshot.last;
         if self.log.term_at(index) == Some(term) {
-            // The log has that entry already, so only the commit index is news.
+            // The log already has that entry, so only the commit index advances.
             self.commit_to(index);
         }
         let not_member = !Conf::from(&snapshot.conf).contains(self.settings.id);
@@ -151,15 +149,15 @@ impl Raft {
         self.pending_snapshot = Some(snapshot);
     }
 
-    /// Returns a snapshot that must be installed, if any. Once it is durable, [`Raft::installed`]
-    /// must be called, or [`Raft::not_installed`] if it cannot be used.
+    /// Takes the snapshot to install, if any. Call [`Raft::installed`] once it is durable, or
+    /// [`Raft::not_installed`] if it is unusable.
     pub fn take_incoming(&mut self) -> Option<Snapshot> {
         self.pending_snapshot.take()
     }
 
-    /// Restarts the log after a snapshot that is durable and loaded into the state machine. The
-    /// answer to the leader waits until the log is durable. So the snapshot's mark must be written
-    /// to the log before the messages are taken.
+    /// Resets the log to a snapshot that is durable and loaded into the state machine. The caller
+    /// must write the snapshot's marker to the log before taking messages, because the
+    /// acknowledgement waits only for writes that were already submitted.
     pub fn installed(&mut self, now: Instant, snapshot: &Snapshot) {
         assert!(self.installing, "a snapshot is being installed");
         assert!(snapshot.last.index > self.commit, "a snapshot is newer than the commit index");
@@ -177,7 +175,7 @@ impl Raft {
         }
     }
 
-    /// The snapshot could not be used; the leader will send another.
+    /// Records that the snapshot was unusable. The leader will send another.
     pub fn not_installed(&mut self, now: Instant) {
         self.installing = false;
         self.reset_election_timer(now);

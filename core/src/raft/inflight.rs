@@ -1,4 +1,4 @@
-//! The appends that a follower has not answered.
+//! Flow control and retransmission for the appends that a follower has not acknowledged.
 
 use alloc::collections::VecDeque;
 
@@ -6,60 +6,55 @@ use serde::{Deserialize, Serialize};
 
 use super::RaftLimits;
 
-/// The appends on their way to a follower. They cover everything between what the follower holds
-/// and what is sent next.
+/// The appends in flight to a follower. They cover all entries between `matched` and `next`.
 #[derive(Clone, Debug, Default, Hash, Serialize, Deserialize)]
 pub(super) struct Inflight {
-    /// Last index and bytes of each.
+    /// The last index and the size in bytes of each append.
     appends: VecDeque<(u64, usize)>,
     bytes: usize,
     gap: Option<Gap>,
 }
 
-/// Entries that the follower lacks although they were sent. They may be lost, or only late.
+/// Entries that were sent, but that the follower lacks. They may be lost, or merely late.
 #[derive(Clone, Debug, Hash, Serialize, Deserialize)]
 struct Gap {
     /// Some entry up to this index is missing.
     end: u64,
-    /// The next entry that is sent again, and the last one. The last one is 0 until the entries count
-    /// as lost.
+    /// The next and the last index to resend. The last is 0 until the entries are declared lost.
     resend: (u64, u64),
-    /// Whether the follower has said since that it still lacks some of them.
+    /// Whether the follower has rejected another append since the last resend.
     rejected: bool,
-    /// How many appends are sent again at once.
+    /// How many appends are resent at once.
     burst: usize,
 }
 
 impl Inflight {
-    /// Whether new entries may be sent. While some are missing, more of them would not help.
+    /// Whether new entries may be sent. While there is a gap, more entries would not help.
     pub(super) fn can_send(&self, limits: &RaftLimits) -> bool {
         self.gap.is_none() && !self.is_full(limits)
     }
 
-    /// Whether as much is on its way as the limits allow.
     pub(super) fn is_full(&self, limits: &RaftLimits) -> bool {
         self.appends.len() >= limits.inflight || self.bytes >= limits.inflight_bytes
     }
 
-    /// Records an append with new entries.
     pub(super) fn push(&mut self, last: u64, bytes: usize) {
         self.appends.push_back((last, bytes));
         self.bytes += bytes;
     }
 
-    /// The first and the last index of the entries that must be sent again now.
+    /// The first and the last index to resend now.
     pub(super) fn resend(&self) -> Option<(u64, u64)> {
         self.gap.as_ref().map(|gap| gap.resend).filter(|(next, last)| next <= last)
     }
 
-    /// Records that entries were sent again, up to `last`.
     pub(super) fn record_resent(&mut self, last: u64) {
         if let Some(gap) = &mut self.gap {
             gap.resend.0 = last + 1;
         }
     }
 
-    /// The follower lacks some entry up to `index`. Returns whether that is the first sign of a gap.
+    /// Records that the follower lacks some entry up to `index`. Returns whether the gap is new.
     pub(super) fn record_gap(&mut self, index: u64) -> bool {
         let first = self.gap.is_none();
         let gap =
@@ -72,14 +67,13 @@ impl Inflight {
         first
     }
 
-    /// Whether missing entries may be sent once more. If that was done already, it is not enough that
-    /// the follower is silent: it may hold them, but be unable to say so.
+    /// Whether the missing entries may be resent. After the first resend, that takes a new
+    /// rejection: a silent follower may hold the entries, but be unable to acknowledge them.
     pub(super) fn may_resend(&self) -> bool {
         self.gap.as_ref().is_some_and(|gap| gap.resend.1 == 0 || gap.rejected)
     }
 
-    /// Treats missing entries as lost. The follower holds everything up to `matched`. Returns whether
-    /// there are any.
+    /// Declares the missing entries after `matched` lost. Returns whether there are any.
     pub(super) fn mark_lost(&mut self, matched: u64) -> bool {
         let Some(gap) = &mut self.gap else { return false };
         let lasts = self.appends.iter().map(|(last, _)| *last);
@@ -89,8 +83,7 @@ impl Inflight {
         true
     }
 
-    /// The follower has come to hold everything up to `matched`. Returns whether entries are still
-    /// missing.
+    /// Frees the appends up to `matched`. Returns whether entries are still missing.
     pub(super) fn free_to(&mut self, matched: u64) -> bool {
         while let Some(&(_, bytes)) = self.appends.front().filter(|(last, _)| *last <= matched) {
             self.appends.pop_front();
@@ -100,7 +93,7 @@ impl Inflight {
         let Some(gap) = &mut self.gap else { return false };
         let last = gap.resend.1;
         if last > 0 && matched >= last {
-            // The follower had kept what came after a lost append, unless that was lost too.
+            // If the follower got no further than the resend, it has buffered nothing: send more.
             gap.burst = if matched == last { gap.burst * 2 } else { 1 };
             self.mark_lost(matched);
         }
@@ -115,7 +108,9 @@ mod tests {
     /// Ten appends of ten entries each, after the entry 100.
     fn ten_appends() -> Inflight {
         let mut inflight = Inflight::default();
-        (11..=20).for_each(|n| inflight.push(n * 10, 10));
+        for n in 11..=20 {
+            inflight.push(n * 10, 10);
+        }
         inflight
     }
 
@@ -123,7 +118,7 @@ mod tests {
     fn only_the_lost_append_is_resent() {
         let mut inflight = ten_appends();
         assert!(inflight.record_gap(130) && !inflight.record_gap(190));
-        assert_eq!(inflight.resend(), None, "it may only be late");
+        assert_eq!(inflight.resend(), None, "the append may only be late");
         assert!(!inflight.can_send(&RaftLimits::DEFAULT));
         assert!(inflight.free_to(120));
         assert!(inflight.mark_lost(120));
@@ -165,7 +160,9 @@ mod tests {
     fn inflight_appends_are_limited_by_count_and_bytes() {
         let limits = RaftLimits { inflight: 5, inflight_bytes: 100, ..RaftLimits::DEFAULT };
         let mut inflight = Inflight::default();
-        (1..5).for_each(|n| inflight.push(n, 1));
+        for n in 1..5 {
+            inflight.push(n, 1);
+        }
         assert!(inflight.can_send(&limits));
         inflight.push(5, 1);
         assert!(!inflight.can_send(&limits));

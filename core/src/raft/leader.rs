@@ -1,4 +1,4 @@
-//! The leader: proposals, commits, heartbeats, leadership transfer.
+//! The leader's duties: proposals, commits, heartbeats and leadership transfer.
 
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::vec::Vec;
@@ -8,71 +8,60 @@ use serde::{Deserialize, Serialize};
 
 use super::progress::{Progress, ProgressState};
 use super::read_index::ReadIndexQueue;
-use super::{Body, Entry, EntryKind, Gate, Message, Outgoing, Raft, RaftRole, no_op, quorum};
+use super::{Body, Entry, EntryKind, Gate, Raft, RaftRole, quorum};
 use crate::base::id::{LogId, MemberId};
 use crate::base::note::Note;
 use crate::base::time::Instant;
 use crate::base::timer::Timer;
 
-/// Configuration changes that may wait for the previous one. Any more become empty entries.
+/// How many configuration changes may wait for the previous one. Further ones become empty entries.
 const MAX_QUEUED_CHANGES: usize = 64;
 
-/// The state of a leader.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Leader {
-    /// The other members.
+    /// The replication progress of every other member.
     pub(super) progress: BTreeMap<MemberId, Progress>,
     pub(super) heartbeat_at: Instant,
     pub(super) check_quorum_at: Instant,
-    /// The last configuration change that was appended. No other is appended until it is applied.
+    /// The index of the last configuration change. No other is appended until it is applied.
     pub(super) pending_change: u64,
     /// Configuration changes that were proposed meanwhile, in order.
     pub(super) queued_changes: VecDeque<Bytes>,
     /// Bytes of data appended and not committed.
     pub(super) uncommitted: usize,
-    /// The commit index has moved. Followers must be told even if there are no new entries.
+    /// The commit index has advanced, so followers get an append even if there are no new entries.
     pub(super) commit_moved: bool,
     pub(super) transfer: Option<LeaderTransfer>,
-    /// Followers that need a snapshot.
     pub(super) needs_snapshot: BTreeSet<MemberId>,
-    /// Requests for a read index, from members of etcd.
     pub(super) reads: ReadIndexQueue,
 }
 
-/// A leadership transfer under way.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(super) struct LeaderTransfer {
-    /// The member that takes over.
     pub(super) to: MemberId,
-    /// When the transfer is given up.
     pub(super) expires_at: Instant,
-    /// Whether the member was told to campaign.
     pub(super) timeout_now_sent: bool,
 }
 
-/// What became of a proposal.
+/// The outcome of [`Raft::propose`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ProposeResult {
-    /// It is in the log, or will be once the configuration change before it is applied.
+    /// The entry is in the log, or is a configuration change queued behind the previous one.
     Appended,
-    /// It was sent to the leader.
+    /// The entry was forwarded to the leader.
     Forwarded,
-    /// There is no leader to send it to, or the leader is handing over.
+    /// No leader is known, or the leader is transferring its leadership.
     NoLeader,
-    /// Too much waits to be committed, or the disk is full.
+    /// Too much data is uncommitted, or the disk is full.
     Full,
 }
 
 impl Leader {
-    pub(super) fn deadline(&self) -> (Instant, Timer) {
-        let mut next = (self.heartbeat_at, Timer::Heartbeat);
-        if self.check_quorum_at < next.0 {
-            next = (self.check_quorum_at, Timer::CheckQuorum);
-        }
-        match self.transfer {
-            Some(transfer) if transfer.expires_at < next.0 => (transfer.expires_at, Timer::Stop),
-            _ => next,
-        }
+    pub(super) fn deadline(&self) -> Option<(Instant, Timer)> {
+        let timers =
+            [(self.heartbeat_at, Timer::Heartbeat), (self.check_quorum_at, Timer::CheckQuorum)];
+        let transfer = self.transfer.map(|transfer| (transfer.expires_at, Timer::Stop));
+        timers.into_iter().chain(transfer).min_by_key(|(at, _)| *at)
     }
 }
 
@@ -81,8 +70,10 @@ impl Raft {
         let last = self.log.last();
         self.notes.push(Note::BecameLeader { term: self.term, last });
         let fresh = Progress::new(last.index + 1, self.settings.heartbeat_interval);
+        let members = self.conf.voters.iter().chain(&self.conf.learners);
+        let peers = members.filter(|id| **id != self.settings.id);
         self.role = RaftRole::Leader(Leader {
-            progress: self.peers().map(|id| (id, fresh.clone())).collect(),
+            progress: peers.map(|id| (*id, fresh.clone())).collect(),
             heartbeat_at: now,
             check_quorum_at: now + self.settings.election_timeout,
             // The uncommitted tail may hold a configuration change.
@@ -98,40 +89,37 @@ impl Raft {
         if planted!(SkipNoOp) {
             return;
         }
-        let entry = no_op(&self.log, self.term);
-        self.log.push(entry);
+        self.append(EntryKind::Normal, Bytes::new());
     }
 
-    /// Proposes an entry. The leader appends it; another member sends it to the leader.
+    /// Proposes an entry. The leader appends it; any other member forwards it to the leader.
     pub fn propose(&mut self, kind: EntryKind, data: Bytes) -> ProposeResult {
-        let entry = Entry { term: 0, index: 0, kind, data };
         let can_append = self.can_append();
         match (&self.role, self.leader) {
             (RaftRole::Leader(leader), _) if leader.transfer.is_some() => ProposeResult::NoLeader,
             (RaftRole::Leader(_), _) if !can_append => ProposeResult::Full,
             (RaftRole::Leader(_), _) => {
-                self.append(entry);
+                self.append(kind, data);
                 ProposeResult::Appended
             }
             (_, Some(to)) => {
-                let body = Body::Propose { entries: alloc::vec![entry] };
-                let message = Message { from: self.settings.id, to, term: 0, body };
-                self.outbox.push(Outgoing { message, gate: Gate::HardState });
+                let entries = alloc::vec![Entry { term: 0, index: 0, kind, data }];
+                self.forward(to, Body::Propose { entries });
                 ProposeResult::Forwarded
             }
             (_, None) => ProposeResult::NoLeader,
         }
     }
 
-    /// Appends entries that a follower has forwarded. Entries that cannot be appended are lost, as
-    /// any message may be, and the follower's client times out.
+    /// Appends entries that a follower has forwarded. Entries that cannot be appended are dropped
+    /// like a lost message, and the follower's client times out.
     pub(super) fn handle_propose(&mut self, entries: Vec<Entry>) {
         for entry in entries {
             let RaftRole::Leader(leader) = &self.role else { return };
             if leader.transfer.is_some() || entry.data.is_empty() || !self.can_append() {
                 return;
             }
-            self.append(entry);
+            self.append(entry.kind, entry.data);
         }
     }
 
@@ -142,28 +130,27 @@ impl Raft {
         !self.disk_full && !over_limit
     }
 
-    fn append(&mut self, proposal: Entry) {
+    fn append(&mut self, mut kind: EntryKind, mut data: Bytes) {
         let RaftRole::Leader(leader) = &mut self.role else {
             unreachable!("only a leader appends")
         };
-        let mut entry = Entry { kind: proposal.kind, ..no_op(&self.log, self.term) };
-        let pending = leader.pending_change > self.applied && !planted!(TwoChangesAtOnce);
-        if entry.kind == EntryKind::ConfChange && pending {
+        if planted!(TwoChangesAtOnce) {
+            // A second change does not wait.
+        } else if kind == EntryKind::ConfChange && leader.pending_change > self.applied {
             // Only one change may be pending. etcd turns a second one into an empty entry, and its
-            // client waits in vain.
+            // client times out. Quorate does that only if the queue is full.
             if leader.queued_changes.len() < MAX_QUEUED_CHANGES {
-                leader.queued_changes.push_back(proposal.data);
-                return;
+                return leader.queued_changes.push_back(data);
             }
-            entry.kind = EntryKind::Normal;
-        } else {
-            entry.data = proposal.data;
+            kind = EntryKind::Normal;
+            data = Bytes::new();
         }
-        if entry.kind == EntryKind::ConfChange {
-            leader.pending_change = entry.index;
+        let index = self.log.last().index + 1;
+        if kind == EntryKind::ConfChange {
+            leader.pending_change = index;
         }
-        leader.uncommitted += entry.data.len();
-        self.log.push(entry);
+        leader.uncommitted += data.len();
+        self.log.push(Entry { term: self.term, index, kind, data });
     }
 
     /// Appends the next queued configuration change, once the previous one is applied.
@@ -173,42 +160,42 @@ impl Raft {
             return;
         }
         if let Some(data) = leader.queued_changes.pop_front() {
-            self.append(Entry { term: 0, index: 0, kind: EntryKind::ConfChange, data });
+            self.append(EntryKind::ConfChange, data);
         }
     }
 
-    /// Commits the entries that a majority holds, once the last of them is of the current term. An
-    /// older entry is never committed by counting alone.
+    /// Commits the entries that a majority holds, provided that the last of them is from the
+    /// current term. An older entry is never committed by counting replicas.
     pub(super) fn advance_commit(&mut self) {
         let RaftRole::Leader(leader) = &mut self.role else { return };
-        let (self_id, durable) = (self.settings.id, self.log.durable());
-        let index =
-            quorum::committed_index(&self.conf.voters, |id| match leader.progress.get(&id) {
-                Some(progress) if progress.in_quorum => progress.matched,
-                Some(_) => 0,
-                None if id == self_id && planted!(CountUnsynced) => self.log.last().index,
-                None if id == self_id => durable,
-                None => 0,
-            });
-        if index > self.commit
-            && let Some(term) = self.log.term_at(index)
-            && (term == self.term || planted!(CommitOlderTerm))
-        {
-            let newly = (self.commit + 1..=index).filter_map(|i| self.log.get(i));
-            let bytes: usize = newly.map(|entry| entry.data.len()).sum();
-            leader.uncommitted = leader.uncommitted.saturating_sub(bytes);
-            leader.commit_moved = true;
-            self.commit = index;
-            self.notes.push(Note::Committed { last: LogId { term, index } });
-            self.start_read_round();
+        let mut local = self.log.durable();
+        if planted!(CountUnsynced) {
+            local = self.log.last().index;
         }
+        let matched = |id| match leader.progress.get(&id) {
+            Some(progress) if progress.in_quorum => progress.matched,
+            None if id == self.settings.id => local,
+            _ => 0,
+        };
+        let index = quorum::committed_index(&self.conf.voters, matched);
+        let Some(term) = self.log.term_at(index).filter(|_| index > self.commit) else { return };
+        if planted!(CommitOlderTerm) {
+            // An entry of any term is committed.
+        } else if term != self.term {
+            return;
+        }
+        let committed = (self.commit + 1..=index).filter_map(|i| self.log.get(i));
+        let bytes: usize = committed.map(|entry| entry.data.len()).sum();
+        leader.uncommitted = leader.uncommitted.saturating_sub(bytes);
+        leader.commit_moved = true;
+        self.commit = index;
+        self.notes.push(Note::Committed { last: LogId { term, index } });
+        self.start_read_round();
     }
 
     pub(super) fn tick_leader(&mut self, now: Instant) {
         let RaftRole::Leader(leader) = &mut self.role else { return };
-        if leader.transfer.is_some_and(|transfer| now >= transfer.expires_at) {
-            leader.transfer = None;
-        }
+        leader.transfer.take_if(|transfer| now >= transfer.expires_at);
         if now >= leader.heartbeat_at {
             leader.heartbeat_at = now + self.settings.heartbeat_interval;
             self.send_heartbeats();
@@ -218,19 +205,19 @@ impl Raft {
 
     pub(super) fn send_heartbeats(&mut self) {
         let RaftRole::Leader(leader) = &self.role else { return };
-        let beyond = planted!(HeartbeatBeyondMatch | CommitOutOfRange);
-        let known = |p: &Progress| if beyond { self.commit } else { p.matched.min(self.commit) };
-        let followers: Vec<(MemberId, u64)> =
-            leader.progress.iter().map(|(id, p)| (*id, known(p))).collect();
+        let followers: Vec<_> = leader.progress.iter().map(|(id, p)| (*id, p.matched)).collect();
         let context = leader.reads.context();
-        for (id, commit) in followers {
-            let context = context.clone();
-            self.send(id, Gate::HardState, Body::Heartbeat { commit, context });
+        for (id, matched) in followers {
+            let mut commit = matched.min(self.commit);
+            if planted!(HeartbeatBeyondMatch | CommitOutOfRange) {
+                commit = self.commit;
+            }
+            self.send(id, Gate::HardState, Body::Heartbeat { commit, context: context.clone() });
         }
     }
 
-    /// Steps down if the leader has not heard from a quorum for an election timeout. There may be
-    /// another leader already, and clients must not wait for a leader that cannot commit.
+    /// Steps down if no quorum has responded for an election timeout. There may already be another
+    /// leader, and clients must not wait for a leader that cannot commit.
     fn check_quorum(&mut self, now: Instant) {
         let self_id = self.settings.id;
         let RaftRole::Leader(leader) = &mut self.role else { return };
@@ -256,14 +243,17 @@ impl Raft {
                 progress.snapshot_index = 0;
             }
         }
-        if !quorum && !planted!(LeadWithoutQuorum) {
+        if planted!(LeadWithoutQuorum) {
+            return;
+        }
+        if !quorum {
             self.notes.push(Note::QuorumLost { term: self.term });
             self.become_follower(now, self.term, None);
         }
     }
 
-    /// Starts a transfer of leadership to the voter whose log is most complete, if one is active.
-    /// Returns whether a transfer is under way.
+    /// Starts a leadership transfer to the active voter with the longest log, if there is one.
+    /// Returns whether a transfer is in progress.
     pub fn transfer(&mut self, now: Instant) -> bool {
         let RaftRole::Leader(leader) = &self.role else { return false };
         if leader.transfer.is_some() {
@@ -272,25 +262,21 @@ impl Raft {
         if !self.release.has_leader_transfer() {
             return false;
         }
-        let best = leader
-            .progress
-            .iter()
-            .filter(|(id, progress)| {
-                self.conf.is_voter(**id) && progress.active && progress.in_quorum
-            })
-            .max_by_key(|(_, progress)| progress.matched);
+        let is_eligible = |(id, progress): &(&MemberId, &Progress)| {
+            self.conf.is_voter(**id) && progress.active && progress.in_quorum
+        };
+        let best = leader.progress.iter().filter(is_eligible).max_by_key(|(_, p)| p.matched);
         let Some((&to, _)) = best else { return false };
         self.transfer_to(now, to);
         true
     }
 
-    /// Starts a transfer of leadership to `to`. Returns whether one is under way to that member.
+    /// Starts a leadership transfer to `to`. Returns whether one to that member is in progress.
     pub fn hand_to(&mut self, now: Instant, to: MemberId) -> bool {
         self.transfer_to(now, to);
         matches!(&self.role, RaftRole::Leader(leader) if leader.transfer.is_some_and(|it| it.to == to))
     }
 
-    /// Starts a transfer of leadership to `to`, which that member or this one has requested.
     pub(super) fn transfer_to(&mut self, now: Instant, to: MemberId) {
         let expires_at = now + self.settings.election_timeout;
         let voter = self.conf.is_voter(to);
@@ -303,7 +289,7 @@ impl Raft {
         self.maybe_send_timeout_now();
     }
 
-    /// Tells the member that takes over to campaign, once it has the whole log.
+    /// Tells the transfer target to campaign, once it has the whole log.
     pub(super) fn maybe_send_timeout_now(&mut self) {
         let last = self.log.last().index;
         let RaftRole::Leader(leader) = &mut self.role else { return };

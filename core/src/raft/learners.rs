@@ -1,58 +1,58 @@
-//! What a leader knows about its followers, and whether a learner has caught up.
+//! The leader's view of its followers' progress, which decides when a learner is promoted.
 
 use super::progress::ProgressState;
 use super::{Raft, RaftLimits, RaftRole};
 use crate::base::id::MemberId;
 
-/// How far a follower has come, as its leader knows it.
+/// The replication progress of a follower, as its leader knows it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FollowerStatus {
-    /// The last index that it is known to hold, durably.
+    /// The last index that the follower is known to hold durably.
     pub matched: u64,
-    /// The number of entries that follow it in the leader's log.
+    /// The follower's lag: the number of entries after `matched` in the leader's log.
     pub behind: u64,
-    /// What the leader sends to it.
+    /// How the leader replicates to the follower.
     pub feed: ReplicationMode,
-    /// Whether the leader has heard from it since the last quorum check.
+    /// Whether the follower has responded since the last quorum check.
     pub heard: bool,
-    /// Whether what it holds counts for a commit.
+    /// Whether the follower's acknowledgements count towards a commit.
     pub counts: bool,
 }
 
-/// What a leader sends to a follower.
+/// How a leader replicates to a follower.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReplicationMode {
-    /// Entries as they come.
+    /// Entries are streamed as they are appended.
     Log,
-    /// One append at a time, until the leader knows where the logs agree.
+    /// One append at a time, until the leader knows where the logs match.
     Probe,
-    /// A snapshot, because the entries that it needs are compacted.
+    /// A snapshot is sent, because the entries that the follower needs are compacted.
     Snapshot,
 }
 
 /// Why a learner has not caught up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LagReason {
-    /// The leader does not hear from it.
+    /// The learner does not respond.
     Silent,
-    /// It lacks entries that it had acknowledged.
+    /// The learner has lost entries that it had acknowledged.
     Uncounted,
-    /// It needs a snapshot, or is being sent one.
+    /// The learner needs a snapshot, or is receiving one.
     Snapshot,
-    /// The leader does not know yet where the logs agree.
+    /// The leader does not know yet where the logs match.
     Unmatched,
-    /// It lacks more than a few entries.
+    /// The learner lags by more entries than the limit allows.
     Behind,
 }
 
 impl Raft {
-    /// Whether this member leads and has taken a configuration change that is not applied yet.
+    /// Whether this member leads and has accepted a configuration change that is not applied yet.
     pub fn change_is_pending(&self) -> bool {
         let RaftRole::Leader(leader) = &self.role else { return false };
         leader.pending_change > self.applied || !leader.queued_changes.is_empty()
     }
 
-    /// How far a follower has come, if this member leads.
+    /// Returns the progress of a follower, if this member leads.
     pub fn follower_status(&self, follower: MemberId) -> Option<FollowerStatus> {
         let RaftRole::Leader(leader) = &self.role else { return None };
         let progress = leader.progress.get(&follower)?;
@@ -77,7 +77,7 @@ impl FollowerStatus {
         self.lag_beyond(RaftLimits::DEFAULT.learner_lag)
     }
 
-    /// The same, if a learner may lack `max_lag` entries.
+    /// Like [`lag`](Self::lag), for a learner that may lag by `max_lag` entries.
     pub const fn lag_beyond(&self, max_lag: u64) -> Option<LagReason> {
         match self.feed {
             _ if !self.heard => Some(LagReason::Silent),

@@ -1,23 +1,21 @@
-//! Limits on what a leader sends ahead and leaves uncommitted.
+//! Raft's limits for flow control and for uncommitted data.
 
 use serde::{Deserialize, Serialize};
 
-/// The limits of a member. No flag sets them. The simulator lowers them, so that short runs reach
-/// them.
+/// The limits of a member. No flag sets them; the simulator lowers them to reach them quickly.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RaftLimits {
-    /// The most bytes of entries in one append. A longer entry is sent alone.
+    /// The maximum bytes of entries in one append. A larger entry is sent alone.
     pub append_bytes: usize,
-    /// The most appends that may be on their way to a follower without an answer.
+    /// The maximum number of unacknowledged appends per follower.
     pub inflight: usize,
-    /// The most bytes of entries that may be on their way to a follower without an answer.
+    /// The maximum bytes of unacknowledged entries per follower.
     pub inflight_bytes: usize,
-    /// Bytes of uncommitted data from which on proposals are refused.
+    /// Proposals are refused once this many bytes are uncommitted.
     pub uncommitted_bytes: usize,
-    /// Quorum checks after which an unanswered snapshot counts as lost.
+    /// The number of quorum checks after which an unacknowledged snapshot counts as lost.
     pub snapshot_checks: u32,
-    /// Entries that a learner may lack and still count as caught up. With many writers, it always
-    /// lacks some.
+    /// How many entries a learner may lag and still count as caught up. Under load it always lags.
     pub learner_lag: u64,
 }
 

@@ -1,12 +1,10 @@
-//! The log in memory: everything since the last compaction.
+//! Raft's in-memory log: all entries since the last compaction.
 //!
-//! Three marks move through it, each behind the one before: the last entry, the last one handed to
-//! the disk, and the last one known to be durable.
+//! It tracks three positions: `durable` ≤ `submitted` to the disk ≤ the last entry.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
-use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::Entry;
@@ -26,15 +24,14 @@ pub struct Log {
     unwritten: usize,
     /// The last durable entry.
     durable: u64,
-    /// Counts how often entries were cut off. After a cut, the same index is written again, and
-    /// only the later write makes it durable.
+    /// Counts truncations. A truncated index is written again, and only the new write counts.
     epoch: u64,
 }
 
-/// What became of entries offered by a leader.
+/// The outcome of [`Log::offer`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AppendResult {
-    /// The log agrees with the leader's up to this index.
+    /// The log matches the leader's up to this index.
     Taken(u64),
     /// The log lacks the entry before those offered.
     Gap,
@@ -42,7 +39,7 @@ pub enum AppendResult {
     Contradiction(u64),
 }
 
-/// Identifies a write of entries, and with it what is durable once the write has ended.
+/// Identifies a write of entries, and so the entries that are durable once it completes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct WriteId {
     epoch: u64,
@@ -74,9 +71,9 @@ impl Log {
         self.entries.back().map_or(self.base, Entry::id)
     }
 
-    /// About how many bytes of memory the entries take.
+    /// The approximate memory use of the entries, in bytes.
     pub(crate) fn memory(&self) -> usize {
-        // The queue can have twice the room that it needs.
+        // The queue's capacity can be twice its length.
         self.bytes + self.entries.len() * 2 * size_of::<Entry>()
     }
 
@@ -99,8 +96,7 @@ impl Log {
         self.entries.get(usize::try_from(offset).ok()?)
     }
 
-    /// The entries from `from` to `to`, with about `bytes` of data at most. The first entry is
-    /// always included.
+    /// Returns the entries `from..=to`, with at most about `bytes` of data, but always the first.
     pub fn slice(&self, from: u64, to: u64, bytes: usize) -> Vec<Entry> {
         let Some(first) = from.checked_sub(self.base.index + 1) else { return Vec::new() };
         let first = usize::try_from(first).unwrap_or(usize::MAX).min(self.entries.len());
@@ -108,7 +104,7 @@ impl Log {
         let mut size = 0_usize;
         let fits = |entry: &&Entry| {
             let is_first = size == 0;
-            // What etcd's encoding adds to the data of an entry, roughly.
+            // etcd's encoding adds roughly 24 bytes to each entry.
             size = size.saturating_add(entry.data.len() + 24);
             is_first || size <= bytes
         };
@@ -116,10 +112,10 @@ impl Log {
         self.entries.range(first..first + count).cloned().collect()
     }
 
-    /// Appends at the end, as a leader does.
+    /// Appends an entry, as a leader does.
     ///
     /// # Panics
-    /// If the entry does not follow the last one, or its term goes back.
+    /// If the entry does not follow the last one, or has an earlier term.
     pub fn push(&mut self, entry: Entry) {
         let last = self.last();
         assert_eq!(entry.index, last.index + 1, "an entry follows the last one");
@@ -129,8 +125,7 @@ impl Log {
         self.entries.push_back(entry);
     }
 
-    /// Takes entries from a leader. From the first difference on, drops the log's own entries and
-    /// appends the leader's.
+    /// Appends a leader's entries after `prev`, truncating the log at the first conflict.
     pub fn offer(&mut self, prev: LogId, entries: Vec<Entry>, commit: u64) -> AppendResult {
         if self.term_at(prev.index) != Some(prev.term) {
             return AppendResult::Gap;
@@ -162,10 +157,9 @@ impl Log {
 
     /// Drops the entries from `index` on.
     fn truncate(&mut self, index: u64) {
-        assert!(index > self.base.index, "what is compacted cannot be cut");
+        assert!(index > self.base.index, "compacted entries cannot be truncated");
         let unwritten = index.max(self.submitted + 1)..=self.last().index;
-        let bytes: usize = unwritten.filter_map(|i| self.get(i)).map(|e| e.data.len()).sum();
-        self.unwritten -= bytes;
+        self.unwritten -= data_len(unwritten.filter_map(|i| self.get(i)));
         let retained = usize::try_from(index - self.base.index - 1).unwrap_or(usize::MAX);
         self.bytes -= data_len(self.entries.iter().skip(retained));
         self.entries.truncate(retained);
@@ -174,8 +168,8 @@ impl Log {
         self.epoch += 1;
     }
 
-    /// The last position at or before `index` whose term is at most `term`. A log whose entry at
-    /// `index` has that term cannot agree with this one beyond that position.
+    /// Returns the last position at or before `index` whose term is at most `term`. A log that has
+    /// `term` at `index` cannot match this one beyond that position.
     pub fn agreement(&self, index: u64, term: u64) -> LogId {
         let mut at = index.min(self.last().index);
         while let Some(local_term) = self.term_at(at) {
@@ -188,19 +182,17 @@ impl Log {
         LogId { term: 0, index: at }
     }
 
-    /// Shows the data of each entry to `change`, which must keep its length.
-    pub(super) fn for_each_data(&mut self, change: &mut dyn FnMut(&mut Bytes)) {
-        self.entries.iter_mut().for_each(|entry| change(&mut entry.data));
+    pub(super) fn entries_mut(&mut self) -> impl Iterator<Item = &mut Entry> {
+        self.entries.iter_mut()
     }
 
-    /// The number of entries that were not handed to the disk yet, and the bytes of their data.
+    /// The number and data size of the entries that were not yet submitted to the disk.
     pub fn unwritten(&self) -> (usize, usize) {
         let count = usize::try_from(self.last().index - self.submitted).unwrap_or(usize::MAX);
         (count, self.unwritten)
     }
 
-    /// Returns the entries that were not handed to the disk yet, if any, and what identifies their
-    /// write.
+    /// Takes the entries that were not yet submitted to the disk, if any, with an ID for the write.
     pub fn take_unwritten(&mut self) -> Option<(Vec<Entry>, WriteId)> {
         let last = self.last().index;
         if self.submitted == last {
@@ -212,12 +204,12 @@ impl Log {
         Some((entries, WriteId { epoch: self.epoch, last }))
     }
 
-    /// Records that a write is durable. Returns whether [`Log::durable`] has moved.
+    /// Records that a write is durable. Returns whether [`Log::durable`] has advanced.
     pub fn written(&mut self, write: WriteId) -> bool {
-        // If entries were cut since, only a later write counts.
+        // After a truncation, only a later write counts.
         let moved = write.epoch == self.epoch && write.last > self.durable;
         if moved {
-            assert!(write.last <= self.submitted, "only what was handed out becomes durable");
+            assert!(write.last <= self.submitted, "only submitted entries become durable");
             self.durable = write.last;
         }
         moved

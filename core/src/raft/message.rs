@@ -1,7 +1,4 @@
-//! Raft's messages, as the algorithm sees them.
-//!
-//! `wire` converts them to and from etcd's flat protobuf message. Where etcd tells messages apart
-//! by combinations of fields, there are variants here.
+//! Raft's typed messages. [`crate::peer::message`] converts them to and from etcd's protobuf.
 
 use alloc::vec::Vec;
 
@@ -18,7 +15,7 @@ pub struct Message {
     pub from: MemberId,
     /// The receiver.
     pub to: MemberId,
-    /// The sender's term. In a pre-vote, and in an answer that grants one, the term that the
+    /// The sender's term. In a pre-vote, and in a response that grants one, the term that the
     /// candidate would campaign for. 0 in messages that are forwarded for a client.
     pub term: u64,
     /// The content.
@@ -28,7 +25,7 @@ pub struct Message {
 /// The content of a message.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Body {
-    /// A follower hands entries (data and kind only) to the leader. etcd's MsgProp.
+    /// A follower forwards proposals to the leader. etcd's MsgProp.
     Propose {
         /// Entries without term and index.
         entries: Vec<Entry>,
@@ -44,21 +41,21 @@ pub enum Body {
     },
     /// A follower holds everything up to `index`, durably. MsgAppResp.
     Appended {
-        /// The last index that agrees with the leader's log.
+        /// The last index that matches the leader's log.
         index: u64,
     },
     /// A follower that has lost acknowledged data holds everything up to `index`, durably. It does
     /// not count towards a commit. MsgAppResp with the context `Behind`, which etcd ignores.
     Held {
-        /// The last index that agrees with the leader's log.
+        /// The last index that matches the leader's log.
         index: u64,
     },
     /// A follower lacks the entry before those sent. MsgAppResp with `reject`.
     AppendRejected {
-        /// The index refused (`prev.index` of the request).
+        /// The rejected index (`prev.index` of the request).
         index: u64,
-        /// Where the leader should look next: the follower's best guess of the last position at
-        /// which the logs may agree. `term` is 0 if the sender gives none (etcd before 3.5).
+        /// The last position at which the logs may match, where the leader should probe next.
+        /// `term` is 0 if the sender gives none (etcd before 3.5).
         hint: LogId,
     },
     /// A candidate asks for a vote. MsgVote, or MsgPreVote if `pre`.
@@ -67,15 +64,15 @@ pub enum Body {
         pre: bool,
         /// The candidate's last entry.
         last: LogId,
-        /// Whether the leader asked for this election. If so, voters answer even if they still hear
-        /// a leader (context `CampaignTransfer`).
+        /// Whether this is a leadership transfer (context `CampaignTransfer`). If so, voters
+        /// respond even if they have a live leader.
         transfer: bool,
     },
-    /// The answer to a vote. MsgVoteResp, or MsgPreVoteResp if `pre`.
+    /// The response to a vote request. MsgVoteResp, or MsgPreVoteResp if `pre`.
     VoteResponse {
-        /// Whether it answers a pre-vote.
+        /// Whether this responds to a pre-vote.
         pre: bool,
-        /// Whether the vote was given.
+        /// Whether the vote was granted.
         granted: bool,
     },
     /// The leader sends its applied state to a follower whose next entry is compacted. MsgSnap.
@@ -84,61 +81,67 @@ pub enum Body {
     Heartbeat {
         /// The leader's commit index, never above what the follower is known to hold.
         commit: u64,
-        /// Echoed in the response. Identifies a round of read index.
+        /// Identifies a read index round, and is echoed in the response.
         context: Bytes,
     },
-    /// A follower heard a heartbeat. MsgHeartbeatResp.
+    /// The response to a heartbeat. MsgHeartbeatResp.
     HeartbeatResponse {
         /// Echo of the heartbeat's context.
         context: Bytes,
     },
-    /// Asks the leader to hand over to the member `from`. MsgTransferLeader.
+    /// Asks the leader to transfer leadership to the member `from`. MsgTransferLeader.
     TransferLeader,
     /// The leader tells the member to campaign at once. MsgTimeoutNow.
     TimeoutNow,
     /// Asks the leader for an index from which a read is linearizable. MsgReadIndex.
     ReadIndex {
-        /// Chosen by the asker.
+        /// Identifies the request; chosen by the requester.
         context: Bytes,
     },
-    /// The answer to [`Body::ReadIndex`]. MsgReadIndexResp.
+    /// The response to [`Body::ReadIndex`]. MsgReadIndexResp.
     ReadIndexResponse {
         /// The index that must be applied before the read.
         index: u64,
-        /// The asker's context.
+        /// The context of the request.
         context: Bytes,
     },
 }
 
+impl Body {
+    /// Whether the message is forwarded for a client, and so has no term.
+    pub(crate) const fn is_forwarded(&self) -> bool {
+        matches!(self, Self::Propose { .. } | Self::ReadIndex { .. } | Self::TransferLeader)
+    }
+}
+
 impl Message {
-    /// Shows the data of each entry to `change`, which must keep its length. A snapshot becomes
-    /// zeros.
-    pub(crate) fn for_each_data(&mut self, change: &mut dyn FnMut(&mut Bytes)) {
+    /// Passes each entry's data to `visit`, which must preserve its length. A snapshot is zeroed.
+    pub(crate) fn for_each_data(&mut self, visit: &mut dyn FnMut(&mut Bytes)) {
         match &mut self.body {
             Body::Append { entries, .. } | Body::Propose { entries } => {
-                entries.iter_mut().for_each(|entry| change(&mut entry.data));
+                for entry in entries {
+                    visit(&mut entry.data);
+                }
             }
-            Body::Snapshot(snapshot) => {
-                snapshot.data = alloc::vec![0; snapshot.data.len()].into();
-            }
+            Body::Snapshot(snapshot) => snapshot.data = alloc::vec![0; snapshot.data.len()].into(),
             _ => {}
         }
     }
 }
 
-/// The applied state of a member at one index, on its way to another or on disk.
+/// The applied state of a member at one index, in a message or on disk.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Snapshot {
     /// The entry up to which the state was applied.
     pub last: LogId,
     /// The configuration as of that entry.
     pub conf: ConfState,
-    /// The state, or in a message an offer to fetch it. Raft does not look at it.
+    /// The encoded state or, in a message, an offer to fetch it. Opaque to Raft.
     #[serde(with = "crate::base::sparse")]
     pub data: Bytes,
 }
 
-/// The voters and learners of a cluster, as of some index. Both lists ascend.
+/// The voters and learners of a cluster as of some index. Both lists are sorted.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct ConfState {
     /// Members that vote and count for a quorum.

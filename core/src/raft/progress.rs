@@ -1,56 +1,49 @@
-//! What the leader knows about one follower.
+//! The leader's replication state for one follower, like etcd's `tracker.Progress`.
+
+use core::hash::{Hash, Hasher};
 
 use serde::{Deserialize, Serialize};
 
 use super::RaftLimits;
-use super::backoff::ResendBackoff;
 use super::inflight::Inflight;
 use crate::base::time::{Duration, Instant};
 
-/// How far a follower has come, and what may be sent to it.
 #[derive(Clone, Debug, Hash, Serialize, Deserialize)]
 pub(super) struct Progress {
-    /// The last index that the follower is known to hold, durably.
+    /// The last index that the follower is known to hold durably.
     pub(super) matched: u64,
-    /// The index that is sent next.
+    /// The next index to send.
     pub(super) next: u64,
-    /// How entries are sent to it.
     pub(super) state: ProgressState,
-    /// Whether the leader has heard from it since the last quorum check.
+    /// Whether the follower has responded since the last quorum check.
     pub(super) active: bool,
-    /// Whether what it holds counts for a commit.
+    /// Whether the follower's acknowledgements count towards a commit.
     pub(super) in_quorum: bool,
-    /// The last entry in the snapshot that was sent to it, until it has caught up from there. 0 if
-    /// there is none.
+    /// The index of the snapshot that the follower is catching up from; 0 if there is none.
     pub(super) snapshot_index: u64,
-    /// When something is sent to it again.
     pub(super) backoff: ResendBackoff,
-    /// Set since it has denied to hold what it had acknowledged. It may have done so before it
-    /// acknowledged that, if the link reorders messages.
+    /// Set when the follower rejects an index that it had acknowledged. On a link that reorders
+    /// messages the rejection may be stale, so it takes a repetition after this delay to count.
     pub(super) regression: Option<ResendBackoff>,
 }
 
-/// How a leader sends entries to a follower.
 #[derive(Clone, Debug, Hash, Serialize, Deserialize)]
 pub(super) enum ProgressState {
-    /// It is not known where the logs agree. The leader sends one append and waits for the answer.
-    Probe {
-        /// Whether that append is on its way.
-        waiting: bool,
-    },
-    /// The logs agree: entries are sent as they come.
+    /// The match point is unknown, so the leader sends one append at a time.
+    Probe { waiting: bool },
+    /// The logs match, and entries are streamed.
     Replicate(Inflight),
-    /// The entries that it needs are compacted. Nothing is sent until a snapshot has arrived.
+    /// The entries that the follower needs are compacted. Appends pause until it has a snapshot.
     Snapshot {
-        /// The index of the snapshot on its way; 0 while it is being made.
+        /// The index of the snapshot in flight; 0 while it is being created.
         pending: u64,
-        /// Quorum checks since it was sent.
+        /// The number of quorum checks since the snapshot was sent.
         checks: u32,
     },
 }
 
 impl Progress {
-    /// A follower about which nothing is known. The leader tries `next` first.
+    /// Creates the progress of an unknown follower, which is probed at `next`.
     pub(super) fn new(next: u64, heartbeat_interval: Duration) -> Self {
         Self {
             matched: 0,
@@ -64,8 +57,7 @@ impl Progress {
         }
     }
 
-    /// The first and the last index of the entries that may be sent now, if the log ends at `last`.
-    /// There may be none between them.
+    /// The inclusive, possibly empty range of entries to send now, if the log ends at `last`.
     pub(super) fn next_range(&self, last: u64, limits: &RaftLimits) -> Option<(u64, u64)> {
         let new = (self.next, last);
         match &self.state {
@@ -98,12 +90,12 @@ impl Progress {
         }
     }
 
-    /// Whether it counts, and holds everything up to the end of the log.
+    /// Whether the follower counts for the quorum, and holds the whole log.
     pub(super) const fn is_caught_up(&self, last: u64) -> bool {
         self.in_quorum && self.matched == last
     }
 
-    /// Records that the follower holds everything up to `index`. Returns whether that is news.
+    /// Records that the follower holds all entries up to `index`. Returns whether it has advanced.
     pub(super) fn handle_ack(&mut self, now: Instant, index: u64) -> bool {
         let advanced = index > self.matched;
         self.regression.take_if(|_| index >= self.matched);
@@ -125,12 +117,11 @@ impl Progress {
         advanced
     }
 
-    /// Handles the rejection of an append whose entries follow `index`. The logs may agree up to
-    /// `hint`.
+    /// Handles the rejection of an append that follows `index`. The logs may match up to `hint`.
     pub(super) fn handle_reject(&mut self, now: Instant, index: u64, hint: u64) {
         let replicating = !matches!(self.state, ProgressState::Snapshot { .. });
         if replicating && !self.in_quorum && index <= self.matched {
-            // A follower that does not count may have lost entries once more. If so, it says it again.
+            // A follower with lost data may have lost entries again. If so, it keeps rejecting.
             match &self.regression {
                 Some(regression) if regression.is_due(now) => {
                     self.regression = None;
@@ -138,7 +129,7 @@ impl Progress {
                     self.become_probe(index.min(hint + 1));
                 }
                 Some(_) => {}
-                None => self.regression = Some(self.backoff.restarted(now)),
+                None => self.regression.insert(self.backoff).restart(now),
             }
             return;
         }
@@ -146,9 +137,8 @@ impl Progress {
             ProgressState::Replicate(_) => self.record_gap(now, index),
             ProgressState::Probe { waiting } if self.next == index + 1 => {
                 self.next = index.min(hint + 1).max(self.matched + 1);
-                // If `next` stays the same, the follower lacks an entry that it had acknowledged.
-                // Another append now would be refused too. So wait until the follower has heard
-                // that it has lost data.
+                // If `next` is unchanged, the follower lacks an entry that it had acknowledged, and
+                // would reject another append too. So wait until it has learned of its data loss.
                 *waiting = self.next == index + 1;
                 if !*waiting {
                     self.backoff.restart(now);
@@ -158,12 +148,12 @@ impl Progress {
         }
     }
 
-    /// Records that something on its way to the follower may be lost.
+    /// Records that an append in flight may be lost.
     pub(super) fn handle_unreachable(&mut self, now: Instant) {
         self.record_gap(now, self.next - 1);
     }
 
-    /// Records that the follower lacks some entry up to `index`. It may still be on its way.
+    /// Records that the follower lacks some entry up to `index`, which may still be in flight.
     fn record_gap(&mut self, now: Instant, index: u64) {
         let in_flight = index > self.matched && index < self.next;
         if let ProgressState::Replicate(inflight) = &mut self.state
@@ -174,11 +164,11 @@ impl Progress {
         }
     }
 
-    /// Sends what may be lost once more, if the time has come. Returns whether the follower must be
-    /// asked how far its log goes: by an append, even an empty one. A follower that has just started
-    /// may hold everything and not say so yet.
+    /// Schedules a resend of lost entries if the backoff has expired. Returns whether to probe the
+    /// follower with an append, even an empty one: after a restart, it may hold everything without
+    /// having acknowledged it.
     pub(super) fn poll_retry(&mut self, now: Instant, last: u64) -> bool {
-        let due = self.backoff.is_due(now) && !planted!(NeverSendAgain);
+        let due = if planted!(NeverSendAgain) { false } else { self.backoff.is_due(now) };
         match &mut self.state {
             ProgressState::Probe { waiting } => {
                 if *waiting && due {
@@ -197,15 +187,54 @@ impl Progress {
         }
     }
 
-    /// Sends one append at a time, from `next` on.
     pub(super) fn become_probe(&mut self, next: u64) {
         self.next = next.max(self.matched + 1);
         self.state = ProgressState::Probe { waiting: false };
     }
 
-    /// Sends entries as they come.
     fn become_replicate(&mut self) {
         self.next = self.matched + 1;
         self.state = ProgressState::Replicate(Inflight::default());
     }
+}
+
+/// The first delay is half a heartbeat interval, so it expires before the next heartbeat response.
+const FIRST_DELAY_DIVISOR: u32 = 2;
+const MAX_DELAY_HEARTBEATS: u32 = 32;
+
+/// The delay before entries are resent to a follower. It doubles while the follower makes no
+/// progress, so that a slow link is not flooded with duplicates.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(super) struct ResendBackoff {
+    heartbeat_interval: Duration,
+    delay: Duration,
+    deadline: Instant,
+}
+
+impl ResendBackoff {
+    fn new(heartbeat_interval: Duration) -> Self {
+        let delay = heartbeat_interval / FIRST_DELAY_DIVISOR;
+        Self { heartbeat_interval, delay, deadline: Instant::default() }
+    }
+
+    /// Starts the current delay after a send, and doubles the next one.
+    fn arm(&mut self, now: Instant) {
+        self.deadline = now + self.delay;
+        self.delay = (self.delay * 2).min(self.heartbeat_interval * MAX_DELAY_HEARTBEATS);
+    }
+
+    /// Starts over with the shortest delay.
+    pub(super) fn restart(&mut self, now: Instant) {
+        *self = Self::new(self.heartbeat_interval);
+        self.arm(now);
+    }
+
+    fn is_due(&self, now: Instant) -> bool {
+        now >= self.deadline
+    }
+}
+
+/// The model checker controls time, so timers are not part of the hashed state.
+impl Hash for ResendBackoff {
+    fn hash<H: Hasher>(&self, _: &mut H) {}
 }

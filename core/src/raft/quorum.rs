@@ -1,4 +1,4 @@
-//! The arithmetic of majorities.
+//! Quorum arithmetic for commits and elections.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -6,13 +6,12 @@ use alloc::vec::Vec;
 use crate::base::id::MemberId;
 pub use crate::compat::raft::quorum::*;
 
-/// The number of voters that are a majority of `n`.
+/// The size of a majority of `n` voters.
 pub fn majority(n: usize) -> usize {
     if planted!(ThirdIsMajority) { n.div_ceil(3) } else { n / 2 + 1 }
 }
 
-/// The highest index that a majority of `voters` has reached; 0 if there are no voters. `matched`
-/// returns how far a voter has come.
+/// The highest index that a majority of `voters` has `matched`; 0 if there are no voters.
 pub fn committed_index(voters: &BTreeSet<MemberId>, matched: impl Fn(MemberId) -> u64) -> u64 {
     if voters.is_empty() {
         return 0;
@@ -28,15 +27,15 @@ pub fn committed_index(voters: &BTreeSet<MemberId>, matched: impl Fn(MemberId) -
 /// The state of an election.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum VoteResult {
-    /// A majority granted it.
+    /// A majority has granted its vote.
     Won,
-    /// Too many refused it: no majority is left.
+    /// So many voters have rejected the candidate that it cannot win.
     Lost,
-    /// Neither yet.
+    /// The election is still open.
     Pending,
 }
 
-/// Counts the answers given so far. Only those of `voters` count.
+/// Tallies the responses so far, ignoring those of non-voters.
 pub fn vote_result(voters: &BTreeSet<MemberId>, votes: &BTreeMap<MemberId, bool>) -> VoteResult {
     let needed = majority(voters.len());
     let count = |wanted| voters.iter().filter(|id| votes.get(id) == Some(&wanted)).count();

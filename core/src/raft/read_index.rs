@@ -1,8 +1,7 @@
-//! The read index: from that index on, a read shows everything that was acknowledged.
+//! ReadIndex: finds the index that a member must apply before it serves a linearizable read.
 //!
-//! A member requests it from the leader. The leader may answer once a round of heartbeats has shown
-//! that it still leads. Members of etcd 3.4 request it too, when a client reads through the v3 API or
-//! checks the member's health. Without an answer, that client waits in vain.
+//! The leader responds once a round of heartbeats has confirmed its leadership. etcd 3.4 members
+//! depend on this for v3 reads and health checks.
 
 use alloc::collections::{BTreeSet, VecDeque};
 use alloc::vec::Vec;
@@ -11,18 +10,16 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::quorum::majority;
-use super::{Body, Gate, Message, Outgoing, Raft, RaftRole};
+use super::{Body, Gate, Raft, RaftRole};
 use crate::base::id::MemberId;
 
-/// Requests that may wait for an answer. Any more are lost, as any message may be, and are repeated
-/// by their senders.
+/// Further requests are dropped like lost messages, and their senders retry.
 const MAX_PENDING_READS: usize = 1024;
 
-/// The requests that a leader has not answered.
+/// The leader's pending read index requests.
 #[derive(Clone, Debug, Default, Hash, Serialize, Deserialize)]
 pub(super) struct ReadIndexQueue {
-    /// Requests that came before any entry of this term was committed. Until then, the leader does
-    /// not know how far the log is committed.
+    /// Requests that wait for this term's first commit. Until then, the commit index may be stale.
     deferred: Vec<(MemberId, Bytes)>,
     /// Requests that wait for heartbeat responses, oldest first.
     pending: VecDeque<ReadIndexStatus>,
@@ -35,15 +32,14 @@ pub(super) struct ReadIndexQueue {
 struct ReadIndexStatus {
     from: MemberId,
     context: Bytes,
-    /// The commit index with which it is answered.
+    /// The commit index to respond with.
     index: u64,
-    /// The members that have heard a heartbeat with its context.
+    /// The members that have echoed `context` in a heartbeat response.
     acks: BTreeSet<MemberId>,
 }
 
 impl ReadIndexQueue {
-    /// The context that heartbeats carry: that of the newest request. Responses to it count for all
-    /// older requests too.
+    /// The context for heartbeats: that of the newest request, which confirms all older ones too.
     pub(super) fn context(&self) -> Bytes {
         self.pending.back().map(|read| read.context.clone()).unwrap_or_default()
     }
@@ -60,27 +56,21 @@ impl ReadIndexQueue {
 }
 
 impl Raft {
-    /// Requests the read index. `context` identifies the request in the whole cluster. The answer
-    /// comes with [`Raft::take_reads`], unless it is lost: a request can be repeated.
+    /// Requests the read index. `context` must be unique in the cluster. [`Raft::take_reads`]
+    /// returns the response. Either message may be lost, so the caller should retry.
     pub fn read(&mut self, context: Bytes) {
         match self.leader {
             Some(leader) if leader == self.settings.id => self.handle_read_index(leader, context),
-            Some(to) => {
-                let from = self.settings.id;
-                let message = Message { from, to, term: 0, body: Body::ReadIndex { context } };
-                self.outbox.push(Outgoing { message, gate: Gate::HardState });
-            }
+            Some(leader) => self.forward(leader, Body::ReadIndex { context }),
             None => {}
         }
     }
 
-    /// Returns the answers to this member's requests that came since the last call: the read index
-    /// and the context of each.
+    /// Takes the responses to this member's requests, each as its read index and context.
     pub fn take_reads(&mut self) -> Vec<(u64, Bytes)> {
         core::mem::take(&mut self.read_states)
     }
 
-    /// Handles a request for the index from which a read is linearizable.
     pub(super) fn handle_read_index(&mut self, from: MemberId, context: Bytes) {
         let RaftRole::Leader(leader) = &mut self.role else { return };
         let waiting = leader.reads.deferred.len() + leader.reads.pending.len();
@@ -96,8 +86,7 @@ impl Raft {
         self.start_read_round();
     }
 
-    /// Starts the round of heartbeats for early requests, once the leader knows how far the log is
-    /// committed.
+    /// Starts a heartbeat round for the deferred requests, once this term has a committed entry.
     pub(super) fn start_read_round(&mut self) {
         let current = self.log.term_at(self.commit) == Some(self.term);
         let RaftRole::Leader(leader) = &mut self.role else { return };
@@ -114,7 +103,7 @@ impl Raft {
         self.release_reads();
     }
 
-    /// Records that a member has heard the heartbeat with this context.
+    /// Records that a member has responded to the heartbeat with this context.
     pub(super) fn record_read_ack(&mut self, from: MemberId, context: &Bytes) {
         let RaftRole::Leader(leader) = &mut self.role else { return };
         if let Some(read) = leader.reads.pending.iter_mut().find(|read| read.context == *context) {
@@ -123,21 +112,17 @@ impl Raft {
         }
     }
 
-    /// Answers the newest request that a majority has confirmed, and all older ones: the majority
-    /// still followed this leader after they came in.
+    /// Responds to the newest request that a majority has confirmed, and to all older ones: the
+    /// majority still followed this leader after they arrived.
     fn release_reads(&mut self) {
         let RaftRole::Leader(leader) = &mut self.role else { return };
         let voters = &self.conf.voters;
-        let quorum = majority(voters.len());
-        let count_acks =
-            |read: &ReadIndexStatus| read.acks.iter().filter(|id| voters.contains(id)).count();
-        let Some(last) = leader.reads.pending.iter().rposition(|read| count_acks(read) >= quorum)
-        else {
-            return;
+        let is_confirmed = |read: &ReadIndexStatus| {
+            read.acks.intersection(voters).count() >= majority(voters.len())
         };
-        for ReadIndexStatus { from, context, index, .. } in
-            leader.reads.pending.drain(..=last).collect::<Vec<_>>()
-        {
+        let Some(last) = leader.reads.pending.iter().rposition(is_confirmed) else { return };
+        let confirmed: Vec<_> = leader.reads.pending.drain(..=last).collect();
+        for ReadIndexStatus { from, context, index, .. } in confirmed {
             if from == self.settings.id {
                 self.read_states.push((index, context));
             } else {

@@ -1,22 +1,19 @@
-//! Entries that arrived before the entries that they follow.
+//! The follower's buffer for entries that arrive out of order.
 //!
-//! A link may reorder messages. As in etcd, a follower refuses an append that comes too early. But
-//! it keeps the entries, and takes them once the gap is closed. So the leader only has to send again
-//! what was lost.
+//! As in etcd, a follower rejects an append that leaves a gap. But it buffers the entries and
+//! appends them once the gap is closed, so the leader has to resend only what was lost.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::Entry;
 
-/// The memory that an entry takes besides its data, roughly.
+/// The approximate memory use of an entry, apart from its data.
 const ENTRY_OVERHEAD: usize = 128;
 
-/// Entries of the leader of one term, by index. A leader only appends to its log, so they remain
-/// valid until the term ends.
+/// Entries from one term's leader, by index. They stay valid for the term: a leader only appends.
 #[derive(Clone, Debug, Default, Hash, Serialize, Deserialize)]
 pub(super) struct ReorderBuffer {
     entries: BTreeMap<u64, Entry>,
@@ -25,7 +22,7 @@ pub(super) struct ReorderBuffer {
 }
 
 impl ReorderBuffer {
-    /// Keeps these entries, as far as all that are kept take no more than `max_bytes` bytes.
+    /// Buffers as many of the entries as fit into a total of `max_bytes`.
     pub(super) fn insert(&mut self, entries: Vec<Entry>, max_bytes: usize) {
         for entry in entries {
             let bytes = self.bytes + entry.data.len();
@@ -38,7 +35,7 @@ impl ReorderBuffer {
         }
     }
 
-    /// Moves the kept entries that directly follow `entries` to their end.
+    /// Moves the buffered entries that directly follow `entries` to the end of that list.
     pub(super) fn drain_into(&mut self, entries: &mut Vec<Entry>) {
         let Some(mut last) = entries.last().map(|entry| entry.index) else { return };
         while let Some(first) = self.entries.first_entry().filter(|e| *e.key() <= last + 1) {
@@ -51,9 +48,8 @@ impl ReorderBuffer {
         }
     }
 
-    /// Shows the data of each entry to `change`, which must keep its length.
-    pub(super) fn for_each_data(&mut self, change: &mut dyn FnMut(&mut Bytes)) {
-        self.entries.values_mut().for_each(|entry| change(&mut entry.data));
+    pub(super) fn entries_mut(&mut self) -> impl Iterator<Item = &mut Entry> {
+        self.entries.values_mut()
     }
 
     /// The number of entries, and the bytes of their data.

@@ -1,4 +1,4 @@
-//! Raft over a network and disks that do what the test says, and nothing else.
+//! Tests of Raft on a scripted network and scripted disks.
 
 mod changes;
 mod commits;

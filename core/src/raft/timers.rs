@@ -1,4 +1,4 @@
-//! The timers of a member.
+//! Raft's timers: the election timeout, the leader lease, and the next deadline.
 
 use super::{Raft, RaftRole};
 use crate::base::id::MemberId;
@@ -6,51 +6,41 @@ use crate::base::time::{Duration, Instant};
 use crate::base::timer::Timer;
 
 impl Raft {
-    /// Does what is due.
+    /// Advances the time, and fires the timers that are due.
     pub fn tick(&mut self, now: Instant) {
         self.now = now;
-        match &self.role {
-            RaftRole::Leader(_) => self.tick_leader(now),
-            RaftRole::Follower | RaftRole::Candidate(_) => {
-                self.campaign_if_requested(now);
-                if now >= self.election_at {
-                    self.handle_election_timeout(now);
-                }
-                self.retry_vote_requests(now);
+        if self.leads() {
+            return self.tick_leader(now);
+        }
+        self.campaign_if_requested(now);
+        if now >= self.election_at {
+            if self.may_campaign() {
+                self.campaign(now);
+            } else if self.campaigns() {
+                self.become_follower(now, self.term, None);
             }
         }
+        self.retry_vote_requests(now);
     }
 
-    /// Handles the end of the election timeout: no leader was heard, or the election had no winner.
-    fn handle_election_timeout(&mut self, now: Instant) {
-        if self.may_campaign() {
-            self.campaign(now);
-        } else if matches!(self.role, RaftRole::Candidate(_)) {
-            self.become_follower(now, self.term(), None);
-        }
-    }
-
-    /// The connection to a peer has been closed, and not just become silent. If the peer was the
-    /// leader, its process has probably ended. So this member asks for votes soon, and no longer
-    /// refuses them. If the leader is alive after all, the others still hear it, and pre-votes change
-    /// nothing.
+    /// Handles a peer closing its connection. If the peer was the leader, its process has probably
+    /// exited, so this member campaigns soon and gives up its leader lease. If the leader is alive
+    /// after all, the other members reject the pre-vote.
     pub fn closed(&mut self, now: Instant, peer: MemberId) {
         let follows = self.leader == Some(peer) && matches!(self.role, RaftRole::Follower);
         if !follows || !self.release.has_pre_votes() {
             return;
         }
         self.leader_closed = true;
-        // All followers notice this at the same time, and should not ask at the same time.
+        // All followers notice this at once, so jitter keeps them from splitting the vote.
         let jitter = self.settings.heartbeat_interval.min(self.settings.election_timeout / 4);
-        let jitter = u64::try_from(jitter.as_nanos()).unwrap_or(u64::MAX).max(1);
-        let soon = now + Duration::from_nanos(self.rng.below(jitter));
-        self.election_at = self.election_at.min(soon);
+        self.election_at = self.election_at.min(now + self.random_delay(jitter));
     }
 
     /// When [`Raft::tick`] is due next, and why.
     pub fn deadline(&self) -> Option<(Instant, Timer)> {
         match &self.role {
-            RaftRole::Leader(leader) => Some(leader.deadline()),
+            RaftRole::Leader(leader) => leader.deadline(),
             RaftRole::Candidate(candidate) => {
                 Some((candidate.retry_at.min(self.election_at), Timer::Election))
             }
@@ -66,16 +56,20 @@ impl Raft {
     /// Sets the election timer to a random time between one and two election timeouts.
     pub(super) fn reset_election_timer(&mut self, now: Instant) {
         let timeout = self.settings.election_timeout;
-        let jitter = u64::try_from(timeout.as_nanos()).unwrap_or(u64::MAX).max(1);
-        self.election_at = now + timeout + Duration::from_nanos(self.rng.below(jitter));
+        self.election_at = now + timeout + self.random_delay(timeout);
     }
 
-    /// Whether there is a leader: this member, or one that it heard from within the election
-    /// timeout. A member that hears its leader does not help to replace it.
+    fn random_delay(&mut self, bound: Duration) -> Duration {
+        let nanos = u64::try_from(bound.as_nanos()).unwrap_or(u64::MAX).max(1);
+        Duration::from_nanos(self.rng.below(nanos))
+    }
+
+    /// Whether this member ignores candidates, because it leads or has heard from its leader within
+    /// the election timeout.
     pub(super) fn in_lease(&self, now: Instant) -> bool {
-        self.leads()
-            || self.leader.is_some()
-                && !self.leader_closed
-                && now.since(self.leader_contact) < self.settings.election_timeout
+        let has_live_leader = self.leader.is_some()
+            && !self.leader_closed
+            && now.since(self.leader_contact) < self.settings.election_timeout;
+        self.release.has_leases() && (self.leads() || has_live_leader)
     }
 }

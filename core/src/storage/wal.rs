@@ -34,7 +34,7 @@ use serde::{Deserialize, Serialize};
 use crate::base::disk::{DiskError, Ticket};
 use crate::base::id::LogId;
 use crate::raft::Entry;
-pub(crate) use crate::raft::hard_state::HardState;
+pub(crate) use crate::raft::HardState;
 
 pub use crate::compat::storage::wal::*;
 pub use batch::ENTRY_OVERHEAD;

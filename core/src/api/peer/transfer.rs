@@ -54,7 +54,7 @@ mod tests {
         let outgoing = vec![(follower, TransferStatus::default())];
         view.keys.transfers = Some(Arc::new(Transfers { outgoing, offered, ..Default::default() }));
         let call =
-            chunk_request("", name, 0..0, (requester, Incarnation::new(&[1; 32])), Duration::ZERO);
+            chunk_request("", name, 0..0, requester, Incarnation::new(&[1; 32]), Duration::ZERO);
         let headers = call.headers.into_iter().map(|(name, value)| (name.to_lowercase(), value));
         let head = RequestHead {
             method: Method::Get,

@@ -1,4 +1,4 @@
-//! The client against a service in memory that fails as services do.
+//! Tests of the discovery client, against an in-memory service with injected faults.
 
 mod service;
 
@@ -38,10 +38,10 @@ fn member(own: &str, recorded: Option<Registration>) -> DiscoveryClient {
     new_client(1).member(&InitialCluster::parse(own).unwrap(), recorded).unwrap()
 }
 
-/// What its next call asks for: method, what follows the token in the URL, and the body.
+/// Returns the method, the part of the URL after the token, and the body of the next call.
 fn next_call(client: &mut DiscoveryClient) -> (Method, String, String) {
-    let now = client.deadline().expect("it has something to ask");
-    let (_, call) = client.ask(now, || CallId(1)).expect("it is due");
+    let now = client.deadline().expect("a call is scheduled");
+    let (_, call) = client.ask(now, || CallId(1)).expect("the call is due");
     let body = String::from_utf8(call.body.to_vec()).unwrap();
     (call.method, call.url.strip_prefix(TOKEN).unwrap().to_owned(), body)
 }
@@ -89,7 +89,7 @@ fn about_to_register() -> DiscoveryClient {
     assert_eq!(respond(&mut client, 200, SIZE), Ok(DiscoveryStatus::Wait));
     expect_get(&mut client, "?quorum=true&recursive=false&sorted=true");
     assert_eq!(respond(&mut client, 200, EMPTY_DIR), Ok(DiscoveryStatus::Register));
-    assert_eq!(client.deadline(), None, "nothing is asked before the record is there");
+    assert_eq!(client.deadline(), None, "no call is made before the registration is persisted");
     assert_eq!(client.to_record().map(|r| r.value.as_str()), Some("a=http://a:1"));
     client.register(Instant::default());
     assert_eq!(client.to_record(), None);
@@ -124,7 +124,7 @@ fn requests_match_etcd() {
         registered: registered.iter().map(ToString::to_string).collect(),
         missing,
     };
-    let (a, b) = ("a=http://a:1", "b=http://b:1");
+    let [a, b] = ["a=http://a:1", "b=http://b:1"];
     assert_eq!(
         client.take_notes(),
         [discovered(&[], 2), discovered(&[a], 1), discovered(&[a, b], 0)]
@@ -138,10 +138,10 @@ fn existing_key_is_a_conflict_unless_a_response_was_lost() {
     let mut client = about_to_register();
     next_call(&mut client);
     assert_eq!(respond(&mut client, 412, EXISTS), Ok(DiscoveryStatus::Wait));
-    let Err(refusal) = poll_listing(&mut client, &one) else { panic!("it is refused") };
+    let Err(refusal) = poll_listing(&mut client, &one) else { panic!("expected a refusal") };
     assert!(refusal.message.contains("has previously registered"), "{refusal:?}");
     assert!(client.record_is_wrong());
-    // The answer to the first attempt is lost.
+    // The response to the first attempt is lost.
     let mut client = about_to_register();
     next_call(&mut client);
     let lost = client.answered(Instant::default(), CallId(1), Err("reset".to_owned()));
@@ -160,7 +160,7 @@ fn restarted_member_resumes_from_its_recorded_registration() {
     let one = directory(&[(&key_of_a(), "a=http://a:1")]);
     let mut client = member("a=http://a:1", Some(record.clone()));
     assert_eq!(poll_listing(&mut client, &one), Ok(DiscoveryStatus::Register));
-    assert_eq!(client.to_record(), None, "it is recorded");
+    assert_eq!(client.to_record(), None, "the registration is already persisted");
     client.register(Instant::default());
     next_call(&mut client);
     assert_eq!(respond(&mut client, 412, EXISTS), Ok(DiscoveryStatus::Wait));
@@ -169,15 +169,16 @@ fn restarted_member_resumes_from_its_recorded_registration() {
     let both = directory(&[(&key_of_a(), "a=http://a:1"), ("1", "b=http://b:1")]);
     let mut client = member("a=http://a:1", Some(record));
     assert!(matches!(poll_listing(&mut client, &both), Ok(DiscoveryStatus::Complete(_))));
-    // Without the record, the key is taken for another member's.
+    // Without the record, the client assumes that the key is another member's.
     let mut client = member("a=http://a:1", None);
     assert!(poll_listing(&mut client, &one).is_err());
 }
 
 #[test]
 fn failures_are_reported_and_retried_with_backoff() {
-    // A proxy looks every second: its clients wait for it.
-    let (member, proxy) = (member("a=http://a:1", None), new_client(1));
+    // A proxy retries every second, because its clients wait for it.
+    let member = member("a=http://a:1", None);
+    let proxy = new_client(1);
     for (mut client, low) in [(member, [1, 2, 4, 8, 16, 32, 32, 32]), (proxy, [1; 8])] {
         for low in low {
             let now = client.deadline().unwrap();
@@ -187,13 +188,14 @@ fn failures_are_reported_and_retried_with_backoff() {
             let pause = client.deadline().unwrap().since(now).as_millis();
             assert!((low * 1000..=low * 1500).contains(&pause), "{pause} {low}");
             let [Note::DiscoveryFailed { service, cause, .. }] = &client.take_notes()[..] else {
-                panic!("it is told");
+                panic!("expected a DiscoveryFailed event");
             };
             assert_eq!((service.as_str(), cause.as_str()), ("http://h", "connection refused"));
         }
     }
-    let (mut client, mut now) = (new_client(1), Instant::default());
-    // After a successful listing the pauses begin anew.
+    let mut client = new_client(1);
+    let mut now = Instant::default();
+    // A successful listing resets the backoff.
     let mut at = |client: &mut DiscoveryClient, result: Result<&str, &str>| {
         now = client.deadline().unwrap();
         let call = client.ask(now, || CallId(1)).unwrap().0;
@@ -209,9 +211,9 @@ fn failures_are_reported_and_retried_with_backoff() {
     assert_eq!(at(&mut client, Ok(EMPTY_DIR)), Duration::ZERO);
     client.take_notes();
     assert!(at(&mut client, Err("closed")) >= RETRY_DELAY);
-    assert_eq!(client.take_notes(), [], "a watch that ends is no trouble");
+    assert_eq!(client.take_notes(), [], "a closed watch is not reported");
     assert!(at(&mut client, Err("closed")) < RETRY_DELAY * 2);
-    assert_eq!(client.take_notes().len(), 1, "a look that fails is");
+    assert_eq!(client.take_notes().len(), 1, "a failed read is reported");
 }
 
 #[test]
@@ -258,8 +260,7 @@ fn invalid_responses_are_retried_once_the_service_is_verified() {
     next_call(&mut client);
     assert_eq!(respond(&mut client, 200, "<html>"), Ok(DiscoveryStatus::Wait));
     assert_eq!(poll_listing(&mut client, EMPTY_DIR), Ok(DiscoveryStatus::Wait));
-    // After a watch that comes too late, the client lists again. A token that is gone by then is
-    // gone for good.
+    // If the watch index is compacted, the client lists again. A missing token is then fatal.
     next_call(&mut client);
     assert_eq!(respond(&mut client, 400, CLEARED), Ok(DiscoveryStatus::Wait));
     next_call(&mut client);
@@ -291,7 +292,7 @@ fn redirects_are_followed_without_leaking_credentials() {
         assert_eq!(step(Some(to)), Some((url.to_owned(), headers)));
     }
     let rounds = (0..20).map_while(|_| step(Some("/t"))).count();
-    assert_eq!(rounds, 7, "ten redirections, and no more");
+    assert_eq!(rounds, 7, "at most ten redirects are followed");
 }
 
 #[test]
@@ -303,8 +304,7 @@ fn names_with_separators_are_refused() {
 }
 
 proptest! {
-    /// Members register while the service fails and they are killed. Those that get in have the
-    /// same list.
+    /// Members register while the service fails and they are killed. All end up with the same list.
     #[test]
     fn one_token_forms_one_cluster(seed in 1u64.., size in 1usize..4, more in 0usize..3) {
         let mut rng = TestRng(seed);
@@ -315,7 +315,7 @@ proptest! {
         let mut results: Vec<Option<Result<DiscoveryStatus, Refusal>>> = vec![None; names.len()];
         let mut now = Instant::default();
         for round in 0.. {
-            prop_assert!(round < 20_000, "nobody gets on: {:?}", results);
+            prop_assert!(round < 20_000, "discovery makes no progress: {:?}", results);
             if results.iter().all(Option::is_some) {
                 break;
             }

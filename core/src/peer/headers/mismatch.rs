@@ -1,8 +1,8 @@
-//! What members of different clusters tell each other when they meet.
+//! Diagnoses peer requests from members of another cluster.
 //!
-//! An operator must find out which list or which directory is wrong, mostly at three in the
-//! morning. So both members report both IDs, both lists and the likely reason. A member sends its
-//! list only if it explains something: with a refusal, or with the first request after one.
+//! The operator must find the wrong list or data directory, so both members log both cluster IDs,
+//! both member lists and the likely reason. A member sends its list only with such a rejection, or
+//! with its first request after one.
 
 use alloc::collections::BTreeSet;
 use alloc::format;
@@ -11,50 +11,38 @@ use alloc::vec::Vec;
 
 use percent_encoding::{CONTROLS, utf8_percent_encode};
 
-use super::{
-    CLUSTER_ID, LocalMember, MEMBERS, SERVER_FROM, header, sender_intro, sender_peer_urls,
-};
-use crate::base::http::{Reply, RequestHead};
+use super::{CLUSTER_ID, LocalMember, MEMBERS, header, join_urls};
+use super::{sender_cluster, sender_id, sender_intro, sender_peer_urls};
+use crate::base::http::RequestHead;
 use crate::base::id::{ClusterId, MemberId};
+use crate::base::member::Member;
 use crate::base::secret::redact;
 use crate::base::url::Url;
 use crate::state::cluster::identity::Introduction;
 use crate::state::cluster::version::Version;
 
-/// How many bytes of a list are sent, or read.
+/// Longer member lists are truncated, both when sent and when received.
 const MAX_LIST_LEN: usize = 1024;
-
-/// The status with which a member of another cluster is refused.
 const MISMATCH_STATUS: u16 = 412;
 
 impl LocalMember<'_> {
-    /// The header that a request for a stream has if the peer has refused this member as one of
-    /// another cluster.
+    /// The member list header, for the next stream request after a cluster ID mismatch.
     pub fn introduction(&self) -> (String, String) {
         (MEMBERS.into(), self.member_list())
     }
 
-    /// Adds the list of this cluster to the refusal of a member of another one.
-    pub(super) fn with_member_list(&self, mut refusal: Reply) -> Reply {
-        refusal.headers.push((MEMBERS, self.member_list()));
-        refusal
-    }
-
-    /// The sender of a request from another cluster, and an explanation for the operator. `None` if
-    /// the sender is of this cluster, or is a member of Quorate that has not sent its list yet.
+    /// Returns the sender of a request from another cluster, and an explanation for the operator.
+    /// Returns `None` for this cluster, and for a Quorate member that has not sent its list yet.
     pub fn foreign_sender(&self, head: &RequestHead) -> Option<(MemberId, String)> {
-        let from = header(head, SERVER_FROM).and_then(|from| MemberId::parse_hex(&from))?;
-        let remote = header(head, CLUSTER_ID).and_then(|id| ClusterId::parse_hex(&id))?;
+        let from = sender_id(head)?;
+        let remote = sender_cluster(head)?;
         let list = header(head, MEMBERS);
         if remote == self.cluster_id || sender_intro(head).incarnation.is_some() && list.is_none() {
             return None;
         }
         let urls = sender_peer_urls(head);
-        let address = match urls.first() {
-            Some(_) => urls.iter().map(Url::to_string).collect::<Vec<_>>().join(", "),
-            None => "an unknown address".into(),
-        };
-        let list = list.map(|list| sanitize(&redact(&list)));
+        let address = if urls.is_empty() { "an unknown address".into() } else { join_urls(&urls) };
+        let list = list.map(|list| sanitize(&redact(list)));
         let with = list.as_ref().map(|list| format!(" with the members {list}"));
         let cause = format!(
             "it belongs to cluster {remote} at {address}{}, and this member to cluster {} with the \
@@ -67,28 +55,24 @@ impl LocalMember<'_> {
         Some((from, cause))
     }
 
-    /// The sender of a request that was refused because its release of etcd has no v2 API, and what
-    /// it says about itself.
+    /// Returns the sender and its introduction, if it is an etcd member without the v2 API.
     pub fn unsupported_sender(&self, head: &RequestHead) -> Option<(MemberId, Introduction)> {
-        let from = header(head, SERVER_FROM).and_then(|from| MemberId::parse_hex(&from))?;
+        let from = sender_id(head)?;
         let intro = sender_intro(head);
         let unsupported = intro.incarnation.is_none()
             && intro.server.and_then(Version::incompatibility).is_some();
         (unsupported && self.cluster.members.contains_key(&from)).then_some((from, intro))
     }
 
-    /// The sender of a request for this cluster, if this member does not know it as a member,
-    /// present or removed.
+    /// Returns the sender if it has this cluster's ID, but is not a current or removed member.
     pub fn unlisted(&self, head: &RequestHead) -> Option<MemberId> {
-        let from = header(head, SERVER_FROM).and_then(|from| MemberId::parse_hex(&from))?;
-        let remote = header(head, CLUSTER_ID).and_then(|id| ClusterId::parse_hex(&id))?;
+        let from = sender_id(head)?;
         let known =
             self.cluster.members.contains_key(&from) || self.cluster.removed.contains(&from);
-        (remote == self.cluster_id && !known).then_some(from)
+        (sender_cluster(head)? == self.cluster_id && !known).then_some(from)
     }
 
-    /// Explains to the operator why a peer has refused this member, if the peer is of another
-    /// cluster. `None` if the answer says something else.
+    /// Explains a peer's response to the operator, if it reports a cluster ID mismatch.
     pub fn explain_cluster_mismatch(
         &self,
         status: u16,
@@ -116,16 +100,13 @@ impl LocalMember<'_> {
         ))
     }
 
-    /// Why a member of another cluster with these URLs contacts this one.
+    /// The likely reason why a member of another cluster with these URLs contacts this member.
     fn mismatch_reason(&self, urls: &[Url], list: Option<&str>) -> String {
         if list.is_some_and(|list| same_urls(list, &self.member_list())) {
             return SAME_LIST_REASON.into();
         }
-        let known = self
-            .cluster
-            .iter()
-            .find(|member| member.peer_urls.iter().any(|url| urls.contains(url)));
-        match known {
+        let has_url = |member: &&Member| member.peer_urls.iter().any(|url| urls.contains(url));
+        match self.cluster.iter().find(has_url) {
             Some(member) => format!(
                 "it has the address of {}, a member of this cluster: it was started with the data \
                  of another cluster, or with another -initial-cluster or -initial-cluster-token",
@@ -137,8 +118,8 @@ impl LocalMember<'_> {
         }
     }
 
-    /// The members by name and URL, fit for a header.
-    fn member_list(&self) -> String {
+    /// The members by name and URL, as a header value.
+    pub(super) fn member_list(&self) -> String {
         let pairs = self.cluster.iter().flat_map(|member| {
             member.peer_urls.iter().map(move |url| format!("{}={url}", member.name))
         });
@@ -150,7 +131,7 @@ const SAME_LIST_REASON: &str = "both clusters have the same list: they were form
                          tokens (-initial-cluster-token), or one of them was restored from a \
                          backup";
 
-/// Makes a list fit for one line: escapes control characters, and cuts what is too long.
+/// Escapes control characters and truncates, so that a list fits into a header or a log line.
 fn sanitize(list: &str) -> String {
     let mut text = utf8_percent_encode(list, CONTROLS).to_string();
     if text.len() > MAX_LIST_LEN {
@@ -160,7 +141,6 @@ fn sanitize(list: &str) -> String {
     text
 }
 
-/// Whether both lists have the same URLs.
 fn same_urls(one: &str, other: &str) -> bool {
     let url_set = |list: &str| -> BTreeSet<String> {
         let urls = list.split(',').filter_map(|pair| pair.split_once('='));

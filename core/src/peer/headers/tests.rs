@@ -29,7 +29,8 @@ fn cluster() -> Cluster {
 
 fn local(cluster: &Cluster) -> LocalMember<'_> {
     let personality = VersionProfile::V3_4;
-    let (cluster_id, said) = (ClusterId(0xfeed), Introduction::default());
+    let cluster_id = ClusterId(0xfeed);
+    let said = Introduction::default();
     LocalMember { member: LOCAL, cluster_id, personality, cluster, said, peers: &NO_PEERS }
 }
 
@@ -88,7 +89,8 @@ fn header_checks_report_the_first_error() {
     let cluster = cluster();
     let local = local(&cluster);
     let bad_cluster = (CLUSTER_ID, Some("feee"));
-    let (version, cluster_id) = ("incompatible version\n", "cluster ID mismatch\n");
+    let version = "incompatible version\n";
+    let cluster_id = "cluster ID mismatch\n";
     let table = [
         (vec![(SERVER_VERSION, None), bad_cluster], version),
         (vec![(MIN_CLUSTER_VERSION, Some("3.5.0"))], version),
@@ -125,7 +127,7 @@ fn etcd_without_the_v2_api_is_rejected_and_identified() {
     let of = |version| head(Method::Get, &path, &[(SERVER_VERSION, Some(version))]);
     let reply = local.check_stream(&of("3.6.1")).unwrap_err();
     assert_eq!(status_and_body(&reply), (412, "incompatible version\n"));
-    let (from, intro) = local.unsupported_sender(&of("3.6.1")).expect("it is named");
+    let (from, intro) = local.unsupported_sender(&of("3.6.1")).expect("the sender is identified");
     assert_eq!((from, intro.server), (PEER, Version::parse("3.6.1")));
     local.check_stream(&of("3.5.9")).unwrap();
     assert_eq!(local.unsupported_sender(&of("3.5.9")), None);
@@ -139,7 +141,7 @@ fn unlisted_sender_of_the_same_cluster_is_detected() {
     let from = |from, cluster| {
         local.unlisted(&head(Method::Post, PIPELINE_PATH, &[(SERVER_FROM, from), cluster]))
     };
-    let (same, other) = ((CLUSTER_ID, Some("feed")), (CLUSTER_ID, Some("feee")));
+    let [same, other] = ["feed", "feee"].map(|id| (CLUSTER_ID, Some(id)));
     assert_eq!(from(Some("d"), same), Some(MemberId(0xd)));
     assert_eq!(from(Some("d"), other), None);
     assert_eq!(from(Some("b"), same), None, "it is a member");
@@ -230,18 +232,17 @@ fn sender_urls_and_versions_are_parsed() {
 
 #[test]
 fn certificate_must_match_a_peer_url_of_the_sender() {
-    let (cluster, own) = (cluster(), "h");
+    let cluster = cluster();
     let local = local(&cluster);
     let certificate =
         |name: &str| Certificate { dns_names: vec![name.to_string()], ..Certificate::default() };
-    assert_eq!(local.check_certificate(PEER, &[], Some(&certificate(own))), Ok(()));
+    assert_eq!(local.check_certificate(PEER, &[], Some(&certificate("h"))), Ok(()));
     assert_eq!(local.check_certificate(PEER, &[], None), Ok(()));
     let refusal = local.check_certificate(PEER, &[], Some(&certificate("other"))).unwrap_err();
     let line = "the certificate is for other; member b is at http://h:1, http://h:2\n";
     assert_eq!(status_and_body(&refusal), (401, line));
 
-    // What a known member says about itself does not count. Of an unknown one nothing else is
-    // known.
+    // Claimed URLs count only for an unknown member.
     let claimed = [Url::parse("https://other:1").unwrap()];
     assert!(local.check_certificate(PEER, &claimed, Some(&certificate("other"))).is_err());
     let stranger = MemberId(0xd);
@@ -249,11 +250,11 @@ fn certificate_must_match_a_peer_url_of_the_sender() {
     assert!(local.check_certificate(stranger, &[], Some(&certificate("other"))).is_err());
 }
 
-/// A member that comes with another data directory than before is told so, and which one is known.
+/// The rejection also reports the incarnation that is on record.
 #[test]
 fn sender_with_another_incarnation_is_rejected() {
     let cluster = cluster();
-    let (known, other) = (Incarnation::new(&[1; 32]), Incarnation::new(&[2; 32]));
+    let [known, other] = [1, 2].map(|byte| Incarnation::new(&[byte; 32]));
     let past = PeerHistory::default();
     let peers = BTreeMap::from([(PEER, KnownPeer { incarnation: known, past })]);
     let own = LocalMember { peers: &peers, ..local(&cluster) };
@@ -297,7 +298,7 @@ fn sender_of_another_cluster_is_detected() {
     let cause = stranger(&elsewhere).unwrap();
     assert!(cause.contains("its -initial-cluster lists an address of this cluster"), "{cause}");
 
-    // A member of Quorate sends its list once it knows that there is something to explain.
+    // A Quorate member sends its list only after it has been rejected.
     let incarnation = Incarnation::new(&[1; 32]).to_string();
     let quorate = ("x-quorate-incarnation", Some(&*incarnation));
     assert_eq!(stranger(&[of_etcd[0], of_etcd[1], quorate]), None);
@@ -328,7 +329,7 @@ fn cluster_id_mismatch_names_both_clusters() {
     ] {
         assert!(reported.contains(part), "{part} in {reported}");
     }
-    assert_eq!(refuser.explain_cluster_mismatch(refused.status, header), None, "it is its own");
+    assert_eq!(refuser.explain_cluster_mismatch(refused.status, header), None, "same cluster");
     assert_eq!(other.explain_cluster_mismatch(404, header), None);
 }
 

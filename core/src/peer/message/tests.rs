@@ -214,7 +214,6 @@ proptest! {
     #[test]
     fn messages_round_trip(message in any_message()) {
         let bytes = encode_message(&message);
-        // The leader gives proposed entries their places.
         prop_assert_eq!(decode_message(bytes), Ok(PeerFrame::Message(message)));
     }
 

@@ -25,7 +25,9 @@ fn message_is_decoded_from_chunks_before_the_database() {
     let body = encode_snapshot_body(&snapshot());
     for size in [1, 7, 4096, body.len()] {
         let mut decoder = SnapshotDecoder::new();
-        body.chunks(size).for_each(|chunk| decoder.push(chunk));
+        for chunk in body.chunks(size) {
+            decoder.push(chunk);
+        }
         assert_eq!(decoder.finish(), Ok(snapshot()), "{size}");
     }
     let mut decoder = SnapshotDecoder::new();
@@ -42,7 +44,9 @@ fn snapshot_is_marked_when_the_database_has_v3_data() {
         body.extend(database);
         for size in [4096, body.len()] {
             let mut decoder = SnapshotDecoder::new();
-            body.chunks(size).for_each(|chunk| decoder.push(chunk));
+            for chunk in body.chunks(size) {
+                decoder.push(chunk);
+            }
             let Body::Snapshot(snapshot) = decoder.finish().unwrap().body else { panic!() };
             assert_eq!(snapshot.data, dump::ETCD_V3);
             assert!(dump::StateSnapshot::decode(&snapshot.data).is_err());
@@ -57,7 +61,9 @@ fn database_size_is_bounded() {
     decoder.push(&body[..end_of_message(&body)]);
     let chunk = vec![0; 64 << 20];
     let chunks = MAX_DATABASE_LEN / chunk.len() as u64;
-    (0..chunks).for_each(|_| decoder.push(&chunk));
+    for _ in 0..chunks {
+        decoder.push(&chunk);
+    }
     assert!(!decoder.is_refused());
     decoder.push(&chunk);
     assert!(decoder.is_refused());
@@ -102,7 +108,9 @@ proptest! {
     fn decoder_never_panics(bytes in proptest::collection::vec(any::<u8>(), 0..100)) {
         let mut decoder = SnapshotDecoder::new();
         decoder.push(&[0; 7]);
-        bytes.chunks(9).for_each(|chunk| decoder.push(chunk));
+        for chunk in bytes.chunks(9) {
+            decoder.push(chunk);
+        }
         let _ = decoder.finish();
     }
 }

@@ -1,15 +1,14 @@
 //! The stream of appends (etcd's codec "msgappv2").
 //!
-//! Both ends remember where the last append ended. So an append that continues it in the same term
-//! needs no head: kind 1. Any append can be sent whole: kind 2. Kind 0 is a heartbeat.
+//! Both ends track where the last append ended, so an append that continues it in the same term is
+//! sent as only its entries and commit index (`APP_ENTRIES`). Any other is sent in full (`APP`).
 
 use alloc::vec::Vec;
 use core::mem;
 
 use bytes::{BufMut as _, BytesMut};
 
-use super::message::put_frame;
-use super::{FrameBuffer, MAX_FRAME_LEN};
+use super::{FrameBuffer, MAX_FRAME_LEN, put_frame};
 use crate::base::id::{LogId, MemberId};
 use crate::peer::message::{PeerFrame, decode_message, encode_message};
 use crate::peer::state::{check_entries, decode_entry, encode_entry};
@@ -20,12 +19,12 @@ const LINK_HEARTBEAT: u8 = 0;
 const APP_ENTRIES: u8 = 1;
 const APP: u8 = 2;
 
-/// What both ends remember after an append.
+/// The position that both ends track after an append.
 fn end_of(term: u64, prev: LogId, entries: &[Entry]) -> LogId {
     LogId { term, index: entries.last().map_or(prev.index, |last| last.index) }
 }
 
-/// Writes the stream.
+/// Encodes the stream of appends.
 #[derive(Clone, Debug, Default)]
 pub struct MsgAppStreamEncoder {
     /// The term of the last append, and the index of the last entry sent.
@@ -33,12 +32,12 @@ pub struct MsgAppStreamEncoder {
 }
 
 impl MsgAppStreamEncoder {
-    /// An encoder at the start of a stream.
+    /// Creates an encoder at the start of a stream.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Writes an append.
+    /// Encodes an append into `out`.
     ///
     /// # Panics
     /// If the message is of another type.
@@ -60,13 +59,13 @@ impl MsgAppStreamEncoder {
         self.end = end_of(message.term, *prev, entries);
     }
 
-    /// Writes a heartbeat. etcd drops a connection that is silent for five seconds.
+    /// Appends a keep-alive to `out`. etcd drops a connection that is idle for five seconds.
     pub fn link_heartbeat(&self, out: &mut BytesMut) {
         out.put_u8(LINK_HEARTBEAT);
     }
 }
 
-/// Reads the stream.
+/// Decodes the stream of appends.
 #[derive(Debug)]
 pub struct MsgAppStreamDecoder {
     local: MemberId,
@@ -74,11 +73,10 @@ pub struct MsgAppStreamDecoder {
     input: FrameBuffer,
     /// The term of the last append, and the index of the last entry received.
     end: LogId,
-    /// A frame of kind 1 that has arrived only in part.
+    /// An incomplete `APP_ENTRIES` frame.
     partial: Option<PartialFrame>,
-    /// The most bytes that the entries of one frame may take.
+    /// The limit on the total size of the entries in one frame.
     pub(super) max_entries_len: u64,
-    failed: Option<WireError>,
 }
 
 #[derive(Debug, Default)]
@@ -90,7 +88,7 @@ struct PartialFrame {
 }
 
 impl MsgAppStreamDecoder {
-    /// A decoder at the start of the stream that `local` has dialled to `peer`.
+    /// Creates a decoder at the start of the stream that `local` has dialled to `peer`.
     pub fn new(local: MemberId, peer: MemberId) -> Self {
         Self {
             local,
@@ -99,32 +97,24 @@ impl MsgAppStreamDecoder {
             end: LogId::default(),
             partial: None,
             max_entries_len: MAX_FRAME_LEN,
-            failed: None,
         }
     }
 
-    /// Takes bytes that have arrived.
+    /// Feeds received bytes to the decoder.
     pub fn push(&mut self, bytes: &[u8]) {
-        if self.failed.is_none() {
-            self.input.push(bytes);
-        }
+        self.input.push(bytes);
     }
 
-    /// The next append, if all of it has arrived.
+    /// Returns the next frame, if it is complete.
     ///
     /// # Errors
-    /// The stream is broken; nothing more will come.
+    /// The stream is corrupt, and must be closed.
     pub fn decode(&mut self) -> Result<Option<PeerFrame>, WireError> {
-        if let Some(error) = &self.failed {
-            return Err(error.clone());
-        }
-        let result = self.decode_frame();
-        if let Err(error) = &result {
-            self.failed = Some(error.clone());
+        self.input.check()?;
+        self.decode_frame().inspect_err(|error| {
             self.partial = None;
-            self.input.clear();
-        }
-        result
+            self.input.fail(error);
+        })
     }
 
     fn decode_frame(&mut self) -> Result<Option<PeerFrame>, WireError> {
@@ -175,7 +165,8 @@ impl MsgAppStreamDecoder {
         self.input.skip(8);
         let entries = mem::take(&mut partial.entries);
         self.partial = None;
-        let (prev, term) = (self.end, self.end.term);
+        let prev = self.end;
+        let term = prev.term;
         if term == 0 {
             return Err(WireError::NoTerm);
         }

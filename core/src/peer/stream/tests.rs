@@ -18,8 +18,8 @@ fn msgapp() -> MsgAppStreamDecoder {
     MsgAppStreamDecoder::new(FOLLOWER, LEADER)
 }
 
-fn append(prev: (u64, u64), entries: Vec<Entry>, commit: u64) -> Message {
-    let prev = LogId { term: prev.0, index: prev.1 };
+fn append(prev_index: u64, entries: Vec<Entry>, commit: u64) -> Message {
+    let prev = LogId { term: 2, index: prev_index };
     let body = Body::Append { prev, entries, commit };
     Message { from: LEADER, to: FOLLOWER, term: 2, body }
 }
@@ -34,7 +34,7 @@ fn example() -> (Vec<u8>, Vec<Message>) {
     bytes.extend(&entry.data);
     bytes.extend(hex("0000000000000003"));
     bytes.extend(hex("01 0000000000000000 0000000000000004"));
-    let following = [append((2, 3), alloc::vec![entry], 3), append((2, 4), Vec::new(), 4)];
+    let following = [append(3, alloc::vec![entry], 3), append(4, Vec::new(), 4)];
     let mut messages = alloc::vec![first_append()];
     messages.extend(following);
     (bytes, messages)
@@ -55,7 +55,9 @@ fn appends_are_encoded_like_etcd() {
     let (bytes, messages) = example();
     let mut encoder = MsgAppStreamEncoder::new();
     let mut out = BytesMut::new();
-    messages.iter().for_each(|message| encoder.encode(message, &mut out));
+    for message in &messages {
+        encoder.encode(message, &mut out);
+    }
     assert_eq!(out, bytes);
 }
 
@@ -102,7 +104,7 @@ fn decoder_stays_failed_after_an_error() {
         error
     };
     assert_eq!(decode_error("03"), WireError::UnknownFrame(3));
-    // there is nothing to continue
+    // a continuation without a previous append
     assert_eq!(decode_error("01 0000000000000000 0000000000000004"), WireError::NoTerm);
     let over = MAX_FRAME_LEN + 1;
     assert_eq!(decode_error(&alloc::format!("02 {over:016x}")), WireError::TooLarge(over));
@@ -205,7 +207,9 @@ proptest! {
             Message { from: LEADER, to: FOLLOWER, ..message.clone() }
         };
         let messages: Vec<Message> = messages.iter().map(same_ends).collect();
-        messages.iter().for_each(|message| encoder.encode(message, &mut out));
+        for message in &messages {
+            encoder.encode(message, &mut out);
+        }
         decoder.push(&out);
         prop_assert_eq!(read_all(|| decoder.decode()).unwrap(), messages);
     }

@@ -1,4 +1,4 @@
-//! Changes of the configuration.
+//! Tests of configuration changes.
 
 use alloc::collections::BTreeSet;
 
@@ -17,11 +17,11 @@ use crate::state::entry::conf_change::{ConfChange, ConfChangeKind};
 fn with_pending_removal() -> Network {
     let mut net = Network::new(2);
     net.elect(1);
-    let (kind, context) = (ConfChangeKind::RemoveNode, Bytes::new());
-    let removal = ConfChange { id: 1, kind, node: id(2), context }.encode();
+    let kind = ConfChangeKind::RemoveNode;
+    let removal = ConfChange { id: 1, kind, node: id(2), context: Bytes::new() }.encode();
     net.raft(1).propose(EntryKind::ConfChange, removal);
     net.flush(1);
-    let append = net.wire.pop_front().expect("it is sent at once");
+    let append = net.wire.pop_front().expect("the append is sent immediately");
     net.deliver(append);
     net
 }
@@ -38,11 +38,11 @@ fn conf_change_is_applied_only_after_its_commit_is_durable() {
     assert_eq!(response.body, Body::Appended { index: 2 });
     net.deliver(response);
     assert_eq!(net.raft(1).commit(), 2);
-    assert_eq!(applied(&mut net, 1), 1, "the disk does not know it yet");
+    assert_eq!(applied(&mut net, 1), 1, "the commit index is not durable yet");
     net.propose(1, "x");
     net.run_until_idle();
     assert_eq!(applied(&mut net, 1), 1, "nothing overtakes the change");
-    assert!(!net.raft(1).has_to_apply(), "it waits for the disk, and not for a turn");
+    assert!(!net.raft(1).has_to_apply(), "the leader waits for the disk without spinning");
     net.peer(1).slow_disk = false;
     net.run_until_idle();
     assert_eq!(applied(&mut net, 1), 3);
@@ -74,7 +74,7 @@ fn applied_removal_survives_a_restart() {
     raft.change_conf(MemberChange::Remove(id(2)));
     raft.campaign(now);
     raft.hard_durable(now, raft.hard_state());
-    assert!(raft.leads(), "it is alone");
+    assert!(raft.leads(), "member 1 is the only voter");
 }
 
 /// A removed leader hands over right after its removal is committed. The member that takes over may
@@ -86,14 +86,15 @@ fn timeout_now_waits_until_conf_change_is_applied() {
     net.run_until_idle();
     net.advance(HEARTBEAT);
     assert_eq!(net.raft(2).commit(), 2);
-    assert_eq!(applied(&mut net, 2), 1, "the disk does not know it yet");
-    let (now, term) = (net.now, net.raft(2).term());
+    assert_eq!(applied(&mut net, 2), 1, "the commit index is not durable yet");
+    let now = net.now;
+    let term = net.raft(2).term();
     net.raft(2).step(now, Message { from: id(1), to: id(2), term, body: Body::TimeoutNow });
-    assert!(!net.raft(2).campaigns(), "it does not know who counts");
+    assert!(!net.raft(2).campaigns(), "the removal is not applied yet");
     net.peer(2).slow_disk = false;
     net.flush(2);
     assert_eq!(applied(&mut net, 2), 2);
-    let (deadline, _) = net.raft(2).deadline().expect("it wants its turn");
+    let (deadline, _) = net.raft(2).deadline().expect("an election is scheduled");
     assert!(deadline <= now);
     net.raft(2).tick(now);
     assert!(net.raft(2).campaigns());

@@ -1,4 +1,4 @@
-//! What a follower commits, what it holds durably, and how much a leader takes on.
+//! Tests of the commit index, of durability, and of the limit on uncommitted data.
 
 use alloc::vec;
 
@@ -12,7 +12,7 @@ use crate::raft::{Body, Entry, EntryKind, Log, Message, ProposeResult};
 proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..Default::default() })]
 
-    /// Entries come in pieces, late and repeatedly, and the follower may hold others beyond them.
+    /// Appends are partial, late and duplicated, and the follower may have a conflicting tail.
     #[test]
     fn follower_commits_only_entries_of_its_leader(
         common in 0..5_usize,
@@ -55,7 +55,8 @@ fn leader_accepts_more_proposals_once_entries_are_committed() {
 
 #[test]
 fn stale_write_does_not_make_replaced_entries_durable() {
-    let (base, mut log) = (LogId::default(), Log::new(LogId::default(), []));
+    let base = LogId::default();
+    let mut log = Log::new(base, []);
     log.offer(base, entries(base, &[1, 1]), 0);
     let (_, old) = log.take_unwritten().expect("two entries");
     log.offer(base, entries(base, &[2, 2]), 0);

@@ -1,3 +1,5 @@
+//! Tests of elections and leadership transfer.
+
 use super::harness::{ELECTION, HEARTBEAT, Network, id};
 use crate::base::id::LogId;
 use crate::raft::{Body, Message, ProposeResult};
@@ -81,7 +83,7 @@ fn isolated_member_does_not_disrupt_the_leader() {
     let term = net.raft(1).term();
     net.isolated.insert(id(3));
     net.advance(ELECTION * 10);
-    assert_eq!(net.raft(3).term(), term, "it only asks whether it would win");
+    assert_eq!(net.raft(3).term(), term, "a pre-vote does not raise the term");
     net.isolated.clear();
     net.advance(ELECTION * 5);
     assert_eq!((net.leaders(), net.raft(1).term()), (alloc::vec![1], term));

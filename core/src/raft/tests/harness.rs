@@ -16,10 +16,10 @@ use crate::raft::{
 pub(super) const HEARTBEAT: Duration = Duration::from_millis(100);
 pub(super) const ELECTION: Duration = Duration::from_millis(1000);
 
-/// One member, its disk, and the messages held back until the disk has answered.
+/// One member, its disk, and the messages that wait for the disk.
 pub(super) struct TestPeer {
     pub(super) raft: Raft,
-    /// Writes that have begun and not ended.
+    /// Writes in progress.
     writes: VecDeque<(Option<HardState>, Option<WriteId>)>,
     held: Vec<Outgoing>,
     /// The durable term, vote and commit index.
@@ -115,11 +115,13 @@ impl Network {
     pub(super) fn run_until_idle(&mut self) {
         for _ in 0..10_000 {
             let ids: Vec<u64> = self.peers.keys().map(|id| id.0).collect();
-            ids.into_iter().for_each(|n| self.flush(n));
+            for n in ids {
+                self.flush(n);
+            }
             let Some(message) = self.wire.pop_front() else { return };
             self.deliver(message);
         }
-        panic!("the cluster does not come to rest");
+        panic!("the cluster never becomes idle");
     }
 
     pub(super) fn deliver(&mut self, message: Message) {
@@ -127,7 +129,8 @@ impl Network {
             return;
         }
         self.delivered.push(message.clone());
-        let (now, to) = (self.now, message.to.0);
+        let now = self.now;
+        let to = message.to.0;
         self.raft(to).step(now, message);
         self.flush(to);
     }
@@ -138,12 +141,14 @@ impl Network {
         while self.now < until {
             self.now = self.now + HEARTBEAT / 10;
             let now = self.now;
-            self.peers.values_mut().for_each(|peer| peer.raft.tick(now));
+            for peer in self.peers.values_mut() {
+                peer.raft.tick(now);
+            }
             self.run_until_idle();
         }
     }
 
-    /// Makes a member campaign and lets the election end.
+    /// Makes a member campaign, and asserts that it wins.
     pub(super) fn elect(&mut self, n: u64) {
         let now = self.now;
         self.raft(n).campaign(now);
@@ -177,7 +182,9 @@ impl Network {
                 .collect::<Vec<_>>()
         });
         let first = logs.next().unwrap();
-        logs.for_each(|other| assert_eq!(first, other));
+        for other in logs {
+            assert_eq!(first, other);
+        }
         first
     }
 
@@ -197,8 +204,14 @@ impl TestPeer {
         let start = InitialState { hard, log, conf, applied: 0 };
         let rng = Rng::new([u8::try_from(id.0).unwrap(); 32], RngStream::Election);
         let raft = Raft::new(settings, start, rng, Instant::default());
-        let (writes, held, applied) = (VecDeque::new(), Vec::new(), Vec::new());
-        Self { raft, writes, held, durable: hard, applied, slow_disk: false }
+        Self {
+            raft,
+            writes: VecDeque::new(),
+            held: Vec::new(),
+            durable: hard,
+            applied: Vec::new(),
+            slow_disk: false,
+        }
     }
 
     pub(super) fn finish_writes(&mut self, now: Instant) {
@@ -207,8 +220,10 @@ impl TestPeer {
                 self.durable = hard;
                 self.raft.hard_durable(now, hard);
             }
-            written.into_iter().for_each(|written| self.raft.written(written));
-            // That may have led to more that must be written.
+            if let Some(written) = written {
+                self.raft.written(written);
+            }
+            // The completed write may have caused another one.
             if let Some(batch) = self.raft.take_batch() {
                 self.writes.push_back((batch.hard_changed.then_some(batch.hard), batch.written));
             }

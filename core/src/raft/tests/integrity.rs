@@ -1,4 +1,4 @@
-//! Members that have lost votes that they gave or entries that they acknowledged.
+//! Tests of members that have lost votes or entries that they had acknowledged.
 
 use super::harness::{ELECTION, HEARTBEAT, Network, id};
 use crate::base::id::LogId;
@@ -28,12 +28,12 @@ fn member_with_lost_data_is_replicated_to_but_not_in_quorum() {
     net.propose(1, "y");
     net.advance(HEARTBEAT * 3);
     let last = net.raft(1).log().last();
-    assert_eq!(net.raft(2).log().last(), last, "it is brought up");
-    assert_eq!(net.raft(1).commit(), before, "its word is no majority with the leader's");
+    assert_eq!(net.raft(2).log().last(), last, "member 2 catches up");
+    assert_eq!(net.raft(1).commit(), before, "member 2 does not count for the quorum");
     assert!(net.count(|body| matches!(body, Body::Held { .. })) > 0);
     net.isolated.clear();
     net.advance(HEARTBEAT * 3);
-    assert_eq!(net.raft(2).commit(), last.index, "the others alone commit");
+    assert_eq!(net.raft(2).commit(), last.index, "members 1 and 3 commit without member 2");
 
     let now = net.now;
     net.raft(2).set_integrity(now, Integrity::Sound);
@@ -113,7 +113,7 @@ fn late_rejection_is_not_mistaken_for_a_second_data_loss() {
     net.advance(HEARTBEAT * 3);
     let resent =
         net.count(|body| matches!(body, Body::Append { entries, .. } if !entries.is_empty()));
-    assert_eq!(resent, 0, "it had refused that before it took it");
+    assert_eq!(resent, 0, "the rejection predates the acknowledgement");
 }
 
 #[test]
@@ -130,7 +130,7 @@ fn member_with_lost_data_neither_votes_nor_campaigns() {
     let mut net = with_data_loss(&[1], Integrity::Behind);
     net.isolated.insert(id(1));
     net.advance(ELECTION * 5);
-    assert!(net.leaders().is_empty(), "one that counts is no majority of three");
+    assert!(net.leaders().is_empty(), "member 3 alone is not a majority");
     assert!(!net.raft(2).campaigns());
     net.isolated.clear();
     net.advance(ELECTION * 5);
@@ -152,7 +152,7 @@ fn unsure_member_acknowledges_nothing() {
     net.run_until_idle();
     assert!(
         has_sent(&net, |body| matches!(body, Body::Appended { index: 5 })),
-        "it answers at once"
+        "the withheld acknowledgement is sent immediately"
     );
 }
 
@@ -161,7 +161,7 @@ fn unsure_member_is_not_flooded_with_resends() {
     for is_new in [false, true] {
         let mut net = with_data_loss(&[1, 1, 1, 1], Integrity::Unsure);
         if is_new {
-            // This leader has not heard yet how far the logs agree.
+            // This leader does not know yet where the logs match.
             net = Network::with_logs(&[&[1], &[1], &[1]]);
             net.isolated.insert(id(2));
             net.elect(1);

@@ -1,4 +1,4 @@
-//! Links that reorder, lose or delay messages: what they cost.
+//! Tests of how much the leader resends on links that reorder, lose or delay messages.
 
 use alloc::vec::Vec;
 
@@ -38,7 +38,9 @@ fn delivered_indexes(net: &Network) -> Vec<u64> {
 #[test]
 fn reordered_appends_are_not_resent() {
     let (mut net, late) = ten_appends_in_flight();
-    late.into_iter().rev().for_each(|message| net.deliver(message));
+    for message in late.into_iter().rev() {
+        net.deliver(message);
+    }
     net.advance(HEARTBEAT * 5);
     assert_eq!(net.raft(2).commit(), 11);
     assert_eq!(delivered_indexes(&net), (2..=11).collect::<Vec<_>>());
@@ -49,7 +51,9 @@ fn only_lost_appends_are_resent() {
     let (mut net, mut late) = ten_appends_in_flight();
     late.remove(7);
     late.remove(2);
-    late.into_iter().for_each(|message| net.deliver(message));
+    for message in late {
+        net.deliver(message);
+    }
     net.advance(HEARTBEAT * 5);
     assert_eq!(net.raft(2).commit(), 11);
     assert_eq!(delivered_indexes(&net), (2..=11).collect::<Vec<_>>());
@@ -84,12 +88,14 @@ fn slow_link_is_not_flooded_with_resends() {
             }
         }
     }
-    assert_eq!(late.len(), 10 + 4, "the pauses grow, and only the first entry is sent again");
-    late.into_iter().for_each(|message| net.deliver(message));
+    assert_eq!(late.len(), 10 + 4, "only the first entry is resent, with backoff");
+    for message in late {
+        net.deliver(message);
+    }
     net.run_until_idle();
     assert_eq!(net.raft(2).log().last().index, 11);
-    // The answer to the first entry could be the answer to its copy. The leader then has to assume
-    // that the follower has kept none of the nine others, so it sends each of them once more.
+    // The response to the first entry could be the response to its duplicate. The leader must then
+    // assume that the follower has buffered none of the other nine, so it resends each of them.
     assert_eq!(delivered_indexes(&net).len(), 10 + 4 + 9);
 }
 

@@ -1,4 +1,4 @@
-//! Requests for a read index.
+//! Tests of read index requests.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -16,7 +16,7 @@ fn read_index(net: &mut Network, from: u64, to: u64, context: &'static str) {
     net.run_until_idle();
 }
 
-/// The answers that were delivered: index and context.
+/// The index and context of each delivered response.
 fn responses(net: &Network) -> Vec<(u64, Bytes)> {
     net.delivered.iter().filter_map(response).collect()
 }
@@ -44,7 +44,7 @@ fn read_index_is_the_commit_index_at_arrival() {
     let heartbeats =
         net.count(|body| matches!(body, Body::Heartbeat { context, .. } if context == "first"));
     assert_eq!(heartbeats, 2);
-    // Followers do not answer, and the leader answers only members.
+    // Followers do not respond, and the leader responds only to members.
     read_index(&mut net, 3, 2, "second");
     read_index(&mut net, 9, 1, "third");
     assert_eq!(responses(&net).len(), 1);
@@ -64,7 +64,7 @@ fn leader_confirms_no_read_without_a_quorum() {
     net.propose(1, "unsure");
     net.advance(HEARTBEAT * 3);
     assert_eq!(responses(&net), []);
-    // Every heartbeat asks again. One majority answers all earlier requests.
+    // Every heartbeat carries the context, and one majority confirms all earlier requests.
     net.isolated.remove(&id(2));
     net.advance(HEARTBEAT * 2);
     assert_eq!(responses(&net), [(1, Bytes::from("first")), (1, Bytes::from("second"))]);
@@ -97,7 +97,7 @@ fn new_leader_defers_reads_until_its_first_commit() {
         let message = net.wire.pop_front().unwrap();
         net.deliver(message);
     }
-    assert_eq!(net.raft(1).commit(), 0, "nothing of its term");
+    assert_eq!(net.raft(1).commit(), 0, "no entry of the new term is committed yet");
     let body = Body::ReadIndex { context: Bytes::from("early") };
     net.raft(1).step(now, Message { from: id(2), to: id(1), term: 0, body });
     net.run_until_idle();
@@ -191,7 +191,9 @@ impl ReadFuzzer {
             0..6 => {
                 self.net.now = self.net.now + HEARTBEAT / 2;
                 let now = self.net.now;
-                self.net.peers.values_mut().for_each(|peer| peer.raft.tick(now));
+                for peer in self.net.peers.values_mut() {
+                    peer.raft.tick(now);
+                }
             }
             6 => {
                 let member = id(self.member());
@@ -204,14 +206,16 @@ impl ReadFuzzer {
                 self.net.propose(member, "x");
             }
             10..13 => {
-                let (from, to) = (self.member(), self.member());
+                let from = self.member();
+                let to = self.member();
                 let context = Bytes::copy_from_slice(&self.requests.to_be_bytes());
                 let commits = self.net.peers.values().map(|peer| peer.raft.commit());
                 self.min_indexes.insert(context.clone(), commits.max().unwrap_or(0));
                 self.requests += 1;
-                let (now, body) = (self.net.now, Body::ReadIndex { context });
+                let body = Body::ReadIndex { context };
                 let request = Message { from: id(from), to: id(to), term: 0, body };
                 // The request arrives even if the members are cut off.
+                let now = self.net.now;
                 self.net.raft(to).step(now, request);
             }
             13 if waiting > 0 => {
@@ -228,7 +232,9 @@ impl ReadFuzzer {
             }
             _ => {}
         }
-        (1..=3).for_each(|member| self.net.flush(member));
+        for member in 1..=3 {
+            self.net.flush(member);
+        }
         for (index, context) in self.net.wire.iter().filter_map(response) {
             let min_index = self.min_indexes[&context];
             assert!(index >= min_index, "{index} where {min_index} was committed");
@@ -240,12 +246,15 @@ impl ReadFuzzer {
 
 #[test]
 fn read_index_is_never_stale_under_random_faults() {
-    let (mut responded, mut terms) = (0, 0);
+    let mut responded = 0;
+    let mut terms = 0;
     for seed in 0..60 {
         let mut fuzzer = ReadFuzzer::new(seed);
-        (0..3000).for_each(|_| fuzzer.step());
+        for _ in 0..3000 {
+            fuzzer.step();
+        }
         responded += fuzzer.responded;
         terms += fuzzer.net.raft(1).term();
     }
-    assert!(responded > 200 && terms > 180, "{responded} answers, {terms} terms");
+    assert!(responded > 200 && terms > 180, "{responded} responses, {terms} terms");
 }

@@ -1,4 +1,4 @@
-//! Raft's behaviour among members of etcd 2.3.
+//! Tests of Raft under the rules of etcd 2.3.
 
 use alloc::vec::Vec;
 
@@ -7,7 +7,9 @@ use crate::raft::{Body, EtcdRelease};
 
 fn cluster_of_2_3() -> Network {
     let mut net = Network::new(3);
-    (1..=3).for_each(|n| net.raft(n).set_release(EtcdRelease::V2_3));
+    for n in 1..=3 {
+        net.raft(n).set_release(EtcdRelease::V2_3);
+    }
     net
 }
 
@@ -17,7 +19,7 @@ fn etcd_2_3_rules_send_no_pre_vote_or_timeout_now() {
     net.elect(1);
     net.advance(HEARTBEAT * 3);
     let now = net.now;
-    assert!(!net.raft(1).transfer(now), "nobody would know what it means");
+    assert!(!net.raft(1).transfer(now), "etcd 2.3 has no leadership transfer");
     net.isolated.insert(id(1));
     net.advance(ELECTION * 4);
     assert_eq!(net.leaders().iter().filter(|leader| **leader != 1).count(), 1);
@@ -36,7 +38,7 @@ fn member_rejoins_with_a_higher_term_under_2_3_rules() {
     net.elect(1);
     net.isolated.insert(id(3));
     net.advance(ELECTION * 4);
-    assert!(net.raft(3).term() > net.raft(1).term(), "it campaigns without asking");
+    assert!(net.raft(3).term() > net.raft(1).term(), "member 3 campaigns without a pre-vote");
     net.isolated.clear();
     net.advance(ELECTION * 8);
     assert_eq!(net.leaders().len(), 1);
@@ -51,14 +53,15 @@ fn stale_heartbeat_gets_no_response_under_2_3_rules() {
     net.elect(1);
     net.isolated.insert(id(1));
     net.advance(ELECTION * 4);
-    let leader = net.leaders().into_iter().find(|leader| *leader != 1).expect("another one");
-    let (now, term) = (net.now, net.raft(leader).term() - 1);
+    let leader = net.leaders().into_iter().find(|leader| *leader != 1).expect("a new leader");
+    let now = net.now;
+    let term = net.raft(leader).term() - 1;
     let body = Body::Heartbeat { commit: 0, context: bytes::Bytes::new() };
     let late = crate::raft::Message { from: id(1), to: id(leader), term, body };
     net.raft(leader).step(now, late.clone());
     let sent: Vec<_> = net.raft(leader).take_messages().collect();
     assert!(sent.iter().all(|out| out.message.to != id(1)), "{sent:?}");
-    // With later releases, the old leader is told.
+    // Under the rules of 3.4, the deposed leader gets a response with the new term.
     net.raft(leader).set_release(EtcdRelease::V3_4);
     net.raft(leader).step(now, late);
     let sent: Vec<_> = net.raft(leader).take_messages().collect();

@@ -1,3 +1,5 @@
+//! Tests of log replication and snapshots.
+
 use alloc::vec;
 
 use bytes::Bytes;
@@ -143,7 +145,7 @@ fn lost_last_append_is_resent() {
     assert_eq!(net.raft(3).commit(), 2);
 }
 
-/// Member 3 was away, and needs the snapshot that is returned.
+/// Member 3 was partitioned, and needs the returned snapshot.
 fn with_compacted_log() -> (Network, Snapshot) {
     let mut net = Network::new(3);
     net.elect(1);
@@ -170,7 +172,7 @@ fn follower_gets_a_snapshot_if_its_entries_are_compacted() {
     assert_eq!(net.raft(1).compaction_limit(), Some(45), "or it would need another snapshot");
     net.run_until_idle();
     let now = net.now;
-    let incoming = net.raft(3).take_incoming().expect("it is offered");
+    let incoming = net.raft(3).take_incoming().expect("the snapshot has arrived");
     net.raft(3).installed(now, &incoming);
     net.run_until_idle();
     net.advance(HEARTBEAT * 3);
@@ -187,7 +189,7 @@ fn unacknowledged_snapshot_times_out() {
     net.flush(1);
     net.wire.clear();
     net.advance(ELECTION * 2);
-    assert!(!net.raft(1).wants_snapshot(), "it may still be on its way");
+    assert!(!net.raft(1).wants_snapshot(), "the snapshot may still be in flight");
     net.advance(ELECTION * 3);
     assert!(net.raft(1).wants_snapshot());
 }
@@ -202,7 +204,8 @@ fn second_conf_change_waits_for_the_first() {
         node: id(2),
         context: Bytes::from_static(text),
     };
-    let (first, second) = (change(b"first").encode(), change(b"second").encode());
+    let first = change(b"first").encode();
+    let second = change(b"second").encode();
     net.raft(1).propose(EntryKind::ConfChange, first.clone());
     net.raft(1).propose(EntryKind::ConfChange, second.clone());
     net.flush(1);

@@ -1,5 +1,5 @@
-//! A service with one token. It has no clock: a watch is answered at once, with an event, or as if
-//! it had timed out.
+//! A mock discovery service with one token. A watch returns immediately, with an event or as if it
+//! had timed out.
 
 use alloc::borrow::ToOwned as _;
 use alloc::format;
@@ -14,16 +14,13 @@ use crate::base::disk::mock::TestRng;
 use crate::base::http::{Call, CallResponse, Method};
 use crate::discovery::DiscoveryEntry;
 
-/// What becomes of a call.
+/// A fault to inject into a call.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum CallFault {
-    /// It is answered.
     None,
-    /// It does not arrive.
     RequestLost,
-    /// It is carried out, but its answer does not arrive.
+    /// The request is executed, but the response is lost.
     ResponseLost,
-    /// The service is unavailable.
     Unavailable,
     /// The service confirms a registration that it has not made.
     Forgotten,
@@ -55,8 +52,12 @@ impl MockService {
             }
             CallFault::None | CallFault::ResponseLost | CallFault::Forgotten => {}
         }
-        let answer = self.execute(call);
-        if matches!(fault, CallFault::ResponseLost) { Err("reset".to_owned()) } else { Ok(answer) }
+        let response = self.execute(call);
+        if matches!(fault, CallFault::ResponseLost) {
+            Err("reset".to_owned())
+        } else {
+            Ok(response)
+        }
     }
 
     fn response(&self, status: u16, body: &str) -> CallResponse {
@@ -65,7 +66,7 @@ impl MockService {
     }
 
     fn execute(&mut self, call: &Call) -> CallResponse {
-        let rest = call.url.strip_prefix(TOKEN).expect("it asks for the token");
+        let rest = call.url.strip_prefix(TOKEN).expect("the URL starts with the token");
         let (path, query) = rest.split_once('?').unwrap_or((rest, ""));
         match (call.method, path) {
             (Method::Get, "/_config/size") => self.response(

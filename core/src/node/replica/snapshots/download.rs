@@ -180,7 +180,7 @@ impl Download {
         let url = &self.offer.urls[self.failures % self.offer.urls.len()];
         let range = self.offset..self.offset + len;
         let request =
-            chunk_request(url, &self.file_name(file.segment), range, (owner, incarnation), timeout);
+            chunk_request(url, &self.file_name(file.segment), range, owner, incarnation, timeout);
         let call = fx.next_call();
         fx.out.push(Output::Http { call, request });
         self.request = Some(ChunkRequest { call, sent_at: now, len });
