@@ -1,4 +1,4 @@
-//! The members of a cluster.
+//! Cluster membership: the members, their records in the v2 store, and the rules for changing them.
 
 pub mod boots;
 pub mod change;
@@ -6,6 +6,7 @@ pub mod identity;
 pub mod json;
 pub(crate) mod learner;
 pub mod list;
+mod random_id;
 pub mod record;
 pub mod strict;
 pub mod version;
@@ -29,15 +30,15 @@ pub struct Cluster {
     pub members: BTreeMap<MemberId, Member>,
     /// IDs that were removed and are never used again.
     pub removed: BTreeSet<MemberId>,
-    /// The version of the cluster, once it was decided: `3.4.0`.
+    /// The cluster version, such as `3.4.0`, once it is decided.
     pub version: Option<String>,
-    /// The nonce that the cluster has agreed on once all its members were Quorate. Until then, and
-    /// as long as a member of etcd is among them, it is *mixed*, and etcd's rules hold.
+    /// The nonce that the leader logs once all members run Quorate. Without a nonce, the cluster is
+    /// *mixed*: it may have etcd members, and etcd's rules apply.
     pub nonce: Option<Nonce>,
 }
 
 impl FromIterator<Member> for Cluster {
-    /// A cluster of these members, from which none was removed.
+    /// Creates a cluster of these members, with no removed members.
     fn from_iter<I: IntoIterator<Item = Member>>(members: I) -> Self {
         let members = members.into_iter().map(|member| (member.id, member)).collect();
         Self { members, ..Self::default() }
@@ -50,7 +51,7 @@ impl Cluster {
         self.members.values()
     }
 
-    /// The member as messages show it: [`display_name`], with its name in the cluster.
+    /// Formats a member for messages, as [`display_name`] does.
     pub fn display_name(&self, id: MemberId) -> String {
         display_name(self.members.get(&id).map_or("", |member| &member.name), id)
     }

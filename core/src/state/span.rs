@@ -1,21 +1,18 @@
-//! Ranges of keys.
+//! Key ranges of the v3 API.
 
 use core::ops::Bound;
 
-/// The keys that a request names by `key` and `range_end`.
+/// The keys that a request selects with `key` and `range_end`.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct KeySpan<'a> {
-    /// The first key.
     pub(crate) from: &'a [u8],
-    /// Where it ends.
     pub(crate) to: Bound<&'a [u8]>,
 }
 
 impl<'a> KeySpan<'a> {
-    /// All keys.
     pub(crate) const ALL: KeySpan<'static> = KeySpan { from: b"", to: Bound::Unbounded };
 
-    /// An empty end means the key alone, a zero byte means all keys from `key` on.
+    /// An empty `range_end` selects only `key`; a zero byte selects all keys from `key` on.
     pub(crate) fn new(key: &'a [u8], range_end: &'a [u8]) -> Self {
         let to = match range_end {
             [] => Bound::Included(key),
@@ -25,7 +22,7 @@ impl<'a> KeySpan<'a> {
         Self { from: key, to }
     }
 
-    /// The key, if the request names a single one.
+    /// The key, if the span is a single key.
     pub(crate) fn single(self) -> Option<&'a [u8]> {
         match self.to {
             Bound::Included(key) => Some(key),
@@ -33,12 +30,10 @@ impl<'a> KeySpan<'a> {
         }
     }
 
-    /// Whether it ends before it begins.
     pub(crate) fn is_empty(self) -> bool {
         matches!(self.to, Bound::Excluded(end) if end <= self.from)
     }
 
-    /// Whether a key is before the end.
     pub(crate) fn is_before_end(self, key: &[u8]) -> bool {
         match self.to {
             Bound::Included(last) => key <= last,
@@ -47,7 +42,6 @@ impl<'a> KeySpan<'a> {
         }
     }
 
-    /// Whether a key is in it.
     pub(crate) fn contains(self, key: &[u8]) -> bool {
         self.from <= key && self.is_before_end(key)
     }

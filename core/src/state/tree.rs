@@ -1,8 +1,7 @@
-//! A persistent ordered tree.
+//! A persistent (copy-on-write) B+tree, which holds the keys of both APIs.
 //!
-//! A clone is O(1), and never changes. A write copies the nodes on its path that a clone shares. The
-//! entries are in the leaves, which all have the same depth. So code that recurs over the levels
-//! goes as deep as the logarithm of the number of entries.
+//! A clone is O(1) and never changes: a write copies the shared nodes on its path. All leaves have
+//! the same depth, so recursion over the tree is logarithmic in the number of entries.
 
 mod bounds;
 mod leaf;
@@ -12,26 +11,26 @@ use alloc::boxed::Box;
 use alloc::sync::Arc;
 use alloc::vec;
 use alloc::vec::Vec;
+use core::mem;
 
 use bounds::Bounds;
 use leaf::Leaf;
 pub(crate) use leaf::common_prefix_len;
 pub(crate) use walk::SubtreeStats;
 
-/// The most items of a node. A write copies the references of all items on its path, so larger nodes
-/// make writes slower; smaller ones make the tree deeper. With one more item, the memory of a leaf
-/// has a round size.
+/// The maximum number of items in a node. Larger nodes slow down writes, which copy every node on
+/// their path; smaller ones deepen the tree. With one spare item, a leaf's allocation is round.
 const MAX_ITEMS: usize = 15;
 
-/// Below this number of items, a node is joined with a neighbour.
+/// A node with fewer items is merged with a neighbour.
 const MIN_ITEMS: usize = 5;
 
-/// What a tree holds.
+/// An entry of a [`Tree`].
 pub(crate) trait TreeEntry: Clone {
-    /// The place in the order. It is unique in a tree.
+    /// The sort key, which is unique within a tree.
     fn key(&self) -> &[u8];
 
-    /// Whether the entry is counted.
+    /// Whether the entry is included in counts.
     fn is_live(&self) -> bool {
         true
     }
@@ -42,41 +41,40 @@ pub(crate) trait TreeEntry: Clone {
     }
 }
 
-/// A persistent ordered tree.
+/// A persistent ordered map.
 #[derive(Clone)]
 pub(crate) struct Tree<E> {
     root: Child<E>,
 }
 
-/// A node, with what its parent knows about it.
+/// A node, with the statistics of its subtree.
 #[derive(Clone)]
 struct Child<E> {
     node: Arc<TreeNode<E>>,
-    /// How many live entries are below it.
+    /// The number of live entries.
     live: usize,
-    /// No entry below it was changed after this revision.
+    /// An upper bound on the revisions of the entries.
     max_rev: i64,
 }
 
 enum TreeNode<E> {
     Leaf(Leaf<E>),
     Inner {
-        /// One less than there are parts. A part has its lower bound, but not its upper one.
+        /// The keys between the children. A child includes its lower bound, but not its upper.
         bounds: Bounds,
         children: Vec<Child<E>>,
     },
 }
 
-/// The right half of a node that was split, and the bound before it.
+/// The separator and the right half of a node that was split.
 type Split<E> = (Box<[u8]>, Child<E>);
 
 impl<E: TreeEntry> Tree<E> {
-    /// An empty tree.
     pub(crate) fn new() -> Self {
         Self { root: Child::new(TreeNode::Leaf(Leaf::new([]))) }
     }
 
-    /// A tree of entries in strictly ascending order.
+    /// Builds a tree from entries in strictly ascending order.
     pub(crate) fn from_sorted(entries: Vec<E>) -> Self {
         let sizes = node_sizes(entries.len());
         let mut entries = entries.into_iter();
@@ -87,27 +85,26 @@ impl<E: TreeEntry> Tree<E> {
         let mut children: Vec<Child<E>> =
             leaves.into_iter().map(|leaf| Child::new(TreeNode::Leaf(leaf))).collect();
         while children.len() > 1 {
-            let mut level = (Vec::new(), Vec::new());
             let sizes = node_sizes(children.len());
-            let (mut below, mut between) = (children.into_iter(), bounds.into_iter());
+            let mut below = mem::take(&mut children).into_iter();
+            let mut between = mem::take(&mut bounds).into_iter();
             for size in sizes {
-                let children = below.by_ref().take(size).collect();
                 let keys: Vec<Box<[u8]>> = between.by_ref().take(size - 1).collect();
-                let bounds = Bounds::new(keys.iter().map(|key| &**key));
-                level.0.push(Child::new(TreeNode::Inner { bounds, children }));
-                level.1.extend(between.next());
+                children.push(Child::new(TreeNode::Inner {
+                    bounds: Bounds::new(keys.iter().map(|key| &**key)),
+                    children: below.by_ref().take(size).collect(),
+                }));
+                bounds.extend(between.next());
             }
-            (children, bounds) = level;
         }
         children.pop().map_or_else(Self::new, |root| Self { root })
     }
 
-    /// How many live entries there are.
     pub(crate) fn live_count(&self) -> usize {
         self.root.live
     }
 
-    /// Adds an entry, or replaces and returns the one with the same key.
+    /// Inserts an entry. Returns the replaced entry with the same key, if any.
     pub(crate) fn insert(&mut self, entry: E) -> Option<E> {
         let (replaced, split) = self.root.insert(entry);
         if let Some((bound, right)) = split {
@@ -118,7 +115,7 @@ impl<E: TreeEntry> Tree<E> {
         replaced
     }
 
-    /// Removes and returns an entry. If there is none, nothing is copied.
+    /// Removes and returns an entry. If the key is absent, no node is copied.
     pub(crate) fn remove(&mut self, key: &[u8]) -> Option<E> {
         self.get(key)?;
         let removed = self.root.remove(key);
@@ -138,42 +135,36 @@ impl<E: TreeEntry> Child<E> {
         child
     }
 
-    /// Counts the items of the node anew.
+    /// Recomputes the statistics from the node's items.
     fn recount(&mut self) {
-        let add = |(live, max_rev): (usize, i64), (more, revision): (usize, i64)| {
-            (live + more, max_rev.max(revision))
-        };
         (self.live, self.max_rev) = match &*self.node {
-            TreeNode::Leaf(entries) => {
-                let each = entries.iter();
-                each.map(|entry| (usize::from(entry.is_live()), entry.revision())).fold((0, 0), add)
-            }
+            TreeNode::Leaf(entries) => entries.iter().fold((0, 0), |(live, max_rev), entry| {
+                (live + usize::from(entry.is_live()), entry.revision().max(max_rev))
+            }),
             TreeNode::Inner { children, .. } => {
-                children.iter().map(|child| (child.live, child.max_rev)).fold((0, 0), add)
+                children.iter().fold((0, 0), |(live, max_rev), child| {
+                    (live + child.live, child.max_rev.max(max_rev))
+                })
             }
         };
     }
 
     fn insert(&mut self, entry: E) -> (Option<E>, Option<Split<E>>) {
-        let (live, revision) = (entry.is_live(), entry.revision());
+        let live = entry.is_live();
+        let revision = entry.revision();
         let (replaced, split) = match Arc::make_mut(&mut self.node) {
-            TreeNode::Leaf(entries) => {
-                match entries.insert(entry) {
-                    Ok(replaced) => (Some(replaced), None),
-                    Err(at) => {
-                        // Keys often come in ascending order. Then the left half stays full.
-                        let last = at + 1 == entries.len();
-                        let split_at = if last { at } else { entries.len() / 2 };
-                        (None, split_leaf(entries, split_at))
-                    }
-                }
-            }
+            TreeNode::Leaf(entries) => match entries.insert(entry) {
+                Ok(replaced) => (Some(replaced), None),
+                // Keys often arrive in ascending order. In that case, keep the left half full.
+                Err(at) if at + 1 == entries.len() => (None, split_leaf(entries, at)),
+                Err(_) => (None, split_leaf(entries, entries.len() / 2)),
+            },
             TreeNode::Inner { bounds, children } => {
                 let at = bounds.partition_point(|bound| bound <= entry.key());
                 let (replaced, split) = children[at].insert(entry);
                 let split = split.and_then(|(bound, child)| {
-                    let (before, after) = (bounds.iter().take(at), bounds.iter().skip(at));
-                    *bounds = Bounds::new(before.chain([&*bound]).chain(after));
+                    let before = bounds.iter().take(at);
+                    *bounds = Bounds::new(before.chain([&*bound]).chain(bounds.iter().skip(at)));
                     children.insert(at + 1, child);
                     split_inner(bounds, children)
                 });
@@ -202,9 +193,8 @@ impl<E: TreeEntry> Child<E> {
                     let between = bounds.iter().nth(at).unwrap_or_default();
                     let split = children[at].append(between, right);
                     let new = split.iter().map(|(bound, _)| &**bound);
-                    let (before, after) = (bounds.iter().take(at), bounds.iter().skip(at + 1));
-                    let changed = Bounds::new(before.chain(new).chain(after));
-                    *bounds = changed;
+                    let before = bounds.iter().take(at);
+                    *bounds = Bounds::new(before.chain(new).chain(bounds.iter().skip(at + 1)));
                     if let Some((_, right)) = split {
                         children.insert(at + 1, right);
                     }
@@ -216,21 +206,19 @@ impl<E: TreeEntry> Child<E> {
         Some(removed)
     }
 
-    /// Takes over the items of the next node. If they are too many, both get half.
+    /// Merges the right neighbour into this node, and splits the result in half if it is too large.
     fn append(&mut self, bound: &[u8], right: Self) -> Option<Split<E>> {
         let right = Arc::unwrap_or_clone(right.node);
         let split = match (Arc::make_mut(&mut self.node), right) {
             (TreeNode::Leaf(entries), TreeNode::Leaf(more)) => {
                 entries.append(more);
-                let half = entries.len() / 2;
-                split_leaf(entries, half)
+                split_leaf(entries, entries.len() / 2)
             }
             (
                 TreeNode::Inner { bounds, children },
                 TreeNode::Inner { bounds: between, children: more },
             ) => {
-                let all = Bounds::new(bounds.iter().chain([bound]).chain(between.iter()));
-                *bounds = all;
+                *bounds = Bounds::new(bounds.iter().chain([bound]).chain(between.iter()));
                 children.extend(more);
                 split_inner(bounds, children)
             }
@@ -255,7 +243,7 @@ impl<E: TreeEntry> Clone for TreeNode<E> {
         match self {
             Self::Leaf(entries) => Self::Leaf(entries.clone()),
             Self::Inner { bounds, children } => {
-                // A copy is made to be written. So it has room for one more part.
+                // A node is cloned in order to be written, so reserve space for one more child.
                 let mut copy = Vec::with_capacity(MAX_ITEMS + 1);
                 copy.extend_from_slice(children);
                 Self::Inner { bounds: bounds.clone(), children: copy }
@@ -273,7 +261,7 @@ fn split_leaf<E: TreeEntry>(entries: &mut Leaf<E>, split_at: usize) -> Option<Sp
     Some((bound_between(entries, &right)?, Child::new(TreeNode::Leaf(right))))
 }
 
-/// Splits off half of the parts, if there are too many.
+/// Splits off half of the children, if there are too many.
 fn split_inner<E: TreeEntry>(
     bounds: &mut Bounds,
     children: &mut Vec<Child<E>>,
@@ -285,20 +273,19 @@ fn split_inner<E: TreeEntry>(
     let children = children.split_off(half);
     let between = bounds.iter().nth(half - 1)?.into();
     let right = Bounds::new(bounds.iter().skip(half));
-    let left = Bounds::new(bounds.iter().take(half - 1));
-    *bounds = left;
+    *bounds = Bounds::new(bounds.iter().take(half - 1));
     Some((between, Child::new(TreeNode::Inner { bounds: right, children })))
 }
 
-/// The shortest key that separates two neighbours. It is a copy: a slice would keep the memory of an
-/// entry that is long gone.
+/// The shortest key that separates two neighbours. It is copied, because a slice would keep the
+/// memory of a removed entry alive.
 fn bound_between<E: TreeEntry>(left: &Leaf<E>, right: &Leaf<E>) -> Option<Box<[u8]>> {
-    let (left, right) = (left.iter().next_back()?.key(), right.iter().next()?.key());
-    let common = common_prefix_len(left, right);
+    let right = right.iter().next()?.key();
+    let common = common_prefix_len(left.iter().next_back()?.key(), right);
     Some(right.get(..=common).unwrap_or(right).into())
 }
 
-/// The sizes of pieces that are equally large, and leave room for more.
+/// Divides `len` items evenly into nodes that are at most 80 % full.
 fn node_sizes(len: usize) -> impl Iterator<Item = usize> {
     let count = len.div_ceil(MAX_ITEMS * 4 / 5);
     (0..count).map(move |at| (at + 1) * len / count - at * len / count)

@@ -1,10 +1,8 @@
-//! The starts of a data directory, and what others remember of them.
+//! Boot IDs, by which members detect that a data directory was replaced with an older copy.
 //!
-//! An incarnation tells one directory from another, but not a directory from an older copy of
-//! itself. So each start draws a random boot ID, and the directory keeps the last ones. Peers
-//! remember the last boot ID that they met, and how far the member had acknowledged. A directory
-//! that lacks that start, or holds less than it acknowledged, has lost some of its past, and
-//! promises with it.
+//! A copy has the same incarnation as the original. So each start generates a random boot ID, and
+//! the directory keeps the latest ones. Peers record the last boot ID they saw, and how far the
+//! member had acknowledged. A directory that lacks that boot or those entries has lost data.
 
 use alloc::format;
 use alloc::string::String;
@@ -13,64 +11,63 @@ use core::fmt;
 use serde::{Deserialize, Serialize};
 use sha1::{Digest as _, Sha1};
 
-use super::identity::Incarnation;
+use super::random_id::Incarnation;
 use crate::base::id::LogId;
 
-/// How many starts a directory keeps and reports. Nothing can be told about older ones.
+/// How many boots a directory keeps and reports. Older ones cannot be verified.
 const HISTORY_LEN: usize = 8;
 
 /// One start of a data directory.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Boot {
-    /// Counts the starts from 1.
+    /// The sequence number of the start, from 1.
     pub number: u64,
-    /// A random number, drawn at that start.
+    /// The random boot ID.
     pub id: u64,
 }
 
-/// The last starts of a data directory, the present one first.
+/// The latest boots of a data directory, newest first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BootHistory {
     number: u64,
-    /// 0 where there was none.
+    /// Unused slots are 0.
     ids: [u64; HISTORY_LEN],
 }
 
-/// How far a member has acknowledged a leader, or voted for a candidate.
+/// How far a member has acknowledged a leader's entries, or voted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct AckPosition {
     /// The term of the leader that it acknowledged, or of the candidate that it voted for.
     pub term: u64,
-    /// The highest index of an entry of that term that it acknowledged. With the first such entry,
-    /// it has everything that comes before in that leader's log.
+    /// The highest acknowledged index of an entry from that term. It implies that the member holds
+    /// all earlier entries of that leader's log.
     pub index: u64,
 }
 
 impl AckPosition {
-    /// How far a member in `term` has acknowledged, by its log, which ends with `last`. Entries of
-    /// an earlier term at its end do not count: the leader of this term may not have them, and
-    /// would have overwritten them.
+    /// The position of a member in `term` whose log ends with `last`. A tail from an earlier term
+    /// does not count, because this term's leader may not have it, and would overwrite it.
     pub(crate) const fn from_log(term: u64, last: LogId) -> Self {
         let index = if last.term == term { last.index } else { 0 };
         Self { term, index }
     }
 }
 
-/// What a member remembers of the past of a peer, and tells it.
+/// The part of a peer's history that a member has witnessed, and reports back to that peer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PeerHistory {
-    /// The last start of the peer.
+    /// The peer's last known boot.
     pub boot: Boot,
     /// How far the peer had acknowledged.
     pub acked: AckPosition,
 }
 
-/// What a member knows a peer by.
+/// A member's record of a peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KnownPeer {
-    /// The incarnation of its data directory.
+    /// The incarnation of the peer's data directory.
     pub incarnation: Incarnation,
-    /// Its past, as far as this member took part in it.
+    /// The peer's history, as far as this member has witnessed it.
     pub past: PeerHistory,
 }
 
@@ -78,37 +75,34 @@ impl BootHistory {
     /// The length of [`BootHistory::bytes`].
     pub(crate) const LEN: usize = 8 + 8 * HISTORY_LEN;
 
-    /// The first start of a directory, drawn from the platform's entropy.
+    /// Creates the history of a directory's first boot, from the platform's entropy.
     pub fn first(entropy: &[u8; 32]) -> Self {
         Self { number: 0, ids: [0; HISTORY_LEN] }.next(entropy)
     }
 
-    /// The next start after these.
+    /// Appends a new boot, with an ID derived from `entropy`.
     #[must_use]
     pub fn next(self, entropy: &[u8; 32]) -> Self {
-        let mut hash = Sha1::new();
-        hash.update(entropy);
-        hash.update(b"boot");
-        let digest = hash.finalize();
+        let digest = Sha1::new().chain_update(entropy).chain_update(b"boot").finalize();
         let id = digest.first_chunk().map_or(1, |bytes| u64::from_le_bytes(*bytes));
         let mut ids = [id.max(1); HISTORY_LEN];
         ids[1..].copy_from_slice(&self.ids[..HISTORY_LEN - 1]);
         Self { number: self.number.saturating_add(1), ids }
     }
 
-    /// The present start.
+    /// The current boot.
     pub const fn last(&self) -> Boot {
         Boot { number: self.number, id: self.ids[0] }
     }
 
-    /// Whether this past includes `boot`. Also true if `boot` is too old to tell, or empty.
+    /// Whether this history includes `boot`. Also true if `boot` is empty, or too old to verify.
     pub fn holds(&self, boot: Boot) -> bool {
         boot.id == 0
             || self.ids.contains(&boot.id)
             || boot.number.saturating_add(HISTORY_LEN as u64) <= self.number
     }
 
-    /// Adds a start that others remember to the past, and counts on beyond it.
+    /// Merges a boot that a peer has on record into the history, before the current boot.
     #[must_use]
     pub fn with(self, boot: Boot) -> Self {
         let mut ids = self.ids;
@@ -117,9 +111,8 @@ impl BootHistory {
         Self { number: self.number.max(boot.number).saturating_add(1), ids }
     }
 
-    /// Lets all starts so far count as too old to tell, except the last few, which are known. Used
-    /// once the member keeps its promises again: what others remember of those starts no longer
-    /// matters.
+    /// Makes all earlier boots count as too old to verify. Used once the member's data is restored,
+    /// when the peers' records of those boots no longer matter.
     #[must_use]
     pub const fn settled(self) -> Self {
         Self { number: self.number.saturating_add(HISTORY_LEN as u64), ids: self.ids }
@@ -136,20 +129,17 @@ impl BootHistory {
 
     pub(crate) fn from_bytes(bytes: &[u8; Self::LEN]) -> Self {
         let (numbers, _) = bytes.as_chunks::<8>();
-        let mut ids = [0; HISTORY_LEN];
-        for (id, number) in ids.iter_mut().zip(&numbers[1..]) {
-            *id = u64::from_le_bytes(*number);
-        }
+        let ids = core::array::from_fn(|at| u64::from_le_bytes(numbers[at + 1]));
         Self { number: u64::from_le_bytes(numbers[0]), ids }
     }
 
-    /// Reads the text form: the number of the last start, a colon, and the IDs with commas.
+    /// Parses the text form: the last boot's number, a colon, and the comma-separated IDs.
     pub fn parse(text: &str) -> Option<Self> {
         let (number, rest) = text.split_once(':')?;
         let mut ids = [0; HISTORY_LEN];
         let mut slots = ids.iter_mut();
         for id in rest.split(',') {
-            *slots.next()? = hex(id)?;
+            *slots.next()? = parse_boot_id(id)?;
         }
         (ids[0] != 0).then_some(Self { number: number.parse().ok()?, ids })
     }
@@ -163,16 +153,16 @@ impl fmt::Display for BootHistory {
 }
 
 impl PeerHistory {
-    /// Reads the text form: number and ID of the start, term and index, with colons.
+    /// Parses the text form, `NUMBER:BOOT_ID:TERM:INDEX`.
     pub fn parse(text: &str) -> Option<Self> {
         let mut parts = text.split(':');
         let mut part = || parts.next();
-        let boot = Boot { number: part()?.parse().ok()?, id: hex(part()?)? };
+        let boot = Boot { number: part()?.parse().ok()?, id: parse_boot_id(part()?)? };
         let acked = AckPosition { term: part()?.parse().ok()?, index: part()?.parse().ok()? };
         parts.next().is_none().then_some(Self { boot, acked })
     }
 
-    /// The text form.
+    /// Formats the text form.
     pub fn text(self) -> String {
         let Self { boot: Boot { number, id }, acked: AckPosition { term, index } } = self;
         format!("{number}:{id:016x}:{term}:{index}")
@@ -180,20 +170,20 @@ impl PeerHistory {
 }
 
 impl KnownPeer {
-    /// Reads the text form: the incarnation, a colon, and what is remembered of the past.
+    /// Parses the text form: the incarnation, a colon, and the [`PeerHistory`].
     pub fn parse(text: &str) -> Option<Self> {
         let (incarnation, past) = text.split_once(':')?;
         let incarnation = Incarnation::parse(incarnation)?;
         Some(Self { incarnation, past: PeerHistory::parse(past)? })
     }
 
-    /// The text form.
+    /// Formats the text form.
     pub fn text(self) -> String {
         format!("{}:{}", self.incarnation, self.past.text())
     }
 }
 
-fn hex(text: &str) -> Option<u64> {
+fn parse_boot_id(text: &str) -> Option<u64> {
     let digits = text.len() == 16 && text.bytes().all(|byte| byte.is_ascii_hexdigit());
     digits.then(|| u64::from_str_radix(text, 16).ok()).flatten()
 }
@@ -224,13 +214,14 @@ mod tests {
         let copy = histories[3].next(&[99; 32]);
         assert_eq!(copy.last().number, last.number);
         assert!(!copy.holds(last) && !histories[4].holds(copy.last()));
-        assert!(copy.holds(Boot::default()), "of nothing there is no evidence");
+        assert!(copy.holds(Boot::default()), "an empty boot is no evidence");
     }
 
     #[test]
     fn boot_reported_by_a_peer_is_merged_into_the_history() {
         let histories = histories(6);
-        let (copy, lost) = (histories[1].next(&[99; 32]), histories[5].last());
+        let copy = histories[1].next(&[99; 32]);
+        let lost = histories[5].last();
         let merged = copy.with(lost);
         assert!(
             merged.holds(lost) && merged.holds(copy.last()) && merged.holds(histories[1].last())
@@ -243,7 +234,7 @@ mod tests {
     fn settled_history_accepts_earlier_boots_but_not_later_ones() {
         let histories = histories(6);
         let copy = histories[1].next(&[99; 32]).with(histories[5].last());
-        assert!(!copy.holds(histories[3].last()), "of that one nobody has told yet");
+        assert!(!copy.holds(histories[3].last()), "no peer has reported that boot yet");
         let settled = copy.settled();
         assert!(histories.iter().all(|start| settled.holds(start.last())));
         assert_eq!(settled.last().id, copy.last().id, "it is the same start");

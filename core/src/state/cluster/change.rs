@@ -1,8 +1,8 @@
-//! Changes of the membership, judged when they are applied.
+//! Validates and applies membership changes.
 //!
-//! Every member judges a change against the same state at the same index, so all of them carry it
-//! out or none does.
+//! Every member validates a change against the same state, so all apply it or none does.
 
+use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
@@ -13,11 +13,11 @@ use super::record::{MEMBERS_DIR, REMOVED_DIR, raft_attributes_path};
 use crate::base::id::MemberId;
 use crate::base::member::Member;
 use crate::base::url::Url;
-use crate::raft;
+use crate::raft::MemberChange;
 use crate::state::entry::conf_change::{ConfChange, ConfChangeKind};
-use crate::state::v2::store::{Store, StoreChange};
+use crate::state::v2::store::{Store, StoreChange, Ttl};
 
-/// Why a change is not carried out.
+/// Why a membership change is rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ConfChangeError {
     /// The ID belonged to a member that was removed.
@@ -35,7 +35,7 @@ pub enum ConfChangeError {
     /// The member to promote is not a learner.
     #[error("membership: can only promote a learner member")]
     NotLearner,
-    /// The cluster has as many learners as it may have.
+    /// The limit on the number of learners is reached.
     #[error("membership: too many learner members in cluster")]
     TooManyLearners,
     /// The change is incomplete, or contradicts itself.
@@ -43,26 +43,26 @@ pub enum ConfChangeError {
     Malformed(String),
 }
 
-/// The most learners at a time in a mixed cluster, as in etcd 3.4.
+/// The limit on learners in a mixed cluster, as in etcd 3.4.
 const MAX_LEARNERS_MIXED: usize = 1;
 
-/// The most learners at a time where all members are Quorate: each of them is sent the whole state.
+/// The limit on learners otherwise. The leader sends each of them the whole state.
 const MAX_LEARNERS: usize = 8;
 
-/// What a change did.
+/// The effects of a membership change.
 #[derive(Clone, Debug)]
 pub struct AppliedChange {
-    /// What it means for Raft, if anything.
-    pub raft: Option<raft::MemberChange>,
-    /// What it wrote to the store.
+    /// The change to Raft's configuration, if any.
+    pub raft: Option<MemberChange>,
+    /// The writes to the v2 store.
     pub writes: Vec<StoreChange>,
 }
 
 impl Cluster {
-    /// Carries a change out, in the records and in the store.
+    /// Applies a change to the membership and to its records in the store.
     ///
     /// # Errors
-    /// The change contradicts the membership; nothing was changed.
+    /// The change is invalid for the current membership; nothing was changed.
     pub fn apply_change(
         &mut self,
         change: &ConfChange,
@@ -73,31 +73,40 @@ impl Cluster {
             return Err(ConfChangeError::Removed);
         }
         let manual = is_marked(&change.context) || is_manual(store.as_image(), id);
-        match change.kind {
-            ConfChangeKind::RemoveNode => self.remove(id, store),
-            ConfChangeKind::UpdateNode => self.update(context(change)?.member, manual, store),
+        // No client can reach `/0`, so the records always match the members, and no write fails.
+        let (raft, writes) = match change.kind {
+            ConfChangeKind::RemoveNode => (Some(MemberChange::Remove(id)), self.remove(id, store)?),
+            ConfChangeKind::UpdateNode => {
+                let peer_urls = decode_context(change)?.member.peer_urls;
+                self.check_urls(id, &peer_urls)?;
+                let member = self.members.get_mut(&id).ok_or(ConfChangeError::NotFound)?;
+                member.peer_urls = peer_urls;
+                (None, update_record(id, &encode_record(member, manual), store))
+            }
             ConfChangeKind::AddNode | ConfChangeKind::AddLearner => {
-                let ConfChangeContext { mut member, promote } = context(change)?;
+                let ConfChangeContext { mut member, promote } = decode_context(change)?;
                 if promote {
                     return self.promote(id, store);
                 }
-                // The member that proposed a voter may not have known that all members are Quorate
-                // by then.
+                // The proposer of a voter may not have known that the cluster had left mixed mode.
                 member.learner = self.nonce.is_some() || change.kind == ConfChangeKind::AddLearner;
                 if planted!(AddAsVoter) {
                     member.learner = false;
                 }
-                self.add(member, manual, store)
+                self.check_addition(&member)?;
+                let record = encode_record(&member, manual);
+                let created =
+                    store.create(&raft_attributes_path(id), Some(record.as_bytes()), None);
+                let add =
+                    if member.learner { MemberChange::AddLearner } else { MemberChange::AddVoter };
+                self.members.insert(id, member);
+                (Some(add(id)), Vec::from_iter(created))
             }
-        }
+        };
+        Ok(AppliedChange { raft, writes })
     }
 
-    fn add(
-        &mut self,
-        member: Member,
-        manual: bool,
-        store: &mut Store,
-    ) -> Result<AppliedChange, ConfChangeError> {
+    fn check_addition(&self, member: &Member) -> Result<(), ConfChangeError> {
         if self.members.contains_key(&member.id) {
             return Err(ConfChangeError::IdExists);
         }
@@ -107,27 +116,7 @@ impl Cluster {
         if member.learner && learners >= limit {
             return Err(ConfChangeError::TooManyLearners);
         }
-        let writes = write_raft_attributes(&member, manual, store, WriteMode::Create);
-        let change = if member.learner {
-            raft::MemberChange::AddLearner(member.id)
-        } else {
-            raft::MemberChange::AddVoter(member.id)
-        };
-        self.members.insert(member.id, member);
-        Ok(AppliedChange { raft: Some(change), writes })
-    }
-
-    fn update(
-        &mut self,
-        update: Member,
-        manual: bool,
-        store: &mut Store,
-    ) -> Result<AppliedChange, ConfChangeError> {
-        self.check_urls(update.id, &update.peer_urls)?;
-        let member = self.members.get_mut(&update.id).ok_or(ConfChangeError::NotFound)?;
-        member.peer_urls = update.peer_urls;
-        let writes = write_raft_attributes(member, manual, store, WriteMode::Update);
-        Ok(AppliedChange { raft: None, writes })
+        Ok(())
     }
 
     fn promote(
@@ -140,21 +129,20 @@ impl Cluster {
             return Err(ConfChangeError::NotLearner);
         }
         member.learner = false;
-        let writes = write_raft_attributes(member, false, store, WriteMode::Update);
-        Ok(AppliedChange { raft: Some(raft::MemberChange::AddVoter(id)), writes })
+        let writes = update_record(id, &encode_record(member, false), store);
+        Ok(AppliedChange { raft: Some(MemberChange::AddVoter(id)), writes })
     }
 
     fn remove(
         &mut self,
         id: MemberId,
         store: &mut Store,
-    ) -> Result<AppliedChange, ConfChangeError> {
+    ) -> Result<Vec<StoreChange>, ConfChangeError> {
         self.members.remove(&id).ok_or(ConfChangeError::NotFound)?;
         self.removed.insert(id);
-        let deleted = store.delete(&alloc::format!("{MEMBERS_DIR}/{id}"), true, true);
-        let tombstone = store.create(&alloc::format!("{REMOVED_DIR}/{id}"), Some(b""), None);
-        let writes = deleted.into_iter().chain(tombstone).collect();
-        Ok(AppliedChange { raft: Some(raft::MemberChange::Remove(id)), writes })
+        let deleted = store.delete(&format!("{MEMBERS_DIR}/{id}"), true, true);
+        let tombstone = store.create(&format!("{REMOVED_DIR}/{id}"), Some(b""), None);
+        Ok(deleted.into_iter().chain(tombstone).collect())
     }
 
     fn check_urls(&self, id: MemberId, urls: &[Url]) -> Result<(), ConfChangeError> {
@@ -164,41 +152,24 @@ impl Cluster {
     }
 }
 
-fn context(change: &ConfChange) -> Result<ConfChangeContext, ConfChangeError> {
+fn decode_context(change: &ConfChange) -> Result<ConfChangeContext, ConfChangeError> {
     let context = ConfChangeContext::decode(&change.context)
-        .map_err(|e| ConfChangeError::Malformed(alloc::format!("{e}")))?;
+        .map_err(|error| ConfChangeError::Malformed(format!("{error}")))?;
     if context.member.id != change.node {
         return Err(ConfChangeError::Malformed("the context has another member ID".into()));
     }
     Ok(context)
 }
 
-#[derive(Clone, Copy)]
-enum WriteMode {
-    Create,
-    Update,
-}
-
-fn write_raft_attributes(
-    member: &Member,
-    manual: bool,
-    store: &mut Store,
-    mode: WriteMode,
-) -> Vec<StoreChange> {
+/// Encodes a member's `raftAttributes`. `manual` marks a learner that only a client may promote.
+fn encode_record(member: &Member, manual: bool) -> String {
     let attributes =
         RaftAttributes { peer_urls: member.peer_urls.clone(), learner: member.learner };
-    let path = raft_attributes_path(member.id);
-    let text = attributes.encode();
-    let text = if manual && member.learner { mark_manual(text) } else { text };
-    let written = match mode {
-        WriteMode::Create => store.create(&path, Some(text.as_bytes()), None),
-        WriteMode::Update => {
-            store.update(&path, text.as_bytes(), crate::state::v2::store::Ttl::default())
-        }
-    };
-    // No client can reach this directory, so the records always match the members, and a write does
-    // not fail.
-    written.into_iter().collect()
+    if manual && member.learner { mark_manual(attributes.encode()) } else { attributes.encode() }
+}
+
+fn update_record(id: MemberId, record: &str, store: &mut Store) -> Vec<StoreChange> {
+    Vec::from_iter(store.update(&raft_attributes_path(id), record.as_bytes(), Ttl::default()))
 }
 
 #[cfg(test)]
@@ -210,15 +181,17 @@ mod tests {
 
     fn addition(node: u64, promote: bool) -> ConfChange {
         let peer_urls = vec![Url::parse(&alloc::format!("http://n{node}:2380")).unwrap()];
-        let (id, name, client_urls) = (MemberId(node), String::new(), Vec::new());
-        let member = Member { id, name, peer_urls, client_urls, learner: false };
+        let id = MemberId(node);
+        let member =
+            Member { id, name: String::new(), peer_urls, client_urls: Vec::new(), learner: false };
         let context = ConfChangeContext { member, promote }.encode().into();
         ConfChange { id: 1, kind: ConfChangeKind::AddNode, node: id, context }
     }
 
     #[test]
     fn manual_promotion_mark_survives_update_until_promotion() {
-        let (mut cluster, mut store) = (Cluster::default(), Store::new());
+        let mut cluster = Cluster::default();
+        let mut store = Store::new();
         cluster.nonce = Some(Nonce::new(&[1; 32]));
         let plain = addition(1, false);
         let context = mark_manual(String::from_utf8(plain.context.to_vec()).unwrap()).into();
@@ -236,14 +209,15 @@ mod tests {
     /// The member that proposes an addition may have applied less than the leader has written.
     #[test]
     fn voter_is_added_as_learner_after_leaving_mixed_mode() {
-        let (mut cluster, mut store) = (Cluster::default(), Store::new());
+        let mut cluster = Cluster::default();
+        let mut store = Store::new();
         let mut apply_change = |cluster: &mut Cluster, change: &ConfChange| {
             cluster.apply_change(change, &mut store).map(|applied| applied.raft)
         };
-        let voter = |node| Ok(Some(raft::MemberChange::AddVoter(MemberId(node))));
+        let voter = |node| Ok(Some(MemberChange::AddVoter(MemberId(node))));
         assert_eq!(apply_change(&mut cluster, &addition(1, false)), voter(1));
         cluster.nonce = Some(Nonce::new(&[1; 32]));
-        let learner = Ok(Some(raft::MemberChange::AddLearner(MemberId(2))));
+        let learner = Ok(Some(MemberChange::AddLearner(MemberId(2))));
         assert_eq!(apply_change(&mut cluster, &addition(2, false)), learner);
         assert!(cluster.members[&MemberId(2)].learner);
         assert_eq!(apply_change(&mut cluster, &addition(2, true)), voter(2));

@@ -1,9 +1,7 @@
-//! Members as JSON, as etcd writes it to its store, to the context of configuration changes and to
-//! answers on the peer port.
+//! Members as JSON, as etcd encodes them in its store, in configuration changes and for peers.
 //!
-//! What is written here is exactly what etcd's encoder writes, because the store's dump and the
-//! event history of all members must agree byte for byte. Reading is lenient: absent and `null`
-//! lists are empty, unknown keys are skipped.
+//! The output matches etcd byte for byte, because all members must have identical snapshots and
+//! event histories. Decoding is lenient: `null` counts as absent, and unknown keys are skipped.
 
 use alloc::borrow::ToOwned as _;
 use alloc::format;
@@ -13,25 +11,25 @@ use alloc::vec::Vec;
 use serde::Deserialize;
 
 use crate::base::id::MemberId;
-use crate::base::json::go;
+use crate::base::json::{JsonWriter, ObjectWriter};
 use crate::base::member::Member;
 use crate::base::url::Url;
 
-/// Why a text cannot be read.
+/// Why member JSON cannot be decoded.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum JsonError {
-    /// It is not JSON of the expected shape.
+    /// The text is not JSON of the expected shape.
     #[error("{0}")]
     Malformed(String),
-    /// A peer URL in it is invalid.
+    /// A peer URL is invalid.
     #[error("{0}")]
     Url(#[from] crate::base::url::UrlError),
-    /// It is longer than any list of members.
+    /// The text is longer than [`TEXT_MAX`].
     #[error("longer than {TEXT_MAX} bytes")]
     TooLong,
 }
 
-/// The longest text that is read, in bytes. No list of members is longer.
+/// The maximum length of a text in bytes, far above that of any real member list.
 pub const TEXT_MAX: usize = 1024 * 1024;
 
 /// The value of `/0/members/<id>/raftAttributes`.
@@ -46,9 +44,9 @@ pub struct RaftAttributes {
 /// The value of `/0/members/<id>/attributes`: what a member publishes about itself.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Attributes {
-    /// Its name.
+    /// The member's name.
     pub name: String,
-    /// Its client URLs, as they were given.
+    /// The member's client URLs, as they were given.
     pub client_urls: Vec<String>,
 }
 
@@ -57,26 +55,20 @@ pub struct Attributes {
 pub struct ConfChangeContext {
     /// The member; its name is set in the first entries of a cluster only.
     pub member: Member,
-    /// Whether a learner becomes a voter; the URLs are empty then.
+    /// Whether this promotes a learner. If so, the URLs are empty.
     pub promote: bool,
 }
 
 impl RaftAttributes {
-    /// The text that etcd stores.
+    /// Encodes the attributes as etcd stores them.
     pub fn encode(&self) -> String {
-        let mut out = String::from("{");
-        push_peer_urls(&mut out, &self.peer_urls);
-        if self.learner {
-            out.push_str(",\"isLearner\":true");
-        }
-        out.push('}');
-        out
+        encode_object(|fields| write_raft_attributes(fields, &self.peer_urls, self.learner))
     }
 
-    /// Reads the text.
+    /// Decodes the attributes.
     ///
     /// # Errors
-    /// It is not JSON of that shape, or a URL in it is invalid.
+    /// The text is not JSON of the expected shape, or a URL is invalid.
     pub fn decode(text: &[u8]) -> Result<Self, JsonError> {
         let raw: RawMember = from_slice(text)?;
         Ok(Self { peer_urls: parse_urls(raw.peer_urls)?, learner: raw.learner.unwrap_or(false) })
@@ -84,19 +76,16 @@ impl RaftAttributes {
 }
 
 impl Attributes {
-    /// The text that etcd 3.4 stores. etcd encodes published values again, so any other form would
-    /// make the stores of members differ.
+    /// Encodes the attributes as etcd 3.4 stores them. etcd re-encodes published values, so any
+    /// other form would make the members' stores differ.
     pub fn encode(&self) -> String {
-        let mut out = String::from("{");
-        push_attributes(&mut out, &self.name, &self.client_urls);
-        out.push('}');
-        out
+        encode_object(|fields| write_attributes(fields, &self.name, &self.client_urls))
     }
 
-    /// Reads the text.
+    /// Decodes the attributes.
     ///
     /// # Errors
-    /// It is not JSON of that shape.
+    /// The text is not JSON of the expected shape.
     pub fn decode(text: &[u8]) -> Result<Self, JsonError> {
         let raw: RawMember = from_slice(text)?;
         Ok(Self {
@@ -107,7 +96,7 @@ impl Attributes {
 }
 
 impl ConfChangeContext {
-    /// The text that etcd puts into the configuration change.
+    /// Encodes the context as etcd does.
     pub fn encode(&self) -> String {
         if self.promote {
             return format!("{{\"id\":{},\"peerURLs\":null,\"isPromote\":true}}", self.member.id.0);
@@ -115,10 +104,10 @@ impl ConfChangeContext {
         encode_member(&self.member)
     }
 
-    /// Reads the text.
+    /// Decodes the context.
     ///
     /// # Errors
-    /// It is not JSON of that shape, or a URL in it is invalid.
+    /// The text is not JSON of the expected shape, or a URL is invalid.
     pub fn decode(text: &[u8]) -> Result<Self, JsonError> {
         let raw: RawMember = from_slice(text)?;
         let promote = raw.promote.unwrap_or(false);
@@ -126,90 +115,55 @@ impl ConfChangeContext {
     }
 }
 
-/// A member as the context of a configuration change and as an element of [`encode_members`].
+/// Encodes a member as the context of a configuration change.
 pub fn encode_member(member: &Member) -> String {
-    let mut out = String::new();
-    push_member(&mut out, member);
-    out
+    encode_object(|fields| {
+        fields.uint("id", member.id.0);
+        write_raft_attributes(fields, &member.peer_urls, member.learner);
+        write_attributes(fields, &member.name, &member.client_urls);
+    })
 }
 
-/// The body of `GET /members` on the peer port, without the final line feed: all members in
-/// ascending order of their IDs, which are decimal here.
+/// Encodes the body of `GET /members` on the peer port, without the final line feed. The members
+/// are sorted by ID, and the IDs are decimal.
 pub fn encode_members<'a>(members: impl IntoIterator<Item = &'a Member>) -> String {
     let mut members: Vec<&Member> = members.into_iter().collect();
     members.sort_by_key(|member| member.id);
-    let mut out = String::from("[");
-    for (i, member) in members.iter().enumerate() {
-        if i > 0 {
-            out.push(',');
-        }
-        push_member(&mut out, member);
-    }
-    out.push(']');
-    out
+    format!("[{}]", members.into_iter().map(encode_member).collect::<Vec<_>>().join(","))
 }
 
-/// Reads the body of `GET /members`.
+/// Decodes the body of `GET /members`.
 ///
 /// # Errors
-/// It is not JSON of that shape, a URL in it is invalid, or it is longer than [`TEXT_MAX`].
+/// The text is not JSON of the expected shape, has an invalid URL, or exceeds [`TEXT_MAX`].
 pub fn decode_members(text: &[u8]) -> Result<Vec<Member>, JsonError> {
     let raw: Option<Vec<RawMember>> = from_slice(text)?;
     raw.unwrap_or_default().into_iter().map(RawMember::into_member).collect()
 }
 
-fn push_member(out: &mut String, member: &Member) {
-    out.push_str("{\"id\":");
-    out.push_str(&member.id.0.to_string());
-    out.push(',');
-    push_peer_urls(out, &member.peer_urls);
-    if member.learner {
-        out.push_str(",\"isLearner\":true");
-    }
-    let mut attributes = String::new();
-    push_attributes(&mut attributes, &member.name, &member.client_urls);
-    if !attributes.is_empty() {
-        out.push(',');
-        out.push_str(&attributes);
-    }
-    out.push('}');
+fn encode_object(write: impl FnOnce(&mut ObjectWriter<'_>)) -> String {
+    let mut writer = JsonWriter::default();
+    writer.object(write);
+    String::from_utf8_lossy(&writer.finish()).into_owned()
 }
 
-fn push_peer_urls(out: &mut String, urls: &[Url]) {
-    out.push_str("\"peerURLs\":");
-    push_list(out, urls.iter().map(Url::as_str));
+fn write_raft_attributes(fields: &mut ObjectWriter<'_>, peer_urls: &[Url], learner: bool) {
+    fields.strings("peerURLs", peer_urls.iter().map(Url::as_str));
+    if learner {
+        fields.bool("isLearner", true);
+    }
 }
 
-fn push_attributes(out: &mut String, name: &str, client_urls: &[String]) {
+fn write_attributes(fields: &mut ObjectWriter<'_>, name: &str, client_urls: &[String]) {
     if !name.is_empty() {
-        out.push_str("\"name\":");
-        push_string(out, name);
+        fields.string("name", name.as_bytes());
     }
     if !client_urls.is_empty() {
-        if !name.is_empty() {
-            out.push(',');
-        }
-        out.push_str("\"clientURLs\":");
-        push_list(out, client_urls.iter().map(String::as_str));
+        fields.strings("clientURLs", client_urls.iter().map(String::as_str));
     }
 }
 
-fn push_string(out: &mut String, text: &str) {
-    go::write_string(out, text.as_bytes()).expect("writing to a string cannot fail");
-}
-
-fn push_list<'a>(out: &mut String, items: impl Iterator<Item = &'a str>) {
-    out.push('[');
-    for (i, item) in items.enumerate() {
-        if i > 0 {
-            out.push(',');
-        }
-        push_string(out, item);
-    }
-    out.push(']');
-}
-
-/// The union of what the shapes above hold; `Option`, because `null` is the same as absent.
+/// The union of all shapes above. Every field is an `Option`, so that `null` counts as absent.
 #[derive(Deserialize)]
 struct RawMember {
     id: Option<u64>,

@@ -1,11 +1,9 @@
-//! The list of initial members: the value of `-initial-cluster`, or what discovery or DNS put in
-//! its place.
+//! The list of initial members, from `-initial-cluster`, a discovery service or DNS.
 //!
-//! All members of a new cluster derive the same IDs and the same first log entries from it, without
-//! talking to each other. So all errors in it are found here, before anything is written.
+//! All members of a new cluster independently derive the same IDs and the same first log entries
+//! from this list. So it is fully validated before anything is written.
 
 mod advertised;
-mod entries;
 mod running;
 mod spelling;
 
@@ -18,11 +16,14 @@ pub use advertised::ResolvedHosts;
 pub(crate) use running::describe_members;
 pub(crate) use spelling::spelling_mismatch;
 
+use super::json;
 use crate::base::error::Refusal;
 use crate::base::id::{ClusterId, MemberId};
 use crate::base::member::Member;
 use crate::base::secret::{parse_redacting, redact};
 use crate::base::url::Url;
+use crate::raft::{Entry, EntryKind};
+use crate::state::entry::conf_change::{ConfChange, ConfChangeKind};
 
 /// The initial members of a cluster, by name.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -32,12 +33,11 @@ pub struct InitialCluster {
 }
 
 impl InitialCluster {
-    /// Reads `NAME=URL` pairs separated by commas. Empty pieces are skipped. A repeated name adds a
-    /// URL to that member. Blanks belong to the name, not to the URL.
+    /// Parses comma-separated `NAME=URL` pairs, skipping empty items. A repeated name adds a URL to
+    /// that member. Whitespace is significant in a name, but not around a URL.
     ///
     /// # Errors
-    /// A piece has no `=`, or its URL is invalid. Whether the list makes sense is decided by
-    /// [`InitialCluster::check`].
+    /// An item has no `=`, or an invalid URL. [`InitialCluster::check`] validates the list itself.
     pub fn parse(text: &str) -> Result<Self, Refusal> {
         parse_redacting(text, Self::parse_unredacted, |text| {
             setup_error("net/url: invalid userinfo")
@@ -45,33 +45,34 @@ impl InitialCluster {
         })
     }
 
-    /// As [`Self::parse`], but the refusal may quote a password.
+    /// Like [`Self::parse`], but the refusal may quote a password.
     fn parse_unredacted(text: &str) -> Result<Self, Refusal> {
         let mut members: BTreeMap<String, Vec<Url>> = BTreeMap::new();
         for pair in text.split(',').filter(|pair| !pair.is_empty()) {
-            // As in etcd, a piece without "=" is a name with an empty URL, and that is what the
-            // message says; the hint says what is really wrong.
+            // As in etcd, an item without "=" is reported as an empty URL. The hint explains more.
             let (name, url) = pair.split_once('=').unwrap_or((pair, ""));
             let url = Url::parse(url).map_err(|error| malformed(pair, &error.to_string()))?;
             members.entry(name.into()).or_default().push(url);
         }
-        members.values_mut().for_each(|urls| urls.sort_unstable());
+        for urls in members.values_mut() {
+            urls.sort_unstable();
+        }
         Ok(Self { members })
     }
 
-    /// The list of one member with these URLs.
+    /// Creates a list with a single member.
     pub fn alone(name: &str, urls: &[Url]) -> Self {
         let mut urls = urls.to_vec();
         urls.sort_unstable();
         Self { members: BTreeMap::from([(name.into(), urls)]) }
     }
 
-    /// How many members it lists.
+    /// The number of members.
     pub fn len(&self) -> usize {
         self.members.len()
     }
 
-    /// Whether it lists no member.
+    /// Whether the list is empty.
     pub fn is_empty(&self) -> bool {
         self.members.is_empty()
     }
@@ -91,7 +92,7 @@ impl InitialCluster {
         self.urls(name).map(|urls| MemberId::derive(urls, token))
     }
 
-    /// The members under `token`, in ascending order of their IDs. None has published itself.
+    /// The members under `token`, sorted by ID, and without client URLs.
     pub fn members(&self, token: &str) -> Vec<Member> {
         let mut members: Vec<Member> =
             self.iter().map(|(name, urls)| Member::listed(name, urls, token)).collect();
@@ -104,12 +105,23 @@ impl InitialCluster {
         ClusterId::derive(self.iter().map(|(_, urls)| MemberId::derive(urls, token)))
     }
 
-    /// Checks that the list makes sense for the member `name`. It must be listed. Each member must
-    /// have a name, an ID of its own, and URLs that are listed once. If there are several members,
-    /// each must be at an address that the others can connect to.
+    /// The first entries of a new cluster's log, byte for byte as in etcd: one addition per member,
+    /// sorted by ID, in term 1. Every member writes them by itself, and treats them as committed.
+    pub fn bootstrap_entries(&self, token: &str) -> Vec<Entry> {
+        let addition = |(index, member)| {
+            let context = json::encode_member(&member).into();
+            let change =
+                ConfChange { id: 0, kind: ConfChangeKind::AddNode, node: member.id, context };
+            Entry { term: 1, index, kind: EntryKind::ConfChange, data: change.encode() }
+        };
+        (1..).zip(self.members(token)).map(addition).collect()
+    }
+
+    /// Validates the list for the member `name`, which must be listed. Every member needs a name,
+    /// a unique ID and unique URLs. With several members, no URL may be a wildcard address.
     ///
     /// # Errors
-    /// The first of these rules that is broken, with the members concerned.
+    /// The first rule that is violated, with the members concerned.
     pub fn check(&self, name: &str, token: &str) -> Result<(), Refusal> {
         self.require(name)?;
         self.check_names()?;
@@ -121,7 +133,7 @@ impl InitialCluster {
     /// The peer URLs of `name`.
     ///
     /// # Errors
-    /// It is not listed; in the words of the guide.
+    /// The member is not listed. The message is that of etcd's clustering guide.
     pub fn require(&self, name: &str) -> Result<&[Url], Refusal> {
         self.urls(name).ok_or_else(|| self.not_listed(name))
     }
@@ -144,7 +156,7 @@ impl InitialCluster {
         ))
     }
 
-    /// etcd accepts a member without a name, but none can start: only started members have a name.
+    /// etcd accepts an empty name, but such a member cannot start: it would count as not started.
     fn check_names(&self) -> Result<(), Refusal> {
         let Some([url, ..]) = self.urls("") else { return Ok(()) };
         Err(setup_error(&format!("a member has no name: ={url}"))
@@ -213,10 +225,8 @@ impl InitialCluster {
         }
         Ok(())
     }
-}
 
-impl InitialCluster {
-    /// The form that a discovery service gets: as `Display`, but with the passwords of the URLs.
+    /// Formats the list like `Display`, but with the passwords, for a discovery service.
     pub fn expose(&self) -> String {
         self.pairs(|url| url.as_str().into())
     }
@@ -231,7 +241,7 @@ impl InitialCluster {
 }
 
 impl core::fmt::Display for InitialCluster {
-    /// `NAME=URL` pairs, sorted and separated by commas.
+    /// Writes sorted, comma-separated `NAME=URL` pairs.
     fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
         f.write_str(&self.pairs(|url| format!("{url}")))
     }

@@ -1,7 +1,7 @@
-//! `-strict-reconfig-check`: a member does not propose a change that would cost the quorum.
+//! `-strict-reconfig-check`: refuses to propose a membership change that would lose the quorum.
 //!
-//! As in etcd, the member that gets the request decides, by what it has applied so far, and not the
-//! log. So the check protects from operators' mistakes, but not from members that disagree.
+//! As in etcd, the member that receives the request decides from its applied state. So the check
+//! guards against operator mistakes, but not against a stale view of the cluster.
 
 use super::Cluster;
 use crate::base::member::Member;
@@ -15,12 +15,13 @@ impl Cluster {
         let started = |member: &&Member| !member.name.is_empty();
         match change.kind {
             ConfChangeKind::AddNode => {
-                let (started, after) = (voters().filter(started).count(), voters().count() + 1);
+                let started = voters().filter(started).count();
+                let after = voters().count() + 1;
                 (started, after) == (1, 2) || started > after / 2
             }
             ConfChangeKind::RemoveNode => {
                 let others = || voters().filter(|member| member.id != change.node);
-                // A member without a vote can always be removed, but the last voter cannot.
+                // A learner can always be removed, but the last voter cannot.
                 voters().count() == others().count()
                     || others().filter(started).count() > others().count() / 2
             }

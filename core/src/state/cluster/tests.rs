@@ -1,4 +1,4 @@
-//! A member that restarts finds the members in its store as it knew them before.
+//! Tests that the membership can be restored from the store after any sequence of changes.
 
 use alloc::format;
 use alloc::string::ToString as _;
@@ -14,7 +14,6 @@ use crate::raft::Conf;
 use crate::state::entry::conf_change::{ConfChange, ConfChangeKind};
 use crate::state::v2::store::{Command, Store, Verb};
 
-/// Something that happens to one member, or to the cluster.
 #[derive(Clone, Copy, Debug)]
 enum ClusterOp {
     Change(ConfChangeKind),
@@ -37,9 +36,14 @@ fn any_op() -> impl Strategy<Value = ClusterOp> {
 
 fn change(kind: ConfChangeKind, node: u64, promote: bool, port: u8) -> ConfChange {
     let url = Url::parse(&format!("http://n{node}:{}", 1 + u16::from(port))).unwrap();
-    let (id, learner) = (MemberId(node), kind == ConfChangeKind::AddLearner);
-    let (name, client_urls) = Default::default();
-    let member = Member { id, name, peer_urls: Vec::from([url]), client_urls, learner };
+    let id = MemberId(node);
+    let member = Member {
+        id,
+        name: String::new(),
+        peer_urls: Vec::from([url]),
+        client_urls: Vec::new(),
+        learner: kind == ConfChangeKind::AddLearner,
+    };
     let context = ConfChangeContext { member, promote }.encode().into();
     ConfChange { id: 1, kind, node: id, context }
 }
@@ -62,7 +66,8 @@ proptest! {
     fn store_and_raft_conf_agree_with_the_membership(
         steps in prop::collection::vec((any_op(), 1..5_u64, any::<u8>()), 1..40),
     ) {
-        let (mut cluster, mut store) = (Cluster::default(), Store::new());
+        let mut cluster = Cluster::default();
+        let mut store = Store::new();
         let mut conf = Conf::default();
         for (step, node, number) in steps {
             let change = match step {
@@ -73,7 +78,8 @@ proptest! {
                     None
                 }
                 ClusterOp::SetNonce => {
-                    let (first, nonce) = (cluster.nonce, Nonce::new(&[number; 32]));
+                    let first = cluster.nonce;
+                    let nonce = Nonce::new(&[number; 32]);
                     let value = nonce.to_string().into();
                     let request = Command { value, ..Command::new(Verb::Quorate, NONCE_PATH) };
                     prop_assert_eq!(cluster.adopt_nonce(&request, &mut store), first.is_none());
@@ -82,7 +88,9 @@ proptest! {
                 }
             };
             let applied = change.and_then(|change| cluster.apply_change(&change, &mut store).ok());
-            applied.and_then(|applied| applied.raft).into_iter().for_each(|c| conf.apply(c));
+            if let Some(change) = applied.and_then(|applied| applied.raft) {
+                conf.apply(change);
+            }
             prop_assert_eq!(&Cluster::from_image(store.as_image()), &cluster);
             let voters = cluster.iter().filter(|member| !member.learner).map(|member| member.id);
             prop_assert_eq!(&conf.voters, &voters.collect::<BTreeSet<_>>());

@@ -1,4 +1,4 @@
-//! Versions, and which version a member reports as its own.
+//! etcd version numbers, and the versions that a member reports as its own.
 
 use alloc::format;
 use alloc::string::String;
@@ -22,8 +22,7 @@ pub struct Version {
 /// What members report as the cluster's version before one is decided.
 pub const NOT_DECIDED: &str = "not_decided";
 
-/// The first release of etcd without the v2 API. Its members exit when the log brings them a write
-/// of that API.
+/// The first etcd release without the v2 API. Its members exit when they apply a v2 write.
 const FIRST_WITHOUT_V2: Version = Version::new(3, 6, 0);
 
 /// The version of a member that reports none.
@@ -35,7 +34,7 @@ impl Version {
         Self { major, minor, patch }
     }
 
-    /// Reads `a.b.c`. What a release adds after `-` or `+` is ignored.
+    /// Parses `a.b.c`, ignoring any suffix after `-` or `+`.
     pub fn parse(text: &str) -> Option<Self> {
         let numbers = text.split(['-', '+']).next()?;
         let mut numbers = numbers.split('.').map(|number| {
@@ -46,8 +45,7 @@ impl Version {
         numbers.next().is_none().then_some(version)
     }
 
-    /// Why a member of etcd with this version cannot be in a cluster with Quorate; `None` if it
-    /// can.
+    /// Explains why etcd of this version cannot share a cluster with Quorate; `None` if it can.
     pub fn incompatibility(self) -> Option<String> {
         (self >= FIRST_WITHOUT_V2).then(|| {
             format!(
@@ -58,7 +56,7 @@ impl Version {
         })
     }
 
-    /// The same version with patch 0, as versions of clusters are.
+    /// Sets the patch number to 0, as in a cluster version.
     #[must_use]
     pub const fn without_patch(self) -> Self {
         Self::new(self.major, self.minor, 0)
@@ -71,42 +69,41 @@ impl fmt::Display for Version {
     }
 }
 
-/// The versions that a member reports in headers and answers. All members of a cluster report the
-/// same ones: no setting fits both 2.3 and 3.4.
+/// The versions that a member reports in headers and responses. All members of a cluster use the
+/// same profile, because none fits both etcd 2.3 and 3.4.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct VersionProfile {
     /// The version of the server.
     pub server: Version,
     /// The version of a cluster of such servers.
     pub cluster: Version,
-    /// The lowest version of a cluster that such a server joins.
+    /// The lowest cluster version that such a server supports.
     pub min_cluster: Version,
 }
 
 impl VersionProfile {
-    /// Among etcd 3.4 members, and where all members are Quorate.
+    /// The profile among etcd 3.4 members, and if all members run Quorate.
     ///
-    /// Clients choose by the version of the server what they use. The last release of 3.4 has all
-    /// fixes that Quorate follows. Kubernetes asks for progress of watches since 3.4.31. Releases
-    /// from 3.5 on answer some requests to the gateway with another status, and the cluster would
-    /// decide on a version that members of 3.4 refuse.
+    /// Clients enable features by server version: Kubernetes requests watch progress since 3.4.31.
+    /// The last 3.4 release has all the fixes that Quorate follows. 3.5 uses other status codes for
+    /// some gateway requests, and would lead to a cluster version that 3.4 members refuse.
     pub const V3_4: Self = Self {
         server: Version::new(3, 4, 45),
         cluster: Version::new(3, 4, 0),
         min_cluster: Version::new(3, 0, 0),
     };
 
-    /// Among etcd 2.3 members.
+    /// The profile among etcd 2.3 members.
     pub const V2_3: Self = Self {
         server: Version::new(2, 3, 8),
         cluster: Version::new(2, 3, 0),
         min_cluster: Version::new(2, 2, 0),
     };
 
-    /// While nothing is known of the others: members of both releases accept it.
+    /// The profile while the peers' versions are unknown. Both releases accept it.
     pub const UNDECIDED: Self = Self { min_cluster: Self::V2_3.min_cluster, ..Self::V3_4 };
 
-    /// Among members of etcd of this release.
+    /// The profile among etcd members of this release.
     pub const fn among(release: EtcdRelease) -> Self {
         match release {
             EtcdRelease::V2_3 => Self::V2_3,
@@ -114,8 +111,7 @@ impl VersionProfile {
         }
     }
 
-    /// Whether such a member and a peer that says `server` and `min_cluster` understand each
-    /// other. Patch versions do not count.
+    /// Whether a peer that reports these versions is compatible. Patch numbers are ignored.
     pub fn accepts(&self, server: Version, min_cluster: Version) -> bool {
         server < FIRST_WITHOUT_V2
             && server.without_patch() >= self.min_cluster.without_patch()

@@ -1,8 +1,7 @@
-//! Commands as the data of log entries: etcd's `Request`.
+//! Encodes v2 commands as the data of log entries: etcd's `Request` message.
 //!
-//! Every member decodes each command when it applies it, and all commands in its log again at a
-//! start. So this code is hot: it reads the protobuf directly, and not through a struct of a
-//! library.
+//! Every member decodes each command when applying it, and again at startup. This path is hot, so
+//! the codec is written by hand instead of using prost.
 
 use alloc::string::String;
 
@@ -12,27 +11,27 @@ use super::fields::{FieldReader, FieldValue, FieldWriter, ProtoError};
 use crate::base::time::WallTime;
 use crate::state::v2::store::{Command, Expiry, Verb};
 
-/// The path of the [`Verb::Quorate`] command in which a leader writes how far its clock for times
-/// to live is ahead of its wall clock. [`Command::time`] holds the distance.
+/// The path of the [`Verb::Quorate`] command in which a leader logs how far its expiry clock is
+/// ahead of its wall clock. [`Command::time`] holds the offset.
 pub const CLOCK_OFFSET_PATH: &str = "clock";
 
-/// What a leader has written about the clock for times to live.
+/// A leader's report on its [`ExpiryClock`](crate::base::time::ExpiryClock).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ClockUpdate {
-    /// Its time, in Unix nanoseconds.
+    /// The time on that clock, in Unix nanoseconds.
     Time(i64),
-    /// How far it was ahead of the leader's wall clock, in nanoseconds.
+    /// How far that clock is ahead of the leader's wall clock, in nanoseconds.
     Distance(i64),
 }
 
-/// Why the data of an entry cannot be carried out as a command.
+/// Why the data of an entry cannot be applied as a v2 command.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CommandError {
-    /// It is not a protobuf of a request.
+    /// The data is not a valid `Request`.
     #[error("malformed request in the log: {0}")]
     Malformed(&'static str),
-    /// It belongs to etcd's v3 API. A member that keeps only the v2 store cannot follow a cluster
-    /// that is used through v3. If it skipped the entry, it would silently differ from the others.
+    /// The data is a v3 request. A member with only a v2 store must not skip it, because its state
+    /// would silently diverge.
     #[error("the log holds a request of the v3 API ({0})")]
     V3(&'static str),
     /// The path is not UTF-8. etcd accepts that.
@@ -46,18 +45,18 @@ impl From<ProtoError> for CommandError {
     }
 }
 
-/// Whether the data of a command has the fields that are zero.
+/// Whether an encoded command includes the fields whose value is zero.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ZeroFields {
-    /// As etcd writes it.
+    /// As in etcd.
     Written,
-    /// A plain PUT is 21 bytes shorter. etcd reads that too: all fields of its `Request` are optional
-    /// (`etcdserver.proto` of 2.3.8).
+    /// Saves 21 bytes in a plain PUT. etcd accepts this, because all fields of its `Request` are
+    /// optional (`etcdserver.proto` of 2.3.8).
     Omitted,
 }
 
 impl ZeroFields {
-    /// How this command was written.
+    /// Detects how a command was encoded.
     pub(crate) fn detect(data: &Bytes) -> Self {
         let mut fields = FieldReader::new(data);
         let mut fields = core::iter::from_fn(|| fields.next().ok().flatten());
@@ -67,7 +66,6 @@ impl ZeroFields {
 }
 
 impl Verb {
-    /// The method in the entry.
     const fn method(self) -> &'static str {
         match self {
             Self::Post => "POST",
@@ -94,7 +92,7 @@ impl Verb {
 }
 
 impl Command {
-    /// What the command says about the leader's clock.
+    /// Returns the report on the leader's expiry clock, if the command is one.
     pub fn clock_news(&self) -> Option<ClockUpdate> {
         match self.verb {
             Verb::Sync => Some(ClockUpdate::Time(self.time)),
@@ -111,7 +109,7 @@ impl Command {
         self.encode_with(ZeroFields::Written)
     }
 
-    /// As [`encode`](Self::encode), with or without zeros.
+    /// Like [`encode`](Self::encode), with or without zero fields.
     pub(crate) fn encode_with(&self, zeros: ZeroFields) -> Bytes {
         let texts = self.path.len() + self.value.len() + self.prev_value.len();
         let mut writer = FieldWriter::with_capacity(texts + 80);
@@ -124,14 +122,16 @@ impl Command {
         writer.bytes(2, self.verb.method().as_bytes());
         writer.bytes(3, self.path.as_bytes());
         writer.bytes(4, &self.value);
-        // This is never left out. etcd first tries to read an entry as a request of v3, where this
-        // field is a message. So that fails, whatever the other fields hold.
+        // Never omitted. etcd first tries to decode an entry as a v3 request, in which field 5 is a
+        // message. A bool here makes that attempt fail, whatever the other fields hold.
         writer.flag(5, self.dir);
         if !self.prev_value.is_empty() || zeros == ZeroFields::Written {
             writer.bytes(6, &self.prev_value);
         }
         number(&mut writer, 7, self.prev_index);
-        self.prev_exist.into_iter().for_each(|exist| writer.flag(8, exist));
+        if let Some(prev_exist) = self.prev_exist {
+            writer.flag(8, prev_exist);
+        }
         number(&mut writer, 9, self.expiration().cast_unsigned());
         // `wait` and `since` of watches, which never reach the log.
         number(&mut writer, 10, 0);
@@ -143,14 +143,17 @@ impl Command {
         number(&mut writer, 15, self.time.cast_unsigned());
         // `stream` of watches.
         number(&mut writer, 16, 0);
-        self.refresh.into_iter().for_each(|refresh| writer.flag(17, refresh));
+        if let Some(refresh) = self.refresh {
+            writer.flag(17, refresh);
+        }
         writer.finish()
     }
 
-    /// Whether the data has an expiry, and the time from which it was counted. This runs for every
-    /// proposal, so it copies nothing.
+    /// Whether the data has both an expiry and the time that it was computed from. This runs for
+    /// every proposal, so it copies nothing.
     pub(crate) fn needs_stamp(data: &Bytes) -> bool {
-        let (mut expires, mut has_time) = (false, false);
+        let mut expires = false;
+        let mut has_time = false;
         let mut fields = FieldReader::new(data);
         while let Ok(Some((field, value))) = fields.next() {
             match (field, value) {
@@ -162,8 +165,8 @@ impl Command {
         expires && has_time
     }
 
-    /// Counts the time to live in the data of an entry from `now`, instead of the time that the
-    /// data names. Returns `None` if the data names no such time.
+    /// Recomputes the expiry in an entry's data from `now`, instead of the proposer's time. Returns
+    /// `None` if the data has no expiry or no such time.
     pub fn stamp(data: &Bytes, now: WallTime) -> Option<Bytes> {
         if !Self::needs_stamp(data) {
             return None;
@@ -178,7 +181,7 @@ impl Command {
     /// Decodes the data of an entry, which must not be empty.
     ///
     /// # Errors
-    /// The data is not a command, or is one that this member cannot carry out.
+    /// The data is not a command, or this member cannot apply it.
     pub fn decode(data: &Bytes) -> Result<Self, CommandError> {
         let bare = decode_bare(data);
         if matches!(&bare, Ok(command) if command.verb != Verb::Unknown)
@@ -186,9 +189,7 @@ impl Command {
         {
             return bare;
         }
-        // etcd 3 may have wrapped the command. A wrapped command is malformed when it is read as a
-        // bare one, and a bare one with an unknown verb is malformed when it is read as a wrapped
-        // one.
+        // etcd 3 may have wrapped the command. Each form is malformed when decoded as the other.
         match (decode_wrapped(data), bare) {
             (Ok(command), _) => Ok(command),
             (Err(CommandError::Malformed(_)), bare) => bare,
@@ -197,7 +198,7 @@ impl Command {
     }
 }
 
-/// Reads a bare command.
+/// Decodes a command that is not wrapped in an `InternalRaftRequest`.
 fn decode_bare(data: &Bytes) -> Result<Command, CommandError> {
     let mut command = Command::new(Verb::Unknown, String::new());
     let mut path: &[u8] = &[];
@@ -230,28 +231,23 @@ fn decode_bare(data: &Bytes) -> Result<Command, CommandError> {
     Ok(command)
 }
 
-/// Reads a command in an `InternalRaftRequest` of etcd 3.
+/// Decodes a command that etcd 3 has wrapped in an `InternalRaftRequest`.
 fn decode_wrapped(data: &Bytes) -> Result<Command, CommandError> {
-    const KINDS: [(u64, &str); 9] = [
-        (3, "range"),
-        (4, "put"),
-        (5, "delete_range"),
-        (6, "txn"),
-        (7, "compaction"),
-        (8, "lease_grant"),
-        (9, "lease_revoke"),
-        (10, "alarm"),
-        (11, "lease_checkpoint"),
-    ];
-    let (mut command, mut kind) = (None, "auth or newer");
+    let mut command = None;
+    let mut kind = "auth or newer";
     let mut fields = FieldReader::new(data);
     while let Some((field, value)) = fields.next()? {
         match (field, value) {
             (2, FieldValue::Bytes(bytes)) => command = Some(decode_bare(&data.slice(bytes))),
-            (3..=11, FieldValue::Bytes(_)) => {
-                kind =
-                    KINDS.iter().find(|(known, _)| *known == field).map_or(kind, |(_, name)| name);
-            }
+            (3, FieldValue::Bytes(_)) => kind = "range",
+            (4, FieldValue::Bytes(_)) => kind = "put",
+            (5, FieldValue::Bytes(_)) => kind = "delete_range",
+            (6, FieldValue::Bytes(_)) => kind = "txn",
+            (7, FieldValue::Bytes(_)) => kind = "compaction",
+            (8, FieldValue::Bytes(_)) => kind = "lease_grant",
+            (9, FieldValue::Bytes(_)) => kind = "lease_revoke",
+            (10, FieldValue::Bytes(_)) => kind = "alarm",
+            (11, FieldValue::Bytes(_)) => kind = "lease_checkpoint",
             (1, FieldValue::Number(_)) | (12.., _) => {}
             _ => return Err(CommandError::Malformed("a field has the wrong type")),
         }

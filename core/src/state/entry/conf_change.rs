@@ -1,5 +1,4 @@
-//! Configuration changes: the data of entries of kind
-//! [`EntryKind::ConfChange`](crate::raft::EntryKind::ConfChange).
+//! Encodes configuration changes as the data of log entries.
 
 use bytes::Bytes;
 use prost::Message as _;
@@ -9,20 +8,20 @@ use super::error::WireError;
 use super::raftpb;
 use crate::base::id::MemberId;
 
-/// What happens to the member.
+/// The kind of a configuration change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ConfChangeKind {
-    /// It becomes a voter.
+    /// Adds a voter, or promotes a learner.
     AddNode,
-    /// It leaves, for ever.
+    /// Removes a member permanently.
     RemoveNode,
-    /// Its URLs change. Raft ignores this.
+    /// Changes a member's peer URLs. Raft ignores this.
     UpdateNode,
-    /// It becomes a learner: it receives the log, but has no vote.
+    /// Adds a learner, which receives the log but does not vote.
     AddLearner,
 }
 
-/// A change of one member.
+/// A configuration change that affects one member.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ConfChange {
     /// The ID of the request; 0 in the first entries of a cluster.
@@ -31,7 +30,7 @@ pub struct ConfChange {
     pub kind: ConfChangeKind,
     /// The member that changes; 0 for none, as in a refused change.
     pub node: MemberId,
-    /// The member as JSON ([`Context`](crate::state::cluster::json::Context)); empty for a removal.
+    /// The member as [JSON](crate::state::cluster::json::ConfChangeContext); empty for a removal.
     pub context: Bytes,
 }
 
@@ -45,9 +44,8 @@ impl ConfChange {
             ConfChangeKind::AddLearner => 3,
         };
         let context = (!self.context.is_empty()).then(|| self.context.clone());
-        raftpb::ConfChange { id: self.id, kind, node_id: self.node.0, context }
-            .encode_to_vec()
-            .into()
+        let raw = raftpb::ConfChange { id: self.id, kind, node_id: self.node.0, context };
+        raw.encode_to_vec().into()
     }
 
     /// Decodes the data of an entry.

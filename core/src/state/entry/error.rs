@@ -1,11 +1,11 @@
-//! Errors in the data of peers and log entries.
+//! The errors of decoding peer messages and log entries.
 
 use alloc::string::{String, ToString as _};
 
-/// Why bytes from a peer, or in an entry, cannot be used.
+/// Why a peer message or the data of an entry is invalid.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum WireError {
-    /// They are not a protobuf of the expected message.
+    /// The bytes are not a protobuf of the expected type.
     #[error("{0}")]
     Malformed(String),
     /// A message type that no release of etcd has.
@@ -18,22 +18,22 @@ pub enum WireError {
     /// A configuration change of unknown type.
     #[error("unknown type of configuration change {0}")]
     UnknownConfChange(i32),
-    /// A message without sender.
+    /// A message without a sender.
     #[error("message without sender")]
     NoSender,
-    /// A message without term that is not forwarded for a client.
+    /// A message that lacks a term, although it is not forwarded for a client.
     #[error("message without term")]
     NoTerm,
-    /// Entries that do not follow each other, or whose terms are impossible.
+    /// Entries that are not consecutive, or whose terms are impossible.
     #[error("entries are not consecutive")]
     Entries,
-    /// The configuration of a snapshot is a joint one, has a member 0, or a member twice.
+    /// A snapshot's configuration is joint, has a member with ID 0, or lists a member twice.
     #[error("impossible configuration in snapshot")]
     ConfState,
     /// A message of a type that does not belong on this channel.
     #[error("a message of this type is not allowed here")]
     Misplaced,
-    /// A frame longer than the limit, in bytes.
+    /// A frame of this many bytes exceeds the limit.
     #[error("frame of {0} bytes is too large")]
     TooLarge(u64),
     /// An unknown byte at the start of a frame.

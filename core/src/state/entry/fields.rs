@@ -1,45 +1,40 @@
-//! The fields of a protobuf message, without a schema.
+//! A minimal reader and writer of protobuf fields, for hot paths that bypass prost.
 
 use alloc::vec::Vec;
 use core::ops::Range;
 
 use bytes::Bytes;
 
-/// The types of fields, from the lowest three bits of a field's key.
+// Wire types: the lowest three bits of a field's key.
 const VARINT: u64 = 0;
 const FIXED_64: u64 = 1;
 const BYTES: u64 = 2;
 const FIXED_32: u64 = 5;
 
-/// Why bytes are not a valid message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::state::entry) struct ProtoError(pub(in crate::state::entry) &'static str);
+pub(super) struct ProtoError(pub(super) &'static str);
 
-/// The value of a field.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(in crate::state::entry) enum FieldValue {
+pub(super) enum FieldValue {
     Number(u64),
     /// The position of the bytes in the message.
     Bytes(Range<usize>),
-    /// A value of fixed width. No field that matters here has one.
+    /// A fixed-width value, which none of the relevant fields has.
     Other,
 }
 
-/// Reads the fields one after the other.
-pub(in crate::state::entry) struct FieldReader<'a> {
+pub(super) struct FieldReader<'a> {
     data: &'a [u8],
     at: usize,
 }
 
 impl<'a> FieldReader<'a> {
-    pub(in crate::state::entry) const fn new(data: &'a [u8]) -> Self {
+    pub(super) const fn new(data: &'a [u8]) -> Self {
         Self { data, at: 0 }
     }
 
-    /// The next field with its number; `None` at the end.
-    pub(in crate::state::entry) fn next(
-        &mut self,
-    ) -> Result<Option<(u64, FieldValue)>, ProtoError> {
+    /// Returns the number and value of the next field; `None` at the end.
+    pub(super) fn next(&mut self) -> Result<Option<(u64, FieldValue)>, ProtoError> {
         if self.at == self.data.len() {
             return Ok(None);
         }
@@ -99,30 +94,29 @@ impl<'a> FieldReader<'a> {
 
 const TRUNCATED: ProtoError = ProtoError("it is truncated");
 
-/// Writes fields.
-pub(in crate::state::entry) struct FieldWriter(Vec<u8>);
+pub(super) struct FieldWriter(Vec<u8>);
 
 impl FieldWriter {
-    pub(in crate::state::entry) fn with_capacity(bytes: usize) -> Self {
+    pub(super) fn with_capacity(bytes: usize) -> Self {
         Self(Vec::with_capacity(bytes))
     }
 
-    pub(in crate::state::entry) fn number(&mut self, field: u64, number: u64) {
+    pub(super) fn number(&mut self, field: u64, number: u64) {
         self.varint(field << 3 | VARINT);
         self.varint(number);
     }
 
-    pub(in crate::state::entry) fn flag(&mut self, field: u64, flag: bool) {
+    pub(super) fn flag(&mut self, field: u64, flag: bool) {
         self.number(field, flag.into());
     }
 
-    pub(in crate::state::entry) fn bytes(&mut self, field: u64, bytes: &[u8]) {
+    pub(super) fn bytes(&mut self, field: u64, bytes: &[u8]) {
         self.varint(field << 3 | BYTES);
         self.varint(bytes.len() as u64);
         self.0.extend_from_slice(bytes);
     }
 
-    pub(in crate::state::entry) fn finish(self) -> Bytes {
+    pub(super) fn finish(self) -> Bytes {
         self.0.into()
     }
 

@@ -1,8 +1,7 @@
-//! The flat protobuf messages of etcd's raft, field by field.
+//! The protobuf messages of etcd's `raftpb` package.
 //!
-//! proto2: `required` fields are always written in ascending order, even when zero, as in etcd. An
-//! absent field is read as zero, and an unknown one is skipped. Enumerations are plain numbers
-//! here, so that an unknown value is not mistaken for the first one.
+//! These are proto2: as in etcd, `required` fields are always written, even when zero. Enums are
+//! plain numbers here, so that an unknown value is not mistaken for the first variant.
 
 use alloc::vec::Vec;
 

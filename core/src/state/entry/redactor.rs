@@ -1,11 +1,10 @@
-//! Takes secrets out of what is recorded and, if that is wanted, all keys and values.
+//! Redacts secrets in recordings and, optionally, all keys and values.
 //!
-//! Each text is replaced by another one of the same length. Equal texts get equal replacements, and
-//! different texts get different ones. So a replay compares and counts as the member did. The replacements
-//! depend on a key that is written nowhere, so nobody can find a text by trying.
+//! Replacements preserve length, equality and inequality, so a replay behaves like the recorded
+//! member. They depend on a random key that is never stored, so they cannot be brute-forced.
 //!
-//! Keys that begin with the same bytes also do so after their replacement. So a range of all
-//! keys with a prefix stays one. Other ranges do not: they may hold other keys in a replay.
+//! Keys also keep their common prefixes, so a prefix range selects the same keys in a replay. Other
+//! ranges may not.
 
 mod keys;
 
@@ -24,36 +23,32 @@ use super::fields::FieldReader;
 use super::request::{COMMAND_TAG, EntryRequest};
 use crate::base::redact::Redact;
 use crate::base::scan;
+use crate::proto::auth::{RoleGrantPermissionRequest, UserAddRequest, UserChangePasswordRequest};
 use crate::proto::kv::{Operand, Operation, PutRequest, RequestOp, TxnRequest};
 use crate::proto::log::{Proposal, RaftRequest};
 use crate::raft::{Body, Entry, Message};
 use crate::state::v2::store::Command;
 
-/// The fields of an entry that has secrets: a login, a new user, another password.
+/// The `RaftRequest` fields with secrets: `Authenticate`, `UserAdd` and `UserChangePassword`.
 const SECRET_FIELDS: [u64; 3] = [1012, 1100, 1103];
 
-/// What a hash of a password begins with, before its cost, and how long it is.
 const BCRYPT_PREFIX: &[u8] = b"$2";
 const BCRYPT_LEN: usize = 60;
-/// How much of a hash says only how it was made.
+/// The length of the version and the cost, as in `$2b$10$`, which are not secret.
 const BCRYPT_HEADER_LEN: usize = 7;
 
-/// What comes before the user name and the password in a URL.
 const SCHEME_END: &[u8] = b"://";
-/// The most that is searched for their end.
+/// How far after `://` the end of the userinfo is searched.
 const MAX_USERINFO_LEN: usize = 512;
 
-/// Texts of this length or more are replaced by letters that are derived from a hash. Two shorter ones
-/// could get the same letters.
+/// Texts of at least this length are replaced with a hash. Shorter ones could collide.
 const MIN_HASHED_LEN: usize = 16;
 
-/// Keeps the hash for letters apart from those of the rounds.
+/// Separates the hash for letters from the hashes of the Feistel rounds.
 const LETTERS_DOMAIN: u8 = u8::MAX;
-
-/// How often the halves of a short text are mixed.
 const FEISTEL_ROUNDS: u8 = 8;
 
-/// Replaces what must not be recorded.
+/// Replaces the data that must not appear in a recording.
 #[derive(Clone, Debug)]
 pub struct Redactor {
     key: [u8; 32],
@@ -61,48 +56,48 @@ pub struct Redactor {
 }
 
 impl Redactor {
-    /// `key` is random, and must be written nowhere. `hides_values` says whether all keys and values are
-    /// replaced too.
+    /// Creates a redactor. `key` must be random and never stored. With `hides_values`, all keys and
+    /// values are redacted in addition to secrets.
     pub const fn new(key: [u8; 32], hides_values: bool) -> Self {
         Self { key, hides_values }
     }
 
-    /// Whether all keys and values are replaced.
+    /// Whether all keys and values are redacted.
     pub const fn hides_values(&self) -> bool {
         self.hides_values
     }
 
-    /// The replacement of a secret: letters.
+    /// Replaces a secret with the same number of letters.
     pub(crate) fn letters(&self, text: &[u8]) -> Vec<u8> {
         let letters = self.hash_nibbles(LETTERS_DOMAIN, text).map(|nibble| b'a' + nibble);
         letters.cycle().take(text.len()).collect()
     }
 
-    /// Another value, which no other value of the same length gets.
+    /// Maps a value to another of the same length, without collisions.
     fn permute_value(&self, value: &[u8]) -> Vec<u8> {
         if value.len() >= MIN_HASHED_LEN {
             return self.letters(value);
         }
-        // This is a Feistel network. It maps no two texts to the same one.
-        let nibbles: Vec<u8> = value.iter().flat_map(|byte| [byte >> 4, byte & 15]).collect();
-        let (left, right) = nibbles.split_at(value.len());
-        let (mut left, mut right) = (left.to_vec(), right.to_vec());
+        // A Feistel network is a permutation, so short values cannot collide.
+        let mut nibbles: Vec<u8> = value.iter().flat_map(|byte| [byte >> 4, byte & 15]).collect();
+        let (mut left, mut right) = nibbles.split_at_mut(value.len());
         for round in 0..FEISTEL_ROUNDS {
-            let noise = self.hash_nibbles(round, &left);
-            right.iter_mut().zip(noise).for_each(|(nibble, noise)| *nibble ^= noise);
+            for (nibble, noise) in right.iter_mut().zip(self.hash_nibbles(round, left)) {
+                *nibble ^= noise;
+            }
             core::mem::swap(&mut left, &mut right);
         }
-        left.iter().zip(&right).map(|(high, low)| high << 4 | low).collect()
+        left.iter().zip(&*right).map(|(high, low)| high << 4 | low).collect()
     }
 
-    /// Numbers below 16 that depend on the key and a text. `domain` keeps several uses apart.
+    /// The nibbles of a keyed hash of `text`. `domain` separates the different uses.
     fn hash_nibbles(&self, domain: u8, text: &[u8]) -> impl Iterator<Item = u8> + Clone {
         let hash = Sha256::new().chain_update(self.key).chain_update([domain]);
         let hash: [u8; 32] = hash.chain_update(text).finalize().into();
         hash.into_iter().flat_map(|byte| [byte >> 4, byte & 15])
     }
 
-    /// Takes secrets and values out of the data of an entry. Returns `None` if it has none.
+    /// Redacts the data of an entry. Returns `None` if there is nothing to redact.
     pub(crate) fn entry(&self, data: &Bytes) -> Option<Bytes> {
         if data.is_empty() || !self.hides_values && !has_secrets(data) {
             return None;
@@ -118,7 +113,7 @@ impl Redactor {
         }
     }
 
-    /// As [`entry`](Self::entry), for a command of the v2 API.
+    /// Like [`entry`](Self::entry), for a v2 command.
     pub(crate) fn command(&self, command: &Command) -> Option<Command> {
         self.hides_values.then(|| Command {
             value: self.value_at(&command.path, &command.value).into_owned().into(),
@@ -128,9 +123,9 @@ impl Redactor {
         })
     }
 
-    /// As [`entry`](Self::entry), for a request of the v3 API.
+    /// Like [`entry`](Self::entry), for a v3 request.
     pub(crate) fn proposal(&self, proposal: &Proposal) -> Option<Proposal> {
-        // Nearly all requests have nothing to hide, so they are not copied.
+        // Most requests need no redaction, so check that before cloning.
         match proposal {
             Proposal::Authenticate(_) | Proposal::UserAdd(_) | Proposal::UserChangePassword(_) => {}
             Proposal::Put(_)
@@ -144,23 +139,25 @@ impl Redactor {
         let mut redacted = proposal.clone();
         match &mut redacted {
             Proposal::Authenticate(login) => {
-                login.simple_token = self.text(&login.simple_token);
-                login.password = self.text(&login.password);
+                login.simple_token = self.secret(&login.simple_token);
+                login.password = self.secret(&login.password);
             }
-            Proposal::UserAdd(user) => {
-                user.password = self.text(&user.password);
-                user.hashed_password = self.hash(&user.hashed_password);
-            }
-            Proposal::UserChangePassword(user) => {
-                user.password = self.text(&user.password);
-                user.hashed_password = self.hash(&user.hashed_password);
+            Proposal::UserAdd(UserAddRequest { password, hashed_password, .. })
+            | Proposal::UserChangePassword(UserChangePasswordRequest {
+                password,
+                hashed_password,
+                ..
+            }) => {
+                *password = self.secret(password);
+                *hashed_password = self.password_hash(hashed_password);
             }
             Proposal::Put(put) => self.put(put),
             Proposal::DeleteRange(delete) => self.range(&mut delete.key, &mut delete.range_end),
             Proposal::Txn(txn) => self.txn(txn),
-            Proposal::RoleGrantPermission(granted) => {
-                let permission = granted.perm.iter_mut();
-                permission.for_each(|perm| self.range(&mut perm.key, &mut perm.range_end));
+            Proposal::RoleGrantPermission(RoleGrantPermissionRequest {
+                perm: Some(perm), ..
+            }) => {
+                self.range(&mut perm.key, &mut perm.range_end);
             }
             Proposal::RoleRevokePermission(revoked) => {
                 self.range(&mut revoked.key, &mut revoked.range_end);
@@ -203,24 +200,18 @@ impl Redactor {
         }
     }
 
-    /// Hides the hash of a password in an entry. The result matches the hash in the state after [`scrub`].
-    ///
-    /// [`scrub`]: Self::scrub
-    fn hash(&self, hashed: &str) -> String {
+    /// Redacts a base64 password hash in an entry, in the same way as [`Self::scrub`] in the state.
+    fn password_hash(&self, hashed: &str) -> String {
         match STANDARD.decode(hashed) {
             Ok(mut hash) => {
                 self.scrub(&mut hash);
                 STANDARD.encode(hash)
             }
-            Err(_) => self.text(hashed),
+            Err(_) => self.secret(hashed),
         }
     }
 
-    fn text(&self, text: &str) -> String {
-        self.letters(text.as_bytes()).into_iter().map(char::from).collect()
-    }
-
-    /// As [`entry`](Self::entry), for all entries of a message. A snapshot in it becomes zeros.
+    /// Like [`entry`](Self::entry), for all entries in a message. A snapshot is zeroed.
     pub(crate) fn message(&self, message: &Message) -> Option<Message> {
         match &message.body {
             Body::Append { entries, .. } | Body::Propose { entries } => {
@@ -237,23 +228,22 @@ impl Redactor {
         Some(redacted)
     }
 
-    /// Replaces the data of an entry, if it has secrets or values.
+    /// Like [`entry`](Self::entry), but in place.
     pub(crate) fn redact(&self, data: &mut Bytes) {
         if let Some(redacted) = self.entry(data) {
             *data = redacted;
         }
     }
 
-    /// Replaces the hashes of passwords, and the users and passwords in URLs, wherever they are in
-    /// `bytes`.
+    /// Redacts bcrypt hashes and the userinfo of URLs, wherever they occur in `bytes`.
     pub fn scrub(&self, bytes: &mut [u8]) {
         let mut at = 0;
         while let Some(found) = next_candidate(bytes, at) {
             at = found + BCRYPT_PREFIX.len();
             let rest = &bytes[found..];
             let secret = if rest.starts_with(SCHEME_END) {
-                userinfo_len(rest)
-                    .map(|len| found + SCHEME_END.len()..found + SCHEME_END.len() + len)
+                let start = found + SCHEME_END.len();
+                userinfo_len(&bytes[start..]).map(|len| start..start + len)
             } else {
                 is_bcrypt_hash(rest).then(|| found + BCRYPT_HEADER_LEN..found + BCRYPT_LEN)
             };
@@ -287,7 +277,7 @@ impl Redact for Redactor {
         match path {
             _ if !self.hides_values => value.into(),
             path if path.starts_with("/1") => self.value(value),
-            // The permissions of the role name keys.
+            // A role's permissions contain keys.
             path if path.starts_with("/2/roles/") => {
                 keys::role_permissions(&self.key, value).into()
             }
@@ -296,14 +286,13 @@ impl Redact for Redactor {
     }
 
     fn secret(&self, text: &str) -> String {
-        self.text(text)
+        self.letters(text.as_bytes()).into_iter().map(char::from).collect()
     }
 }
 
-/// The next place from `at` on where a secret may begin.
-fn next_candidate(bytes: &[u8], at: usize) -> Option<usize> {
+/// The next offset from `at` on where a secret may start.
+fn next_candidate(bytes: &[u8], mut at: usize) -> Option<usize> {
     let mask = |word| scan::mask_eq(word, b'$') | scan::mask_eq(word, b':');
-    let mut at = at;
     loop {
         at += scan::first_match(bytes.get(at..)?, mask);
         let rest = bytes.get(at..).filter(|rest| !rest.is_empty())?;
@@ -314,7 +303,7 @@ fn next_candidate(bytes: &[u8], at: usize) -> Option<usize> {
     }
 }
 
-/// Whether a hash of a password begins here: `$2b$10$`, and 53 letters.
+/// Whether `bytes` starts with a bcrypt hash: a header like `$2b$10$`, and 53 base64 characters.
 fn is_bcrypt_hash(bytes: &[u8]) -> bool {
     let Some(hash) = bytes.get(..BCRYPT_LEN) else { return false };
     let (head, rest) = hash.split_at(BCRYPT_HEADER_LEN);
@@ -322,21 +311,16 @@ fn is_bcrypt_hash(bytes: &[u8]) -> bool {
     head[3] == b'$' && head[6] == b'$' && rest.iter().all(is_base64)
 }
 
-/// How many bytes the user and the password have in a URL, if it has any.
-fn userinfo_len(url: &[u8]) -> Option<usize> {
-    let rest = &url[SCHEME_END.len()..];
-    let ends = |byte: &u8| !byte.is_ascii_graphic() || b"/?#,;\"'\\".contains(byte);
-    let end = rest
-        .iter()
-        .take(MAX_USERINFO_LEN)
-        .position(ends)
-        .unwrap_or_else(|| rest.len().min(MAX_USERINFO_LEN));
-    rest[..end].iter().rposition(|byte| *byte == b'@')
+/// The length of the userinfo in the text after a `://`, if it has any.
+fn userinfo_len(rest: &[u8]) -> Option<usize> {
+    let is_delimiter = |byte: &u8| !byte.is_ascii_graphic() || b"/?#,;\"'\\".contains(byte);
+    let authority = rest[..rest.len().min(MAX_USERINFO_LEN)].split(is_delimiter).next()?;
+    authority.iter().rposition(|byte| *byte == b'@')
 }
 
 /// Whether an entry has secrets. This runs for every entry, so it copies nothing.
 fn has_secrets(data: &[u8]) -> bool {
-    // Commands of the v2 API have many fields.
+    // A v2 command has none of these fields, and many others to scan.
     if data.first() == Some(&COMMAND_TAG) {
         return false;
     }
@@ -352,7 +336,6 @@ fn has_secrets(data: &[u8]) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::proto::auth::UserAddRequest;
     use crate::proto::log::LoginRequest;
     use crate::state::v2::store::Verb;
 
@@ -404,7 +387,8 @@ mod tests {
         let success = alloc::vec![RequestOp { request: Some(Operation::Put(put("b"))) }];
         let txn = TxnRequest { success, ..TxnRequest::default() };
         let command = Command { value: value(), ..Command::new(Verb::Put, "/1/a") };
-        let (long, short) = (command.encode(), command.encode_with(ZeroFields::Omitted));
+        let long = command.encode();
+        let short = command.encode_with(ZeroFields::Omitted);
         for data in [entry(Proposal::Put(put("a"))), entry(Proposal::Txn(txn)), long, short] {
             assert_eq!(SECRETS_ONLY.entry(&data), None);
             let redacted = STRICT.entry(&data).unwrap();

@@ -1,4 +1,4 @@
-//! Requests as the data of log entries: those of the v2 API, and those of the v3 API.
+//! Decodes the data of a log entry as a v2 command or a v3 request.
 
 use bytes::Bytes;
 use prost::Message as _;
@@ -7,10 +7,10 @@ use super::command::CommandError;
 use crate::proto::log::{Proposal, RaftRequest};
 use crate::state::v2::store::Command;
 
-/// The first byte of a bare command: it begins with its first field, even if that is zero.
+/// The first byte of an unwrapped v2 command, which always starts with field 1.
 pub(super) const COMMAND_TAG: u8 = 1 << 3;
 
-/// What a log entry asks for.
+/// The request in a log entry.
 #[derive(Clone, Debug, PartialEq)]
 pub enum EntryRequest {
     /// A command for the v2 store.
@@ -23,21 +23,19 @@ impl EntryRequest {
     /// Decodes the data of an entry, which must not be empty.
     ///
     /// # Errors
-    /// The data is neither, or is a command that this member cannot carry out.
+    /// The data is neither kind of request, or is a command that this member cannot apply.
     pub fn decode(data: &Bytes) -> Result<Self, CommandError> {
         if data.first() != Some(&COMMAND_TAG)
             && let Ok(request) = RaftRequest::decode(data.clone())
+            && !matches!(request.proposal, Some(Proposal::V2(_)) | None)
         {
-            match request.proposal {
-                Some(Proposal::V2(_)) | None => {}
-                Some(_) => return Ok(Self::V3(request)),
-            }
+            return Ok(Self::V3(request));
         }
         Command::decode(data).map(Self::V2)
     }
 }
 
-/// A request of the v3 API in a recording: as the log has it.
+/// A serde adapter that stores a v3 request in a recording in its log encoding.
 pub(crate) mod as_bytes {
     use bytes::Bytes;
     use prost::Message as _;

@@ -1,14 +1,12 @@
-//! The keys that separate the parts of a node.
+//! The separator keys of an inner node of the tree.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-/// How many bytes the place of a key takes.
 const OFFSET_LEN: usize = 4;
 
-/// Keys in order, in one piece of memory, since a search waits for each piece that it must load.
-/// First come the places where the keys end, then the keys. Only a split or a join of nodes changes
-/// them. Then all is written anew.
+/// Sorted keys in a single allocation, to save cache misses during a search: first the end offsets
+/// of the keys, then the keys. A split or merge of nodes rebuilds the whole allocation.
 #[derive(Clone)]
 pub(super) struct Bounds {
     len: usize,
@@ -25,7 +23,9 @@ impl Bounds {
             end += key.len();
             bytes.extend_from_slice(&u32::try_from(end).unwrap_or(u32::MAX).to_le_bytes());
         }
-        keys.for_each(|key| bytes.extend_from_slice(key));
+        for key in keys {
+            bytes.extend_from_slice(key);
+        }
         Self { len, bytes: bytes.into() }
     }
 
@@ -33,9 +33,10 @@ impl Bounds {
         (0..self.len).map(|at| self.get(at))
     }
 
-    /// The number of the first key for which `before` is false. It is true for all keys before that.
+    /// Like [`slice::partition_point`].
     pub(super) fn partition_point(&self, before: impl Fn(&[u8]) -> bool) -> usize {
-        let (mut low, mut high) = (0, self.len);
+        let mut low = 0;
+        let mut high = self.len;
         while low < high {
             let middle = usize::midpoint(low, high);
             if before(self.get(middle)) {

@@ -1,7 +1,7 @@
-//! The entries of a leaf.
+//! The leaves of the tree.
 //!
-//! To look at the key of an entry means to wait for memory, mostly twice. So a leaf has a few bytes
-//! of each key, from where the keys begin to differ. They nearly always decide.
+//! Reading an entry's key usually costs two cache misses. So a leaf stores a *hint* per entry: the
+//! eight key bytes after the leaf's common prefix, which decide nearly every comparison.
 
 use alloc::vec::Vec;
 use core::mem;
@@ -11,17 +11,16 @@ use core::slice;
 use super::TreeEntry;
 use crate::state::span::KeySpan;
 
-/// The memory of a leaf grows by so many entries. On average, a leaf is not much more than half full.
+/// A leaf's capacity grows in small steps, because the average leaf is only about half full.
 const CAPACITY_STEP: usize = 4;
 
-/// Entries in order.
 pub(super) struct Leaf<E> {
-    /// All keys begin with the same bytes, at least as many as this.
+    /// All keys share a prefix of at least this length.
     prefix_len: usize,
     entries: Vec<Slot<E>>,
 }
 
-/// An entry after the next bytes of its key.
+/// An entry with its key hint.
 pub(super) type Slot<E> = (u64, E);
 
 impl<E: TreeEntry> Leaf<E> {
@@ -58,7 +57,6 @@ impl<E: TreeEntry> Leaf<E> {
         self.entries.get(at).map(|(_, entry)| entry)
     }
 
-    /// The entries that are in a span.
     pub(super) fn within(&self, span: KeySpan<'_>) -> impl DoubleEndedIterator<Item = &E> {
         let before = |key: &[u8]| self.search(key).unwrap_or_else(|at| at);
         let start = if span.from.is_empty() { 0 } else { before(span.from) };
@@ -71,7 +69,7 @@ impl<E: TreeEntry> Leaf<E> {
         entries.iter().map(|(_, entry)| entry)
     }
 
-    /// Adds an entry, or replaces and returns the one with the same key.
+    /// Returns the replaced entry with the same key, or else `Err` with the new entry's index.
     pub(super) fn insert(&mut self, entry: E) -> Result<E, usize> {
         let at = match self.search(entry.key()) {
             Ok(at) => return Ok(mem::replace(&mut self.entries[at].1, entry)),
@@ -95,13 +93,11 @@ impl<E: TreeEntry> Leaf<E> {
         Some(self.entries.remove(at).1)
     }
 
-    /// Takes over the entries of the next leaf.
     pub(super) fn append(&mut self, right: Self) {
         self.entries.extend(right.entries);
         self.rebuild_hints();
     }
 
-    /// Splits off the entries from `at` on.
     pub(super) fn split_off(&mut self, at: usize) -> Self {
         let right = self.entries.drain(at..).map(|(_, entry)| entry);
         let right = Self::new(right);
@@ -110,57 +106,49 @@ impl<E: TreeEntry> Leaf<E> {
         right
     }
 
-    /// Where a key is. If it is not there, the place is only right if the key begins with the common
-    /// bytes.
+    /// A binary search, whose `Err` index is only correct if `key` has the leaf's common prefix.
     fn search_by_hint(&self, key: &[u8]) -> Result<usize, usize> {
         let wanted = key_hint(key, self.prefix_len);
-        let start = self.entries.partition_point(|(bytes, _)| *bytes < wanted);
-        let equal = self.entries[start..].iter().take_while(|(bytes, _)| *bytes == wanted).count();
+        let start = self.entries.partition_point(|(hint, _)| *hint < wanted);
+        let equal = self.entries[start..].iter().take_while(|(hint, _)| *hint == wanted).count();
         let equal = &self.entries[start..start + equal];
         let at = equal.binary_search_by(|(_, entry)| entry.key().cmp(key));
         at.map(|at| start + at).map_err(|at| start + at)
     }
 
-    /// Where a key is, or would be.
+    /// Like [`slice::binary_search`].
     fn search(&self, key: &[u8]) -> Result<usize, usize> {
         self.search_by_hint(key).map_err(|at| match self.neighbour(at) {
-            // The key is before or after all others.
-            Some(other) if !self.has_prefix(key, other) => {
-                if key < other {
-                    0
-                } else {
-                    self.len()
-                }
-            }
-            _ => at,
+            Some(other) if self.has_prefix(key, other) => at,
+            // Without the common prefix, the key sorts before or after all entries.
+            Some(other) if key < other => 0,
+            _ => self.len(),
         })
     }
 
-    /// The key of an entry beside a place.
+    /// The key at index `at`, or the last key if `at` is past the end.
     fn neighbour(&self, at: usize) -> Option<&[u8]> {
         let at = at.min(self.len().checked_sub(1)?);
         self.entries.get(at).map(|(_, entry)| entry.key())
     }
 
-    /// Whether a key begins with the common bytes, as another key of the leaf does.
+    /// Whether `key` has the leaf's common prefix, given `other`, any key in the leaf.
     fn has_prefix(&self, key: &[u8], other: &[u8]) -> bool {
         key.get(..self.prefix_len) == other.get(..self.prefix_len)
     }
 
-    /// Finds out anew from where on the keys differ.
     fn rebuild_hints(&mut self) {
-        if let [(_, first), .., (_, last)] = &self.entries[..] {
-            self.prefix_len = common_prefix_len(first.key(), last.key());
-        } else {
-            self.prefix_len = 0;
-        }
-        for (bytes, entry) in &mut self.entries {
-            *bytes = key_hint(entry.key(), self.prefix_len);
+        self.prefix_len = match &self.entries[..] {
+            [(_, first), .., (_, last)] => common_prefix_len(first.key(), last.key()),
+            _ => 0,
+        };
+        for (hint, entry) in &mut self.entries {
+            *hint = key_hint(entry.key(), self.prefix_len);
         }
     }
 }
 
-/// A copy is made to be written. So it has room for one more entry.
+/// A leaf is cloned in order to be written, so the clone reserves space for one more entry.
 impl<E: Clone> Clone for Leaf<E> {
     fn clone(&self) -> Self {
         let mut entries = Vec::with_capacity(capacity_for(self.entries.len()));
@@ -169,17 +157,16 @@ impl<E: Clone> Clone for Leaf<E> {
     }
 }
 
-/// The memory for a number of entries, with room for one more.
+/// The capacity for this many entries plus one.
 const fn capacity_for(entries: usize) -> usize {
     (entries + 1).next_multiple_of(CAPACITY_STEP)
 }
 
-/// How many bytes two keys have in common at their beginning.
 pub(crate) fn common_prefix_len(a: &[u8], b: &[u8]) -> usize {
     a.iter().zip(b).take_while(|(a, b)| a == b).count()
 }
 
-/// The bytes of a key from `prefix_len` on, as a number that has the same order.
+/// Up to eight bytes of `key` after the prefix, as a number with the same ordering.
 fn key_hint(key: &[u8], prefix_len: usize) -> u64 {
     let rest = key.get(prefix_len..).unwrap_or_default();
     if let Some(bytes) = rest.first_chunk() {

@@ -26,7 +26,7 @@ impl TreeEntry for Item {
 }
 
 impl<E: TreeEntry> Tree<E> {
-    /// Checks everything that the code relies on.
+    /// Checks all invariants of the tree.
     fn check(&self) {
         check(&self.root, true);
     }
@@ -41,7 +41,7 @@ fn check<E: TreeEntry>(child: &Child<E>, root: bool) -> usize {
     assert!(child.node.len() <= MAX_ITEMS);
     let TreeNode::Inner { bounds, children } = &*child.node else { return 0 };
     assert_eq!(bounds.iter().count() + 1, children.len());
-    assert!(children.len() > 1, "a node with one part is of no use");
+    assert!(children.len() > 1, "an inner node has at least two children");
     assert!(root || children.len() >= MIN_ITEMS);
     let depths: Vec<usize> = children.iter().map(|child| check(child, false)).collect();
     assert!(depths.iter().all(|depth| *depth == depths[0]));
@@ -83,7 +83,8 @@ proptest! {
 
     #[test]
     fn tree_behaves_like_btree_map(steps in any_steps(), ends in many((any_key(), any_key()), 10)) {
-        let (mut tree, mut map) = (Tree::new(), BTreeMap::new());
+        let mut tree = Tree::new();
+        let mut map = BTreeMap::new();
         let mut versions = Vec::new();
         for (at, (key, number)) in steps.into_iter().enumerate() {
             if at % 100 == 0 {

@@ -1,4 +1,4 @@
-//! Reading a tree.
+//! Lookups, counts and iteration over the tree.
 
 use alloc::vec::Vec;
 use core::ops::{Bound, ControlFlow, RangeInclusive};
@@ -8,17 +8,16 @@ use super::leaf::Slot;
 use super::{Bounds, Child, Tree, TreeEntry, TreeNode};
 use crate::state::span::KeySpan;
 
-/// What is known of the entries below a node, before they are visited.
+/// The statistics by which a traversal can skip a subtree.
 #[derive(Clone, Copy)]
 pub(crate) struct SubtreeStats {
-    /// How many of them are live.
+    /// The number of live entries.
     pub(crate) live: usize,
-    /// None was changed after this revision.
+    /// An upper bound on the revisions of the entries.
     pub(crate) max_rev: i64,
 }
 
 impl<E: TreeEntry> Tree<E> {
-    /// The entry with this key.
     pub(crate) fn get(&self, key: &[u8]) -> Option<&E> {
         let mut node = &*self.root.node;
         loop {
@@ -32,12 +31,11 @@ impl<E: TreeEntry> Tree<E> {
         }
     }
 
-    /// How many live entries a span has. O(log n).
+    /// Counts the live entries in a span, in O(log n).
     pub(crate) fn count(&self, span: KeySpan<'_>) -> usize {
         if span.is_empty() { 0 } else { count(&self.root, span) }
     }
 
-    /// All entries, in order.
     pub(crate) fn iter(&self) -> Iter<'_, E> {
         Iter { leaf: [].iter(), stack: Vec::from([slice::from_ref(&self.root).iter()]) }
     }
@@ -45,7 +43,8 @@ impl<E: TreeEntry> Tree<E> {
     /// The entries that follow `last`, in order; all entries if there is no `last`.
     pub(crate) fn after<'a>(&'a self, last: Option<&E>) -> Iter<'a, E> {
         let Some(key) = last.map(E::key) else { return self.iter() };
-        let (mut node, mut stack) = (&*self.root.node, Vec::new());
+        let mut node = &*self.root.node;
+        let mut stack = Vec::new();
         loop {
             match node {
                 TreeNode::Leaf(entries) => return Iter { leaf: entries.slots_after(key), stack },
@@ -58,8 +57,8 @@ impl<E: TreeEntry> Tree<E> {
         }
     }
 
-    /// Visits the entries of a span, in order or `backwards`, until `visit` breaks. `enter` decides
-    /// for each node whether its entries are worth a visit.
+    /// Visits the entries of a span, in order or `backwards`, until `visit` breaks. A subtree is
+    /// skipped if `enter` returns false.
     pub(crate) fn walk<'a>(
         &'a self,
         span: KeySpan<'_>,
@@ -74,11 +73,11 @@ impl<E: TreeEntry> Tree<E> {
     }
 }
 
-/// Entries in order.
+/// An in-order iterator over the entries of a tree.
 pub(crate) struct Iter<'a, E> {
-    /// What is left of a leaf.
+    /// The remaining entries of the current leaf.
     leaf: slice::Iter<'a, Slot<E>>,
-    /// What is left of the nodes above it.
+    /// The remaining children of each ancestor.
     stack: Vec<slice::Iter<'a, Child<E>>>,
 }
 
@@ -136,13 +135,13 @@ fn walk<'a, E: TreeEntry>(
     }
 }
 
-/// The parts of a node that can have keys of a span.
+/// The indexes of the children that may hold keys in the span.
 fn overlap(bounds: &Bounds, span: KeySpan<'_>) -> RangeInclusive<usize> {
     let first = bounds.partition_point(|bound| bound <= span.from);
     first..=bounds.partition_point(|bound| span.is_before_end(bound))
 }
 
-/// What is left of a span for one of the parts that it touches: only the outermost ones are cut.
+/// The span for the child `at`. Only the first and the last overlapping child need a bound.
 fn clamp_span<'a>(span: KeySpan<'a>, overlap: &RangeInclusive<usize>, at: usize) -> KeySpan<'a> {
     KeySpan {
         from: if at == *overlap.start() { span.from } else { b"" },

@@ -34,11 +34,10 @@ fn attributes_are_encoded_like_etcd() {
 
 #[test]
 fn strings_are_escaped_like_go() {
-    let mut out = String::new();
-    push_string(&mut out, "a\"\\\n\r\t\u{8}\u{c}\u{1f}\u{7f}<>&\u{2028}é🦀/");
+    let name = "a\"\\\n\r\t\u{8}\u{c}\u{1f}\u{7f}<>&\u{2028}é🦀/".into();
     assert_eq!(
-        out,
-        "\"a\\\"\\\\\\n\\r\\t\\u0008\\u000c\\u001f\u{7f}\\u003c\\u003e\\u0026\\u2028é🦀/\""
+        Attributes { name, client_urls: vec![] }.encode(),
+        "{\"name\":\"a\\\"\\\\\\n\\r\\t\\u0008\\u000c\\u001f\u{7f}\\u003c\\u003e\\u0026\\u2028é🦀/\"}"
     );
 }
 

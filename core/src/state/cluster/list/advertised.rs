@@ -1,8 +1,7 @@
-//! Checks that a member advertises the URLs under which the others know it.
+//! Checks that a member advertises the peer URLs under which the initial cluster lists it.
 //!
-//! IDs are hashes of the listed URLs, so members agree on them whatever is advertised. But if a
-//! member advertised something else, others would look for it in the wrong place. Host names are
-//! resolved only if the comparison needs it. The caller does the lookups.
+//! IDs are hashes of the listed URLs, so a mismatch would not change them, but peers would look for
+//! the member at the wrong address. The caller resolves host names if the comparison needs them.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
@@ -22,13 +21,12 @@ pub struct ResolvedHosts {
 }
 
 impl ResolvedHosts {
-    /// Nothing was looked up.
+    /// Creates an empty set of results.
     pub const fn new() -> Self {
         Self { hosts: BTreeMap::new() }
     }
 
-    /// Records the result of the lookup of `host`: addresses in text form, or the cause of the
-    /// failure in words. Texts that are not addresses are left out.
+    /// Records the addresses of `host`, or the lookup error. Invalid addresses are skipped.
     pub fn insert(&mut self, host: &str, result: Result<Vec<String>, String>) {
         let result = result.map(|texts| texts.iter().filter_map(|text| address(text)).collect());
         self.hosts.insert(host.to_ascii_lowercase(), result);
@@ -36,12 +34,10 @@ impl ResolvedHosts {
 
     /// The addresses of a URL's host: the host itself if it is an address, or what it resolved to.
     fn addresses(&self, url: &Url) -> BTreeSet<IpAddr> {
-        match literal_address(url) {
-            Some(ip) => BTreeSet::from([ip]),
-            None => match self.hosts.get(&url.canonical_host()) {
-                Some(Ok(addresses)) => addresses.clone(),
-                _ => BTreeSet::new(),
-            },
+        match (literal_address(url), self.hosts.get(&url.canonical_host())) {
+            (Some(ip), _) => BTreeSet::from([ip]),
+            (None, Some(Ok(addresses))) => addresses.clone(),
+            (None, _) => BTreeSet::new(),
         }
     }
 
@@ -58,16 +54,15 @@ impl ResolvedHosts {
     }
 }
 
-/// The URLs that are on one side only, by their canonical form.
+/// The URLs that occur on only one side, compared by their canonical form.
 struct UrlDiff<'a> {
     listed: Vec<&'a Url>,
     advertised: Vec<&'a Url>,
 }
 
 impl InitialCluster {
-    /// The host names (in lower case) that must be looked up before
-    /// [`InitialCluster::advertised_matches`] can decide. None if the URLs are equal as they are,
-    /// or if no address could make them equal.
+    /// The lower-case host names to resolve before calling [`Self::advertised_matches`]. Empty if
+    /// the URLs are already equal, or if no address could make them equal.
     pub fn hosts_to_resolve(&self, name: &str, advertised: &[Url]) -> BTreeSet<String> {
         let Some(listed) = self.urls(name) else { return BTreeSet::new() };
         let diff = UrlDiff::between(listed, advertised);
@@ -78,11 +73,11 @@ impl InitialCluster {
         urls.filter(|url| is_dns_name(url)).map(|url| url.canonical_host()).collect()
     }
 
-    /// Checks that `advertised` are the URLs under which `name` is listed. Their canonical forms
-    /// are compared, and where those differ, the addresses of their hosts.
+    /// Checks that `advertised` are the URLs under which `name` is listed. URLs match if their
+    /// canonical forms are equal, or if their hosts share an address.
     ///
     /// # Errors
-    /// They are not, or `name` is not listed. The hints show both sets and the difference.
+    /// The URLs differ, or `name` is not listed. The hints show both sets and the difference.
     pub fn advertised_matches(
         &self,
         name: &str,
@@ -107,7 +102,7 @@ impl<'a> UrlDiff<'a> {
         Self { listed: without(listed, advertised), advertised: without(advertised, listed) }
     }
 
-    /// Whether everything on either side has a counterpart on the other.
+    /// Whether every URL on either side has a counterpart on the other.
     fn all_match(&self, same: impl Fn(&Url, &Url) -> bool) -> bool {
         self.listed.len() == self.advertised.len()
             && self.listed.iter().all(|a| self.advertised.iter().any(|b| same(a, b)))
@@ -121,13 +116,13 @@ fn same_except_host(a: &Url, b: &Url) -> bool {
         && a.userinfo_and_tail() == b.userinfo_and_tail()
 }
 
-/// Whether both are the same place: by their texts, or by what their hosts resolved to.
+/// Whether two URLs name the same endpoint, textually or after resolving their hosts.
 pub(super) fn same_endpoint(a: &Url, b: &Url, resolved: &ResolvedHosts) -> bool {
     a.canonical() == b.canonical()
         || same_except_host(a, b) && !resolved.addresses(a).is_disjoint(&resolved.addresses(b))
 }
 
-/// Two addresses are the same or not. If one of the hosts is a name, only DNS knows.
+/// Two IP literals can be compared directly. If a host is a name, only DNS can tell.
 fn may_be_same_host(a: &Url, b: &Url) -> bool {
     match (literal_address(a), literal_address(b)) {
         (Some(a), Some(b)) => a == b,
@@ -141,14 +136,13 @@ fn address(text: &str) -> Option<IpAddr> {
     text.parse().ok().map(|ip: IpAddr| ip.to_canonical())
 }
 
-/// The host, if it is an address. An IPv4 address that is written as IPv6 counts as IPv4. An
-/// address with a zone does not count: the same address is another place in another zone.
+/// The host as a canonical IP address. An address with a zone is excluded, because the same address
+/// is another host in another zone.
 fn literal_address(url: &Url) -> Option<IpAddr> {
     if url.host().contains('%') { None } else { url.ip().map(|ip| ip.to_canonical()) }
 }
 
-/// Whether the host is looked up. `localhost` is not, as in etcd: it is another machine for each
-/// member, so it never stands for an address that the others know.
+/// Whether the host must be resolved. As in etcd, `localhost` never is: it differs for each member.
 pub(super) fn is_dns_name(url: &Url) -> bool {
     url.ip().is_none() && !url.host().is_empty() && url.canonical_host() != "localhost"
 }

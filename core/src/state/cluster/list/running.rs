@@ -1,7 +1,6 @@
-//! Checks that a list is that of a running cluster.
+//! Compares `-initial-cluster` with the membership of the running cluster that a member joins.
 //!
-//! A joining member derives no IDs, but takes them over from the cluster. So the list is compared
-//! with the members of the cluster, in any order, by the places that their peer URLs stand for.
+//! A joining member takes its ID from the cluster, so members are matched by their peer URLs alone.
 
 use alloc::collections::BTreeSet;
 use alloc::format;
@@ -15,8 +14,8 @@ use crate::base::member::Member;
 use crate::base::url::Url;
 
 impl InitialCluster {
-    /// The host names (in lower case) that must be looked up before [`InitialCluster::match_running`] can
-    /// decide; none if all URLs are equal as they are.
+    /// The lower-case host names to resolve before calling [`Self::match_running`]. Empty if all
+    /// URLs are already equal.
     pub fn hosts_to_compare(&self, running: &[Member]) -> BTreeSet<String> {
         let unresolved = ResolvedHosts::new();
         let (listed, members) = self.unmatched(running, &unresolved);
@@ -28,11 +27,10 @@ impl InitialCluster {
         urls.filter(|url| is_dns_name(url)).map(Url::canonical_host).collect()
     }
 
-    /// The member of the cluster that `name` in the list stands for, if the list is that of the
-    /// cluster.
+    /// Returns the running member that corresponds to `name` in this list.
     ///
     /// # Errors
-    /// It is not. The hints show both sides and the difference.
+    /// The list does not match the cluster. The hints show both sides and the difference.
     pub fn match_running<'a>(
         &self,
         running: &'a [Member],
@@ -107,13 +105,13 @@ impl InitialCluster {
     }
 }
 
-/// Whether both are the same places.
+/// Whether both lists name the same endpoints.
 fn same_urls(a: &[Url], b: &[Url], resolved: &ResolvedHosts) -> bool {
     let among = |url: &Url, others: &[Url]| others.iter().any(|o| same_endpoint(url, o, resolved));
     a.len() == b.len() && a.iter().all(|url| among(url, b)) && b.iter().all(|url| among(url, a))
 }
 
-/// The names and URLs of members. A member that has not started has no name yet.
+/// Formats members as `NAME=URL` pairs. A member that has not started has no name yet.
 pub(crate) fn describe_members(members: &[Member]) -> String {
     let all: Vec<String> = members.iter().flat_map(member_pairs).collect();
     all.join(",")
@@ -125,7 +123,6 @@ fn member_pairs(member: &Member) -> impl Iterator<Item = String> {
 }
 
 fn pairs(name: &str, urls: &[Url]) -> impl Iterator<Item = String> {
-    let name = name.to_string();
     urls.iter().map(move |url| format!("{name}={url}"))
 }
 

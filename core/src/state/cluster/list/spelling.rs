@@ -1,7 +1,6 @@
-//! Lists that differ only in spelling.
+//! Diagnoses member lists that differ only in the spelling of their URLs.
 //!
-//! IDs are made from URLs as they are written, so `http://Node1:2380` and `http://node1:2380` are
-//! two members. That is easily missed when the lists are compared by eye.
+//! IDs hash URLs as written, so `http://Node1:2380` and `http://node1:2380` are different members.
 
 use alloc::collections::BTreeMap;
 use alloc::format;
@@ -10,7 +9,7 @@ use alloc::string::String;
 use crate::base::member::Member;
 use crate::base::url::Url;
 
-/// How `theirs` differ from `ours`, if they differ only in spelling.
+/// Describes how `theirs` differs from `ours`, if they differ only in spelling.
 pub(crate) fn spelling_mismatch(ours: &[Url], theirs: &[Member]) -> Option<String> {
     let by_canonical = |urls: &mut dyn Iterator<Item = &Url>| -> BTreeMap<String, String> {
         urls.map(|url| (url.canonical(), format!("{url}"))).collect()
@@ -41,8 +40,8 @@ mod tests {
         assert_eq!(mismatch("a=http://node1:2380,b=http://[2001:db8::1]:2380"), None);
         assert_eq!(mismatch("a=http://node2:2380,b=http://[2001:db8::1]:2380"), None);
         assert_eq!(mismatch("a=http://Node1:2380"), None);
-        let mismatch =
-            mismatch("a=http://Node1:2380,b=http://[2001:DB8::1]:2380").expect("case is all");
+        let mismatch = mismatch("a=http://Node1:2380,b=http://[2001:DB8::1]:2380")
+            .expect("only the case differs");
         assert!(
             mismatch.ends_with("http://[2001:DB8::1]:2380 there, http://[2001:db8::1]:2380 here")
         );

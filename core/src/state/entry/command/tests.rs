@@ -143,7 +143,7 @@ proptest! {
         let data = Bytes::from(data);
         match (decode_bare(&data), RawRequest::decode(data)) {
             (Ok(command), Ok(reference)) => prop_assert_eq!(command, reference.command()),
-            (Ok(_), Err(error)) => prop_assert!(false, "the library says: {error}"),
+            (Ok(_), Err(error)) => prop_assert!(false, "prost rejects the input: {error}"),
             (Err(_), _) => {}
         }
     }

@@ -1,8 +1,7 @@
-//! Other names for keys.
+//! Prefix-preserving redaction of keys.
 //!
-//! Each letter and digit is replaced by another one, which depends on all that comes before it. So two
-//! names differ from the same place on as before. Everything else stays: slashes and other signs give keys
-//! their structure.
+//! Each letter and digit is replaced depending on all bytes before it, so two keys keep the length
+//! of their common prefix. Slashes and other punctuation stay, which preserves the structure.
 
 use alloc::borrow::Cow;
 use alloc::string::String;
@@ -11,58 +10,50 @@ use core::hash::Hasher as _;
 
 use siphasher::sip::SipHasher13;
 
-/// The key by which the API servers of Kubernetes agree on the next compaction. The quota lets it pass.
+/// Kubernetes coordinates compactions through this key. It is exempt from the quota, so it stays.
 const COMPACT_REV_KEY: &[u8] = b"compact_rev_key";
 
-/// How many digits the names have that the v2 store makes up. A replay makes them up again.
+/// The length of the v2 store's in-order keys. A replay regenerates them, so they stay unchanged.
 const IN_ORDER_KEY_LEN: usize = 20;
 
-/// The bytes that go on with a character beyond ASCII.
-const UTF8_CONTINUATION: core::ops::RangeInclusive<u8> = 0x80..=0xbf;
-
 fn hasher(key: &[u8; 32], domain: u8) -> SipHasher13 {
-    let half = key.first_chunk().expect("a key is longer");
+    let half = key.first_chunk().expect("the key has more than 16 bytes");
     let mut hasher = SipHasher13::new_with_key(half);
     hasher.write_u8(domain);
     hasher
 }
 
-/// Replaces a name. `prefix_hash` has hashed what comes before it.
+/// Redacts a name. `prefix_hash` has already hashed everything before it.
 fn substitute(mut prefix_hash: SipHasher13, name: &[u8]) -> Vec<u8> {
-    let rotate = |byte: u8, first: u8, count: u8, noise: u64| {
-        let offset = (u64::from(byte - first) + noise) % u64::from(count);
-        first + u8::try_from(offset).unwrap_or_default()
-    };
+    let mut redacted = Vec::with_capacity(name.len());
     let mut last = 0;
-    name.iter()
-        .map(|byte| {
-            let noise = prefix_hash.finish() >> 8;
-            let other = match *byte {
-                b'0'..=b'9' => rotate(*byte, b'0', 10, noise),
-                b'a'..=b'z' => rotate(*byte, b'a', 26, noise),
-                b'A'..=b'Z' => rotate(*byte, b'A', 26, noise),
-                // After some bytes, not all of these are valid.
-                0x80..=0xbf if !matches!(last, 0xe0 | 0xed | 0xf0 | 0xf4) => {
-                    rotate(*byte, *UTF8_CONTINUATION.start(), 64, noise)
-                }
-                _ => *byte,
-            };
-            // A path may have several slashes for one.
-            if (last, *byte) != (b'/', b'/') {
-                prefix_hash.write_u8(*byte);
-            }
-            last = *byte;
-            other
-        })
-        .collect()
+    for &byte in name {
+        let noise = prefix_hash.finish() >> 8;
+        let rotate =
+            |first: u8, count: u64| first + ((u64::from(byte - first) + noise) % count) as u8;
+        redacted.push(match byte {
+            b'0'..=b'9' => rotate(b'0', 10),
+            b'a'..=b'z' => rotate(b'a', 26),
+            b'A'..=b'Z' => rotate(b'A', 26),
+            // UTF-8 continuation bytes. After these lead bytes, not all of them are valid.
+            0x80..=0xbf if !matches!(last, 0xe0 | 0xed | 0xf0 | 0xf4) => rotate(0x80, 64),
+            _ => byte,
+        });
+        // In a path, repeated slashes are equivalent to one.
+        if (last, byte) != (b'/', b'/') {
+            prefix_hash.write_u8(byte);
+        }
+        last = byte;
+    }
+    redacted
 }
 
-/// Another key for one of the v3 API.
+/// Redacts a v3 key.
 pub(super) fn key<'a>(secret: &[u8; 32], key: &'a [u8]) -> Cow<'a, [u8]> {
     if key == COMPACT_REV_KEY { key.into() } else { substitute(hasher(secret, 3), key).into() }
 }
 
-/// The end of a range, so that it still has all keys with a prefix, if it had.
+/// Redacts the end of a range, so that a prefix range stays a prefix range.
 pub(super) fn range_end<'a>(secret: &[u8; 32], start: &[u8], end: &'a [u8]) -> Cow<'a, [u8]> {
     if end.is_empty() || end == b"\0" {
         return end.into();
@@ -81,7 +72,7 @@ fn prefix_end(prefix: &[u8]) -> Option<Vec<u8>> {
     Some(end)
 }
 
-/// Another path for one of the v2 store.
+/// Redacts a path in the v2 store.
 pub(super) fn path<'a>(secret: &[u8; 32], path: &'a str) -> Cow<'a, str> {
     match path.strip_prefix("/1") {
         Some(rest) if !rest.is_empty() => {
@@ -93,7 +84,7 @@ pub(super) fn path<'a>(secret: &[u8; 32], path: &'a str) -> Cow<'a, str> {
     }
 }
 
-/// Replaces a path of the v2 API, which has no `/1` at its beginning.
+/// Redacts a client's v2 path, which lacks the store's `/1` prefix.
 fn substitute_path(secret: &[u8; 32], path: &[u8]) -> Vec<u8> {
     let mut other = substitute(hasher(secret, 2), path);
     let mut at = 0;
@@ -106,7 +97,7 @@ fn substitute_path(secret: &[u8; 32], path: &[u8]) -> Vec<u8> {
     other
 }
 
-/// The record of a role with other paths in its permissions: all texts that begin with a slash.
+/// Redacts the paths in the JSON record of a role: all strings that start with a slash.
 pub(super) fn role_permissions(secret: &[u8; 32], record: &[u8]) -> Vec<u8> {
     let mut other = record.to_vec();
     let mut at = 0;
@@ -153,8 +144,8 @@ mod tests {
     proptest! {
         #[test]
         fn redacted_keys_keep_their_common_prefix_length(one in ".{0,12}", other in ".{0,12}") {
-            let (one, other) = (one.as_bytes(), other.as_bytes());
-            let (first, second) = (key(&SECRET, one), key(&SECRET, other));
+            let [one, other] = [one.as_bytes(), other.as_bytes()];
+            let [first, second] = [one, other].map(|name| key(&SECRET, name));
             prop_assert_eq!((first.len(), second.len()), (one.len(), other.len()));
             prop_assert_eq!(common_prefix_len(&first, &second), common_prefix_len(one, other));
         }
@@ -163,7 +154,8 @@ mod tests {
         fn redacted_prefix_range_covers_the_same_keys(prefix in "[a-z/]{1,6}", rest in "[a-z/]{0,6}", other in "[a-z/]{1,9}") {
             let prefix = prefix.as_bytes();
             let end = prefix_end(prefix).unwrap();
-            let (start, redacted_end) = (key(&SECRET, prefix), range_end(&SECRET, prefix, &end));
+            let start = key(&SECRET, prefix);
+            let redacted_end = range_end(&SECRET, prefix, &end);
             for name in [[prefix, rest.as_bytes()].concat(), other.into_bytes()] {
                 let redacted = key(&SECRET, &name);
                 let in_range = *start <= *redacted && *redacted < *redacted_end;

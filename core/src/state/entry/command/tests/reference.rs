@@ -1,4 +1,4 @@
-//! The same message as the `prost` library reads it.
+//! etcd's `Request` as a prost message: the reference for the hand-written codec.
 
 use bytes::Bytes;
 
