@@ -1,4 +1,4 @@
-//! All that a driver sees of a node: inputs, outputs, requests, responses, and the view for readers.
+//! The interface between a node and its driver: inputs, outputs, requests, responses and the view.
 
 pub mod condition;
 pub(crate) mod effects;

@@ -1,5 +1,5 @@
-//! One process as a pure state machine: inputs in, outputs out. It starts, and then is a member or
-//! a proxy.
+//! A Quorate process as a pure state machine: inputs in, outputs out. A node boots, then runs as a
+//! member or as a proxy.
 //!
 //! ```text
 //!                    ┌──────────────────────────── Node ───────────────────────────┐
@@ -8,7 +8,7 @@
 //! ```
 //!
 //! A driver passes all inputs that are ready to [`Node::handle`], then an [`Input::Wake`], and
-//! carries out the outputs in order. Without new inputs, it wakes the node at its
+//! executes the outputs in order. Without new inputs, the driver wakes the node at its
 //! [`deadline`](Node::deadline).
 
 pub mod boot;
@@ -29,18 +29,15 @@ pub use inspect::Inspection;
 pub use crate::base::timer::Timer;
 pub use crate::interface::{Exit, Input, Output};
 
-use self::boot::Boot;
+use self::boot::{Boot, BootResult};
 use crate::base::disk::DiskOps;
 use crate::base::id::LogOwner;
 use crate::base::time::{Instant, Now};
 use crate::config::Config;
-use crate::interface::View;
 use crate::interface::effects::Effects;
 use crate::node::proxy::Proxy;
 use crate::node::replica::Replica;
 use crate::raft::Message;
-use crate::state::cluster::identity::Introduction;
-use crate::state::v3::auth::Users;
 use early_requests::EarlyRequests;
 
 /// One process: starting, a member, or a proxy.
@@ -51,7 +48,7 @@ pub struct Node {
     phase: NodePhase,
     ops: DiskOps,
     last_call: u64,
-    /// Whether something has happened since the last wake.
+    /// Whether there is work for the next wake.
     dirty: bool,
 }
 
@@ -59,15 +56,14 @@ pub struct Node {
 enum NodePhase {
     Booting(Box<Boot>, EarlyRequests),
     Running(Box<Replica>),
-    /// A proxy, which forwards requests to a cluster.
     Proxying(Box<Proxy>),
     /// The node has halted. Its replica is kept for [`Node::inspect`].
     Halted(Option<Box<Replica>>),
 }
 
 impl Node {
-    /// A node that has not started yet: the first [`Input::Wake`] starts it. `seed` feeds the
-    /// jitter of its timers, and no secrets; each restart needs a new seed.
+    /// Creates a node; the first [`Input::Wake`] starts it. `seed` is used for timer jitter, never
+    /// for secrets. Each restart needs a new seed.
     pub fn new(config: Config, seed: [u8; 32], _now: Now) -> Self {
         let config = Arc::new(config);
         let boot = Box::new(Boot::new(config.clone(), seed));
@@ -88,27 +84,20 @@ impl Node {
             NodePhase::Proxying(proxy) => handle_proxying(proxy, now.mono, input, &mut fx),
             NodePhase::Halted(_) => return,
         };
-        let exit = match next {
-            Transition::Stay => None,
-            Transition::Run(replica) => {
-                self.phase = NodePhase::Running(replica);
-                None
-            }
-            Transition::Proxy(proxy) => {
-                self.phase = NodePhase::Proxying(proxy);
-                None
-            }
-            Transition::Exit(exit) => Some(exit),
-        };
-        self.dirty = !is_wake || self.has_pending_work();
+        let mut exit = None;
+        match next {
+            Transition::Stay => {}
+            Transition::Enter(phase) => self.phase = phase,
+            Transition::Exit(cause) => exit = Some(cause),
+        }
+        self.dirty = !is_wake
+            || matches!(&self.phase, NodePhase::Running(replica) if replica.has_pending_work());
         out.extend(self.ops.drain().map(Output::Disk));
         if let Some(exit) = exit {
-            self.phase = match core::mem::replace(&mut self.phase, NodePhase::Halted(None)) {
-                NodePhase::Running(replica) => NodePhase::Halted(Some(replica)),
-                NodePhase::Booting(..) | NodePhase::Proxying(_) | NodePhase::Halted(_) => {
-                    NodePhase::Halted(None)
-                }
-            };
+            let previous = core::mem::replace(&mut self.phase, NodePhase::Halted(None));
+            if let NodePhase::Running(replica) = previous {
+                self.phase = NodePhase::Halted(Some(replica));
+            }
             out.push(Output::Halt(exit));
         }
     }
@@ -131,7 +120,7 @@ impl Node {
         }
     }
 
-    /// The member and its cluster, once it runs.
+    /// The member ID and cluster ID of a running member.
     pub(crate) const fn owner(&self) -> Option<LogOwner> {
         match &self.phase {
             NodePhase::Running(replica) => Some(replica.owner()),
@@ -139,21 +128,16 @@ impl Node {
         }
     }
 
-    /// Whether the start is over, and the node is a member or a proxy.
+    /// Whether the node has booted and runs as a member or a proxy.
     pub(crate) const fn has_started(&self) -> bool {
         matches!(self.phase, NodePhase::Running(_) | NodePhase::Proxying(_))
     }
-
-    fn has_pending_work(&self) -> bool {
-        matches!(&self.phase, NodePhase::Running(replica) if replica.has_pending_work())
-    }
 }
 
-/// What becomes of the node after an input.
+/// The phase change that an input causes.
 enum Transition {
     Stay,
-    Run(Box<Replica>),
-    Proxy(Box<Proxy>),
+    Enter(NodePhase),
     Exit(Exit),
 }
 
@@ -166,7 +150,7 @@ fn handle_booting(
     input: Input,
     fx: &mut Effects<'_>,
 ) -> Transition {
-    let progress = match input {
+    let result = match input {
         Input::Wake => {
             early.expire(now.mono, fx);
             boot.wake(now.mono, fx)
@@ -178,45 +162,43 @@ fn handle_booting(
         Input::Listening { result } => boot.handle_listening(result, fx),
         Input::Client { id, request } => {
             early.add(now.mono, id, request, fx);
-            boot::BootProgress::Pending
+            Ok(())
         }
         Input::Gone { id } => {
             early.cancel(id);
-            boot::BootProgress::Pending
+            Ok(())
         }
         Input::Peer { message: Message { from, .. }, .. }
         | Input::Met { peer: from, .. }
         | Input::Unlisted { from } => {
             boot.record_contact(from);
-            boot::BootProgress::Pending
+            Ok(())
         }
         // These concern only a running member or a proxy.
-        Input::Stranger { .. } | Input::Link { .. } | Input::EndpointFailed { .. } => {
-            boot::BootProgress::Pending
-        }
+        Input::Stranger { .. } | Input::Link { .. } | Input::EndpointFailed { .. } => Ok(()),
         Input::Stop => {
             early.reject_all(fx);
             return Transition::Exit(Exit::Stopped { lines: Vec::new() });
         }
     };
-    match progress {
-        boot::BootProgress::Pending => {
+    match result.map(|()| boot.take_result()) {
+        Ok(None) => {
             early.publish(boot, fx);
             Transition::Stay
         }
-        boot::BootProgress::Refused(refusal) => {
+        Err(refusal) => {
             early.reject_all(fx);
             Transition::Exit(Exit::Refused(refusal))
         }
-        boot::BootProgress::Proxy(members) => {
+        Ok(Some(BootResult::Proxy(members))) => {
             early.reject_all(fx);
-            Transition::Proxy(Box::new(Proxy::new(config.clone(), seed, &members, fx)))
+            let proxy = Proxy::new(config.clone(), seed, &members, fx);
+            Transition::Enter(NodePhase::Proxying(Box::new(proxy)))
         }
-        boot::BootProgress::Done(booted) => {
+        Ok(Some(BootResult::Member(booted))) => {
             let mut replica = Replica::new(config.clone(), seed, *booted, now, fx);
             if let Some(exit) = replica.exit.take() {
-                // The member exits at once, so the first disk operations of the replica are
-                // dropped.
+                // The member exits at once, so drop the replica's first disk operations.
                 drop(fx.ops.drain());
                 early.reject_all(fx);
                 return Transition::Exit(exit);
@@ -224,7 +206,7 @@ fn handle_booting(
             for (id, request) in early.drain() {
                 replica.handle_request(now, id, request);
             }
-            Transition::Run(Box::new(replica))
+            Transition::Enter(NodePhase::Running(Box::new(replica)))
         }
     }
 }
@@ -239,7 +221,7 @@ fn handle_running(
     match input {
         Input::Wake => replica.wake(now, fx),
         Input::Peer { message, said: intro } => {
-            replica.handle_message(now.mono, message, intro, fx)
+            replica.handle_message(now.mono, message, intro, fx);
         }
         Input::Met { peer, said: intro } => {
             replica.record_peer_version(intro);
@@ -256,7 +238,7 @@ fn handle_running(
         Input::Stop => replica.request_stop(now.mono),
         // A running member has no DNS query or listener pending, and forwards nothing.
         Input::Dns { .. } | Input::Listening { .. } | Input::EndpointFailed { .. } => {}
-        // The sender may have been added a moment ago. It will try again.
+        // The sender may have been added a moment ago, and will retry.
         Input::Unlisted { .. } => {}
     }
     replica.exit.take().map_or(Transition::Stay, Transition::Exit)
@@ -276,7 +258,7 @@ fn handle_proxying(
         Input::EndpointFailed { endpoint } => proxy.handle_failure(now, &endpoint, fx),
         Input::Client { id, .. } => early_requests::reject(id, fx),
         Input::Stop => return Transition::Exit(Exit::Stopped { lines: Vec::new() }),
-        // Leftovers of a start as a member.
+        // These concern only a member. Some may be left over from the boot phase.
         Input::Peer { .. }
         | Input::Met { .. }
         | Input::Stranger { .. }
@@ -287,24 +269,4 @@ fn handle_proxying(
         | Input::Listening { .. } => {}
     }
     proxy.exit.take().map_or(Transition::Stay, Transition::Exit)
-}
-
-/// The view of a member that has not started.
-fn view_before_start(boot: &Boot) -> View {
-    let owner = boot.owner();
-    View {
-        member: owner.map(|owner| owner.member),
-        cluster_id: owner.map(|owner| owner.cluster),
-        // A connection from before the start may last. It must not tell for ever that the API is
-        // unknown here.
-        said: Introduction {
-            incarnation: boot.incarnation(),
-            knows_v3: true,
-            ..Introduction::default()
-        },
-        formed: boot.has_cluster(),
-        unlisted: boot.unlisted(),
-        users: Users::new().image().with_provisional(!boot.is_founding()),
-        ..View::new(boot.members())
-    }
 }

@@ -1,8 +1,7 @@
-//! What a member says about its own condition: elections, what it waits for, its disks, its
-//! certificates.
+//! A member's report on its own condition: elections, what it waits for, disks and certificates.
 //!
-//! A member serves it as JSON, in the variable `quorate` of `/debug/vars`, and the diagnosis of a
-//! cluster reads it. What another version does not report is empty.
+//! A member serves the report as JSON in the `quorate` variable of `/debug/vars`, where the cluster
+//! diagnosis reads it. Fields that another release does not report are empty.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -18,60 +17,60 @@ pub struct MemberCondition {
     pub version: String,
     /// When the process was started.
     pub started: String,
-    /// How it started, and why so.
+    /// How the member started, and why.
     pub start: StartSummary,
     /// What the member waits for; empty if it waits for nothing.
     pub waits_for: Vec<String>,
-    /// Why the member refuses writes: its disk has no space or no free file.
+    /// Why the member refuses writes: it is out of disk space or file descriptors.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub disk_full: String,
-    /// How it is known that the member has lost acknowledged data.
+    /// The evidence that the member has lost acknowledged data.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub lost_data: String,
     /// The last peers that were refused.
     pub refused_peers: Vec<RefusedPeer>,
     /// The last elections that the member has seen, oldest first.
     pub elections: Vec<Election>,
-    /// The disks with its data.
+    /// The disks that hold the member's data.
     pub disks: Vec<DiskUsage>,
-    /// The certificates that it shows to others.
+    /// The certificates that the member presents.
     pub certificates: Vec<CertificateSummary>,
-    /// The last minutes.
+    /// The statistics of the last minutes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub recent: Option<RecentSeries>,
 }
 
-/// The decision of a start.
+/// The decision that a member took at its start.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct StartSummary {
-    /// What the member did, as it follows its name in a sentence.
+    /// What the member did, worded to follow its name in a sentence.
     pub decision: String,
-    /// Why.
+    /// The reasons for the decision.
     pub reasons: Vec<String>,
 }
 
-/// The last minutes of a member, in steps. All lists are equally long, and end now.
+/// Time series of a member's last minutes. All series have the same length, and end now.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct RecentSeries {
-    /// The length of a step, in seconds.
+    /// The interval between two points, in seconds.
     pub step: u64,
-    /// Entries of the log that were committed.
+    /// The number of log entries committed.
     pub committed: Vec<u64>,
-    /// How long clients waited for the cluster, in milliseconds: the mean.
+    /// The mean latency of requests that needed the cluster, in milliseconds.
     pub answer_ms: Vec<Option<f64>>,
-    /// How long a write to the disk took, in milliseconds: the mean.
+    /// The mean latency of WAL syncs, in milliseconds.
     pub sync_ms: Vec<Option<f64>>,
 }
 
-/// A setting that lets in more clients than the operator may think. A member lists them in the variable
-/// `quorate.openings`.
+/// A setting that admits more clients than the operator may expect. A member lists these in the
+/// variable `quorate.openings`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 #[non_exhaustive]
 pub struct OpenAccess {
-    /// What is open, as it follows the member's name in a sentence.
+    /// The open access, worded to follow the member's name in a sentence.
     pub what: String,
     /// How to close it.
     pub remedy: String,
@@ -81,17 +80,17 @@ pub struct OpenAccess {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct RefusedPeer {
-    /// When.
+    /// The time of the refusal.
     pub at: String,
-    /// Why.
+    /// The reason for the refusal.
     pub cause: String,
 }
 
-/// An election.
+/// A leader election.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct Election {
-    /// When the member learnt its outcome.
+    /// When the member learned the outcome.
     pub at: String,
     /// The term.
     pub term: u64,
@@ -102,11 +101,11 @@ pub struct Election {
     pub reason: String,
 }
 
-/// A disk.
+/// The usage of a file system.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct DiskUsage {
-    /// A directory on it.
+    /// A directory on the file system.
     pub path: String,
     /// The free space in bytes.
     pub free: u64,
@@ -114,23 +113,23 @@ pub struct DiskUsage {
     pub size: u64,
 }
 
-/// A certificate.
+/// A certificate that a member presents.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct CertificateSummary {
     /// The flag that names its file, without dashes.
     pub flag: String,
-    /// Whom it was issued to.
+    /// The certificate's subject.
     pub subject: String,
-    /// The end of its validity.
+    /// The expiry time.
     pub ends: String,
 }
 
-/// What only the machine knows about a member.
+/// The part of a member's condition that only the platform knows.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct HostInfo {
-    /// The disks with its data.
+    /// The disks that hold the member's data.
     pub disks: Vec<DiskUsage>,
-    /// The certificates that it shows to others.
+    /// The certificates that the member presents.
     pub certificates: Vec<CertificateSummary>,
 }

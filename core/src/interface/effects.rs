@@ -1,10 +1,12 @@
-//! Collects what one input leads to, while the node handles it.
+//! Collects the outputs that a node produces while it handles one input.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use super::{Output, Task};
 use crate::base::disk::DiskOps;
+use crate::base::dns::DnsQuery;
+use crate::base::http::Call;
 use crate::base::id::CallId;
 use crate::base::note::Note;
 use crate::storage::checkpoint::{CheckpointIo, CheckpointTask, TaskKind};
@@ -13,7 +15,7 @@ use crate::storage::checkpoint::{CheckpointIo, CheckpointTask, TaskKind};
 pub(crate) struct Effects<'a> {
     /// Disk operations. They follow all other outputs of the input.
     pub(crate) ops: &'a mut DiskOps,
-    /// Everything else.
+    /// All other outputs.
     pub(crate) out: &'a mut Vec<Output>,
     last_call: &'a mut u64,
 }
@@ -31,7 +33,25 @@ impl<'a> Effects<'a> {
         self.out.push(Output::Note(note));
     }
 
-    /// A call ID that was never used before.
+    pub(crate) fn notes(&mut self, notes: impl IntoIterator<Item = Note>) {
+        self.out.extend(notes.into_iter().map(Output::Note));
+    }
+
+    /// Starts an HTTP call, and returns the ID that its result will carry.
+    pub(crate) fn http(&mut self, request: Call) -> CallId {
+        let call = self.next_call();
+        self.out.push(Output::Http { call, request });
+        call
+    }
+
+    /// Starts a DNS lookup, and returns the ID that its result will carry.
+    pub(crate) fn dns(&mut self, query: DnsQuery) -> CallId {
+        let call = self.next_call();
+        self.out.push(Output::Dns { call, query });
+        call
+    }
+
+    /// Allocates a new call ID.
     pub(crate) const fn next_call(&mut self) -> CallId {
         *self.last_call += 1;
         CallId(*self.last_call)
@@ -45,8 +65,8 @@ impl CheckpointIo for Effects<'_> {
 
     fn compute(&mut self, work: TaskKind) -> CallId {
         let call = self.next_call();
-        self.out
-            .push(Output::Compute { call, task: Task::Checkpoint(CheckpointTask(Box::new(work))) });
+        let task = Task::Checkpoint(CheckpointTask(Box::new(work)));
+        self.out.push(Output::Compute { call, task });
         call
     }
 }

@@ -1,4 +1,4 @@
-//! Everything that can happen to a node.
+//! The events that a driver passes to a node.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -20,7 +20,7 @@ use crate::storage::dump::StateSnapshot;
 use crate::storage::etcd_db;
 use crate::storage::snap::SnapshotChunk;
 
-/// Something that happened.
+/// An event for a node to handle.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Input {
     /// The end of a batch of inputs, or a deadline that has passed. The node now acts on everything
@@ -55,28 +55,28 @@ pub enum Input {
     },
     /// A client sent a request.
     Client {
-        /// The ID under which the answer goes out.
+        /// The ID that the response will carry.
         id: ClientId,
         /// The request.
         request: super::Request,
     },
-    /// The client has disconnected. Nobody will read the answer.
+    /// The client has disconnected, so the response is no longer needed.
     Gone {
         /// The request.
         id: ClientId,
     },
-    /// A disk operation that carried a ticket has ended.
+    /// The result of a disk operation that carried a ticket.
     Disk(OpResult),
-    /// A call has ended: answered, or failed with the cause in words.
+    /// The result of an HTTP call: a response, or an error message.
     Http {
         /// The call.
         call: CallId,
         /// The result.
         result: Result<CallResponse, String>,
     },
-    /// A DNS look-up has ended.
+    /// The result of a DNS lookup.
     Dns {
-        /// The look-up.
+        /// The lookup.
         call: CallId,
         /// The result.
         answer: dns::DnsResult,
@@ -86,9 +86,9 @@ pub enum Input {
         /// The client URL of the member.
         endpoint: Url,
     },
-    /// A computation has ended.
+    /// The result of a background [`Task`](super::Task).
     Computed {
-        /// The computation.
+        /// The task.
         call: CallId,
         /// The result.
         result: TaskResult,
@@ -105,7 +105,7 @@ pub enum Input {
         /// The result.
         result: Result<(), ListenError>,
     },
-    /// Stop gracefully: hand over leadership, answer what waits, halt.
+    /// Shut down gracefully: transfer leadership, respond to pending requests, then halt.
     Stop,
 }
 
@@ -114,18 +114,18 @@ pub enum Input {
 pub enum ListenError {
     /// An address cannot be bound.
     Address(String),
-    /// Two URLs of this member mean the same address and port.
+    /// Two URLs of this member resolve to the same address and port.
     Overlap(String),
-    /// A certificate, key or list of authorities cannot be used.
+    /// A certificate, key or CA file cannot be used.
     Certificate(String),
 }
 
 /// The result of a [`Task`](super::Task).
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum TaskResult {
-    /// The JSON dump of an image.
+    /// The encoded state snapshot.
     Encoded(#[serde(with = "crate::base::sparse")] Bytes),
-    /// The image from a JSON dump, or why the dump is invalid.
+    /// The decoded state snapshot, or why the bytes are invalid.
     Decoded(Result<StateSnapshot, String>),
     /// The hash of a password.
     Hashed(String),
@@ -135,11 +135,11 @@ pub enum TaskResult {
     HashedKeys(Result<KvHash, keyspace::KeyspaceError>),
     /// The prefixes whose keys take the most space, each with their approximate size in bytes.
     Largest(Vec<(String, u64)>),
-    /// The next piece of a snapshot file.
+    /// The next chunk of a snapshot file.
     Piece(SnapshotChunk),
     /// The result of a step of a checkpoint.
     Checkpoint(checkpoint::CheckpointResult),
-    /// The database of a snapshot. No node asks for it.
+    /// The etcd database file of a snapshot. Only the driver requests it, never a node.
     #[serde(skip)]
     LaidOut(etcd_db::DatabaseFile),
 }
@@ -155,10 +155,10 @@ pub enum LinkEvent {
     SnapshotFailed,
     /// The peer accepted a connection.
     Connected,
-    /// The peer has closed its stream, or its system has done so because the process has ended.
+    /// The peer's stream was closed, by the peer or because its process exited.
     Closed,
-    /// The peer answered that this member was removed from the cluster (403 or 410).
+    /// The peer responded that this member was removed from the cluster (403 or 410).
     SaysRemoved,
-    /// The peer answered that it knows this member with another data directory (412).
+    /// The peer responded that it knows this member with another data directory (412).
     SaysReplaced,
 }

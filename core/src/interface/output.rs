@@ -1,4 +1,4 @@
-//! Everything that a node can ask its driver to do.
+//! The actions that a node asks its driver to perform.
 
 use alloc::boxed::Box;
 use alloc::string::String;
@@ -8,7 +8,8 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::{Routes, View};
+use super::usage::largest_prefixes;
+use super::{Routes, TaskResult, View};
 use crate::base::disk::Op;
 use crate::base::dns::DnsQuery;
 use crate::base::error::Refusal;
@@ -25,48 +26,48 @@ use crate::storage::dump::StateSnapshot;
 use crate::storage::etcd_db;
 use crate::storage::snap::SnapshotEncoder;
 
-/// An action for the driver. The driver carries out outputs in the order in which they were pushed.
+/// An action for the driver, which executes outputs in the order in which they were pushed.
 #[derive(Clone, Debug)]
 pub enum Output {
-    /// Send a message to a peer, if it can be done at once; messages may be lost.
+    /// Send a message to a peer, on a best-effort basis: messages may be lost.
     Send(Message),
-    /// Send a client its answer, or the next part of it.
+    /// Send a response, or the next part of a streaming one, to a client.
     Reply {
         /// The request.
         id: ClientId,
-        /// The answer. It is boxed because it is many times as large as most outputs.
+        /// The response. Boxed, because it is much larger than most outputs.
         response: Box<super::Response>,
         /// Whether it is the last part.
         last: bool,
     },
-    /// Carry out a disk operation.
+    /// Execute a disk operation.
     Disk(Op),
-    /// Make a call to another server.
+    /// Send an HTTP request to another server.
     Http {
-        /// The ID under which the answer comes in.
+        /// The ID that the result will carry.
         call: CallId,
         /// The request.
         request: Call,
     },
-    /// Ask a DNS resolver.
+    /// Send a DNS query.
     Dns {
-        /// The ID under which the answer comes in.
+        /// The ID that the result will carry.
         call: CallId,
         /// The query.
         query: DnsQuery,
     },
-    /// Compute something that takes too long for the loop.
+    /// Run a task that would block the loop for too long.
     Compute {
-        /// The ID under which the result comes in.
+        /// The ID that the result will carry.
         call: CallId,
-        /// What to compute.
+        /// The task.
         task: Task,
     },
     /// Bind the ports for peers and clients, and begin to serve.
     Listen {
-        /// Where peers connect.
+        /// The listen URLs for peers.
         peer: Vec<Url>,
-        /// Where clients connect.
+        /// The listen URLs for clients.
         client: Vec<Url>,
     },
     /// The current peers: keep connections to these, and to no others.
@@ -84,27 +85,27 @@ pub enum Output {
 /// A pure computation that may take long.
 #[derive(Clone, Debug)]
 pub enum Task {
-    /// Write the replicated state as bytes: [`StateSnapshot::encode`].
+    /// Encode the replicated state: [`StateSnapshot::encode`].
     Encode(StateSnapshot),
-    /// Read such bytes: [`StateSnapshot::decode`].
+    /// Decode the replicated state: [`StateSnapshot::decode`].
     Decode(Bytes),
-    /// Encode the next piece of a snapshot file: [`SnapshotEncoder::encode`].
+    /// Encode the next chunk of a snapshot file: [`SnapshotEncoder::encode`].
     EncodePiece {
-        /// What is left of the file.
+        /// The encoder of the rest of the file.
         rest: SnapshotEncoder,
-        /// About how many bytes the piece has.
+        /// The approximate size of the chunk.
         bytes: usize,
     },
-    /// Hash a password: [`password::hash`].
+    /// Hash a password with the default cost. Shorthand for [`Task::HashPasswordAt`].
     HashPassword {
         /// The password.
         password: String,
         /// Random bytes.
         salt: [u8; 16],
     },
-    /// Hash a password with another cost than the default: [`password::hash_with_cost`].
+    /// Hash a password with the given cost: [`password::hash_with_cost`].
     HashPasswordAt {
-        /// The cost.
+        /// The bcrypt cost.
         cost: u32,
         /// The password.
         password: String,
@@ -118,11 +119,11 @@ pub enum Task {
         /// The hash that is stored.
         hash: String,
     },
-    /// Compute the checksum of the v3 keyspace: [`keyspace::Image::hash_kv`].
+    /// Compute the checksum of the v3 keyspace: [`keyspace::KeyspaceImage::hash_kv`].
     HashKeys {
         /// The keyspace.
         keys: keyspace::KeyspaceImage,
-        /// The last revision that counts; 0 for the current one.
+        /// The last revision to include; 0 for the current one.
         revision: i64,
     },
     /// Lay out the database of a snapshot: [`etcd_db::DatabaseContents::lay_out`].
@@ -140,27 +141,25 @@ pub enum Task {
 
 impl Task {
     /// Computes the result. Drivers call this on a separate thread, or in place.
-    pub fn run(self) -> super::TaskResult {
+    pub fn run(self) -> TaskResult {
         match self {
-            Self::Encode(state) => super::TaskResult::Encoded(state.encode()),
-            Self::Decode(bytes) => super::TaskResult::Decoded(StateSnapshot::decode(&bytes)),
-            Self::EncodePiece { rest, bytes } => super::TaskResult::Piece(rest.encode(bytes)),
+            Self::Encode(state) => TaskResult::Encoded(state.encode()),
+            Self::Decode(bytes) => TaskResult::Decoded(StateSnapshot::decode(&bytes)),
+            Self::EncodePiece { rest, bytes } => TaskResult::Piece(rest.encode(bytes)),
             Self::HashPassword { password, salt } => {
-                super::TaskResult::Hashed(password::hash(&password, salt))
+                Self::HashPasswordAt { cost: password::DEFAULT_COST, password, salt }.run()
             }
             Self::HashPasswordAt { cost, password, salt } => {
-                super::TaskResult::Hashed(password::hash_with_cost(cost, &password, salt))
+                TaskResult::Hashed(password::hash_with_cost(cost, &password, salt))
             }
             Self::VerifyPassword { password, hash } => {
-                super::TaskResult::Verified(password::verify(&password, &hash))
+                TaskResult::Verified(password::verify(&password, &hash))
             }
-            Self::HashKeys { keys, revision } => {
-                super::TaskResult::HashedKeys(keys.hash_kv(revision))
-            }
-            Self::Checkpoint(work) => super::TaskResult::Checkpoint(work.run()),
-            Self::LayOut(contents) => super::TaskResult::LaidOut(contents.lay_out()),
+            Self::HashKeys { keys, revision } => TaskResult::HashedKeys(keys.hash_kv(revision)),
+            Self::Checkpoint(work) => TaskResult::Checkpoint(work.run()),
+            Self::LayOut(contents) => TaskResult::LaidOut(contents.lay_out()),
             Self::FindLargest { keys, store } => {
-                super::TaskResult::Largest(super::usage::largest_prefixes(&keys, &store))
+                TaskResult::Largest(largest_prefixes(&keys, &store))
             }
         }
     }
@@ -169,13 +168,13 @@ impl Task {
 /// A member to connect to.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Peer {
-    /// Its ID.
+    /// The peer's member ID.
     pub id: MemberId,
-    /// Its peer URLs. After a failure, the driver tries the next one.
+    /// The peer's URLs. After a failure, the driver tries the next one.
     pub urls: Vec<Url>,
 }
 
-/// How the process ends.
+/// The reason why the process exits.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Exit {
     /// The node was asked to stop, or left the cluster: status 0.
@@ -183,7 +182,7 @@ pub enum Exit {
         /// Lines for the log, if any.
         lines: Vec<&'static str>,
     },
-    /// The node refuses to start or to go on: status 1, or 2 if the command line is malformed.
+    /// The node refuses to start or to continue: status 1, or 2 for a malformed command line.
     Refused(Refusal),
     /// A write or sync failed, or an invariant is broken: status 70.
     Fault(Refusal),

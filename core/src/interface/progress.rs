@@ -6,7 +6,7 @@ use crate::base::id::MemberId;
 pub use crate::compat::interface::progress::*;
 use crate::raft::{FollowerStatus, LagReason};
 
-/// What the leader knows about the members.
+/// The leader's view of replication.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Progress {
     /// The commit index.
@@ -17,18 +17,18 @@ pub struct Progress {
     pub members: Vec<MemberProgress>,
 }
 
-/// What the leader knows about one member.
+/// The leader's view of one member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemberProgress {
     /// The member.
     pub id: MemberId,
-    /// Its replication progress, if the leader tracks it.
+    /// The member's replication progress, if the leader tracks it.
     pub followed: Option<FollowerStatus>,
-    /// What keeps a learner from becoming a voter, if anything does.
+    /// The reason why a learner cannot be promoted yet, if there is one.
     pub hurdle: Option<PromotionBlocker>,
 }
 
-/// What keeps a learner from becoming a voter.
+/// A reason why a learner cannot be promoted to a voter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PromotionBlocker {
     /// Not all members are known to be Quorate.
@@ -42,7 +42,7 @@ pub enum PromotionBlocker {
 }
 
 impl PromotionBlocker {
-    /// What has to happen, in words for an operator.
+    /// Tells an operator what has to happen before the promotion.
     pub const fn description(self) -> &'static str {
         match self {
             Self::Mixed => "all members must be Quorate, and must have told the leader so",

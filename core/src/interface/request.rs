@@ -1,4 +1,4 @@
-//! Client requests as types.
+//! The typed client requests that a driver passes to a node.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -10,8 +10,8 @@ use crate::base::id::MemberId;
 use crate::base::url::Url;
 use crate::state::v2::store::{Command, Watch};
 
-/// A request that the node itself must handle. Plain reads are not among them: they are answered
-/// from the published [`View`](super::View).
+/// A request that the node itself must handle. Plain reads bypass the node: they are served from
+/// the published [`View`](super::View).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Request {
     /// A write or quorum read of `/v2/keys`, which goes through the log.
@@ -24,8 +24,8 @@ pub enum Request {
     Progress,
     /// A request of the v3 API.
     V3(Box<v3::NodeRequest>),
-    /// Has a quorum confirm this member's list of members. The view that is published before the
-    /// answer has the confirmed list.
+    /// Asks a quorum to confirm this member's membership list. The view that is published before
+    /// the response holds the confirmed list.
     Confirm,
 }
 
@@ -34,14 +34,14 @@ pub enum Request {
 pub enum MembersRequest {
     /// `POST /v2/members`: a new member. The server derives its ID.
     Add {
-        /// Its peer URLs, sorted by text.
+        /// The new member's peer URLs, sorted by text.
         peer_urls: Vec<Url>,
     },
     /// `PUT /v2/members/<id>`
     Update {
         /// The member.
         id: MemberId,
-        /// Its new peer URLs, sorted by text.
+        /// The member's new peer URLs, sorted by text.
         peer_urls: Vec<Url>,
     },
     /// `DELETE /v2/members/<id>`
@@ -49,13 +49,13 @@ pub enum MembersRequest {
         /// The member.
         id: MemberId,
     },
-    /// A new member that stays a learner until [`Promote`](Self::Promote). Only the v3 API has it.
+    /// Adds a member that stays a learner until [`Promote`](Self::Promote). v3 API only.
     AddLearner {
-        /// Its peer URLs, sorted by text.
+        /// The new member's peer URLs, sorted by text.
         peer_urls: Vec<Url>,
     },
-    /// Makes a learner a voter. Fails with [`NotFound`](super::MembersFailure::NotFound) unless the
-    /// member is a learner that has caught up. Only the v3 API has it.
+    /// Promotes a learner to a voter. Fails with [`NotFound`](super::MembersFailure::NotFound)
+    /// unless the member is a learner that has caught up. v3 API only.
     Promote {
         /// The learner.
         id: MemberId,

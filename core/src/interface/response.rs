@@ -1,4 +1,4 @@
-//! The answers of the node as types.
+//! The typed responses that a node returns to its driver.
 
 use alloc::boxed::Box;
 
@@ -9,7 +9,7 @@ pub use crate::compat::interface::response::*;
 use crate::state::cluster::change::ConfChangeError;
 use crate::state::v2::store;
 
-/// The indexes that the v2 API sends with an answer.
+/// The indexes in the headers of a v2 response.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct IndexStamp {
     /// `X-Etcd-Index`
@@ -20,46 +20,45 @@ pub struct IndexStamp {
     pub raft_term: u64,
 }
 
-/// An answer, or a part of one, to a [`Request`](super::Request).
+/// A response to a [`Request`](super::Request), or one part of a streaming response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Response {
-    /// The answer to [`Request::Keys`](super::Request::Keys).
+    /// The response to [`Request::Keys`](super::Request::Keys).
     Keys {
-        /// The event, or the store's refusal.
+        /// The event, or the store's error.
         result: Result<store::StoreEvent, store::StoreError>,
-        /// The indexes at the time of the answer.
+        /// The indexes at the time of the response.
         stamp: IndexStamp,
     },
     /// The watch has begun: the head of the HTTP response must be sent now.
     Watching {
-        /// The indexes when it began.
+        /// The indexes at the start of the watch.
         stamp: IndexStamp,
     },
     /// An event of a watch.
     Event(store::StoreEvent),
     /// The watch could not begin (error 401).
     WatchRefused(store::StoreError),
-    /// The watch ends without a further event: the watcher was too slow, or the server stops.
+    /// The watch is closed without an event: the watcher was too slow, or the server is stopping.
     WatchEnded,
-    /// The answer to [`Request::Members`](super::Request::Members): the member, if one was added.
+    /// The response to [`Request::Members`](super::Request::Members): the added member, if any.
     Members(Result<Option<Member>, MembersFailure>),
-    /// The answer to [`Request::Progress`](super::Request::Progress): `None` if this member does
-    /// not lead.
+    /// The response to [`Request::Progress`](super::Request::Progress): `None` except on a leader.
     Progress(Option<Box<Progress>>),
-    /// The answer to [`Request::V3`](super::Request::V3).
+    /// The response to [`Request::V3`](super::Request::V3).
     V3(v3::NodeResponse),
-    /// The answer to [`Request::Confirm`](super::Request::Confirm).
+    /// The response to [`Request::Confirm`](super::Request::Confirm).
     Confirmed(Confirmation),
     /// The request could not go through the log.
     Failed(RequestFailure),
 }
 
-/// Who confirms a member's list of members.
+/// The confirmation of a member's membership list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Confirmation {
-    /// A quorum.
+    /// A quorum has confirmed the list.
     Quorum,
-    /// Nobody: the cluster may have members of etcd, so etcd's rules hold.
+    /// The list is unconfirmed: the cluster may have etcd members, so etcd's rules apply.
     Mixed,
 }
 
@@ -93,7 +92,7 @@ impl From<&ConfChangeError> for MembersFailure {
             ConfChangeError::IdExists => Self::IdExists,
             ConfChangeError::UrlExists => Self::UrlExists,
             ConfChangeError::TooManyLearners => Self::TooManyLearners,
-            // The others concern promotions, and changes that no member of Quorate proposes.
+            // These concern promotions, and changes that no Quorate member proposes.
             ConfChangeError::NotFound
             | ConfChangeError::NotLearner
             | ConfChangeError::Malformed(_) => Self::NotFound,
@@ -104,22 +103,22 @@ impl From<&ConfChangeError> for MembersFailure {
 /// Why a request could not go through the log. For `/v2/keys`, all are error 300 of the v2 API.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RequestFailure {
-    /// No answer within the request timeout. The request may still be carried out.
+    /// The request has timed out. It may still be applied.
     TimedOut,
     /// As [`RequestFailure::TimedOut`]; the leader changed around the time of the request.
     TimedOutLeaderFailure,
-    /// As [`RequestFailure::TimedOut`]; this member could not reach the leader, or leads and could not
-    /// reach a quorum.
+    /// As [`RequestFailure::TimedOut`]; this member could not reach the leader, or is the leader
+    /// and could not reach a quorum.
     TimedOutConnectionLost,
-    /// Too many requests wait already. This one will not be carried out.
+    /// Too many requests are pending. The request will not be applied.
     TooManyRequests,
-    /// The disk of this member is full. The request will not be carried out.
+    /// The disk of this member is full. The request will not be applied.
     NoSpace,
-    /// The store has reached its size limit. The request will not be carried out.
+    /// The store has reached its quota. The request will not be applied.
     StoreFull,
-    /// This member has no file descriptors left for its log. The request will not be carried out.
+    /// This member has no file descriptors left for its WAL. The request will not be applied.
     NoFiles,
-    /// The server is stopping. The request may have been carried out.
+    /// The server is stopping. The request may have been applied.
     Stopping,
     /// The state machine does not know the method of the request.
     UnknownMethod,

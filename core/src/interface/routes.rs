@@ -1,4 +1,4 @@
-//! How the port of a proxy handles each request.
+//! The routing table of a proxy, which decides where each client request goes.
 
 use alloc::format;
 use alloc::string::String;
@@ -10,20 +10,20 @@ use crate::base::json;
 use crate::base::url::Url;
 use crate::config::{ProxyConfig, ProxyMode};
 
-/// Where a proxy sends requests now. The value never changes; a new one replaces it.
+/// The current endpoints of a proxy. Routes are immutable; the node publishes a new value instead.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Routes {
     /// The flags of the proxy: its mode and its timeouts.
     pub proxying: ProxyConfig,
-    /// The client URLs of members that answer, in the order in which they are tried.
+    /// The client URLs of the members that are up, in the order in which they are tried.
     pub available: Vec<Url>,
     /// The client URLs of members that have just failed.
     pub down: Vec<Url>,
-    /// Why members may not answer; empty if unknown.
+    /// Why members may be unreachable; empty if unknown.
     pub why: String,
 }
 
-/// What becomes of a request.
+/// The action that a proxy takes for a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RouteDecision {
     /// Send this reply.
@@ -40,8 +40,8 @@ impl Routes {
         }
         let is_read = matches!(head.method, Method::Get | Method::Head);
         if self.proxying.mode == ProxyMode::Readonly && !is_read {
-            let (headers, body) = (Vec::new(), bytes::Bytes::new());
-            return RouteDecision::Answer(Reply { status: 501, headers, body });
+            let body = bytes::Bytes::new();
+            return RouteDecision::Answer(Reply { status: 501, headers: Vec::new(), body });
         }
         // A member that has just failed may be back once all others have been tried.
         let urls: Vec<Url> = self.available.iter().chain(&self.down).cloned().collect();
@@ -62,7 +62,7 @@ impl Routes {
         reply::json(200, body.finish_line())
     }
 
-    /// The reply to the client after `tried` members gave no answer.
+    /// The reply to the client after `tried` members failed to respond.
     pub fn bad_gateway(&self, tried: usize) -> Reply {
         let message = format!("proxy: unable to get response from {tried} endpoint(s)");
         reply::message(502, &self.with_reason(&message))
@@ -94,7 +94,7 @@ mod tests {
     }
 
     fn status_and_body(decision: RouteDecision) -> (u16, String) {
-        let RouteDecision::Answer(reply) = decision else { panic!("it is forwarded") };
+        let RouteDecision::Answer(reply) = decision else { panic!("expected a local reply") };
         (reply.status, String::from_utf8(reply.body.to_vec()).unwrap())
     }
 
@@ -107,7 +107,8 @@ mod tests {
             }
             RouteDecision::Answer(reply) => panic!("{reply:?}"),
         };
-        let (a, b) = ("http://a:1", "http://b:1");
+        let a = "http://a:1";
+        let b = "http://b:1";
         let urls: Vec<String> = forward(routes("on", &[a], &[b]));
         assert_eq!(urls, [a, b]);
         assert_eq!(forward(routes("on", &[], &[b])), [b]);
@@ -140,7 +141,7 @@ mod tests {
             match readonly.decide(&head(method, "/v2/keys/a")) {
                 RouteDecision::Forward(_) => assert!(forwarded, "{method:?}"),
                 answer => {
-                    assert_eq!((status_and_body(answer), forwarded), ((501, "".to_owned()), false))
+                    assert_eq!((status_and_body(answer), forwarded), ((501, "".to_owned()), false));
                 }
             }
         }

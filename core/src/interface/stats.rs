@@ -30,7 +30,7 @@ use events::EventHistory;
 pub struct MemberStats {
     /// When the member was started.
     pub started: WallTime,
-    /// The leader, and since when this member knows it; `None` before the first leader.
+    /// The leader, and when this member learned of it; `None` before the first leader.
     pub leader: Option<(MemberId, Now)>,
     /// How often the leader has changed, not counting the first one.
     pub leader_changes: u64,
@@ -75,7 +75,7 @@ impl MemberStats {
         self.followers.iter().map(|(member, follower)| (*member, follower))
     }
 
-    /// Takes a note into account.
+    /// Updates the statistics from a log event.
     pub fn note(&mut self, now: Now, note: &Note) {
         self.events.note(now, note, self.member);
         match note {
@@ -108,27 +108,21 @@ impl MemberStats {
 
     /// Counts a message that came in.
     pub fn received(&mut self, now: Now, message: &Message) {
+        if let Some(bytes) = append_bytes(message) {
+            return self.received.count(now.mono, bytes);
+        }
+        let Some(follower) = self.followers.get_mut(&message.from) else { return };
         match message.body {
-            Body::Append { .. } => {
-                let bytes = append_bytes(message).unwrap_or_default();
-                self.received.count(now.mono, bytes);
-            }
             Body::Appended { .. } | Body::Held { .. } | Body::AppendRejected { .. } => {
-                if let Some(follower) = self.followers.get_mut(&message.from) {
-                    follower.record_response(now.mono);
-                    follower.record_contact(now);
-                }
+                follower.record_response(now.mono);
+                follower.record_contact(now);
             }
-            Body::HeartbeatResponse { .. } => {
-                if let Some(follower) = self.followers.get_mut(&message.from) {
-                    follower.record_contact(now);
-                }
-            }
+            Body::HeartbeatResponse { .. } => follower.record_contact(now),
             _ => {}
         }
     }
 
-    /// Counts the loss of something that was sent to a peer.
+    /// Counts a message to `peer` that was lost.
     pub fn lost(&mut self, peer: MemberId) {
         if let Some(follower) = self.followers.get_mut(&peer) {
             follower.record_loss();

@@ -1,4 +1,4 @@
-//! Finds the prefixes whose keys take the most space.
+//! Finds the key prefixes that take the most space, to explain why the store is near its quota.
 
 use alloc::collections::BTreeMap;
 use alloc::string::String;
@@ -8,26 +8,25 @@ use core::ops::Bound;
 use crate::state::v2::store;
 use crate::state::v3::keyspace;
 
-/// How many prefixes are counted. Later ones are left out.
+/// The maximum number of prefixes counted. Later ones are ignored.
 const MAX_PREFIXES: usize = 10_000;
 
-/// How many prefixes of one key are counted.
+/// The maximum number of prefixes counted per key.
 const MAX_DEPTH: usize = 6;
 
-/// About how many records of the v3 API are looked at. Of more records, only a part is.
+/// Above this many v3 records, only a sample of about this size is scanned.
 const MAX_SAMPLES: usize = 100_000;
 
 /// The longest prefix that is counted. Prefixes go into the log, and a key may have megabytes.
 const MAX_PREFIX_BYTES: usize = 256;
 
-/// How many prefixes are named.
 const MAX_REPORTED: usize = 3;
 
-/// About how many bytes a record of the v3 API takes besides its key and value.
+/// The approximate size of a v3 record without its key and value, in bytes.
 const RECORD_OVERHEAD: usize = 200;
 
-/// The path below which the store has the keys of the v2 API, and the one that clients see.
-const V2_ROOTS: (&str, &str) = ("/1", "/v2/keys");
+/// The internal root of the v2 keys in the store.
+const V2_STORE_ROOT: &str = "/1";
 
 /// The prefixes of both APIs whose keys take the most space, each with the approximate number of
 /// bytes. Old revisions count too.
@@ -38,31 +37,31 @@ pub(super) fn largest_prefixes(
     let revisions = keys.revision().saturating_sub(keys.compacted().max(0));
     let records = keys.len().saturating_add(usize::try_from(revisions).unwrap_or(0));
     let step = 1 + records / MAX_SAMPLES;
-    let (mut v3_sizes, mut v2_sizes) = (PrefixSizes::default(), PrefixSizes::default());
+    let mut v3_sizes = PrefixSizes::default();
     for row in keys.rows().step_by(step) {
         let (key, value_len) = row.key_and_value_len();
         v3_sizes.add(key, ((key.len() + value_len + RECORD_OVERHEAD) * step) as u64);
     }
+    let mut v2_sizes = PrefixSizes::default();
     store.visit_files(|path, bytes| {
-        if let Some(path) = path.strip_prefix(V2_ROOTS.0) {
+        if let Some(path) = path.strip_prefix(V2_STORE_ROOT) {
             v2_sizes.add(path.as_bytes(), bytes);
         }
     });
     let text = |prefix: &[u8]| String::from_utf8_lossy(prefix).into_owned();
     let v3 = v3_sizes.largest().into_iter().map(|(prefix, bytes)| (text(prefix), bytes));
     let v2 = v2_sizes.largest().into_iter();
-    let v2 = v2.map(|(prefix, bytes)| (String::from(V2_ROOTS.1) + &text(prefix), bytes));
+    let v2 = v2.map(|(prefix, bytes)| (String::from("/v2/keys") + &text(prefix), bytes));
     keep_largest(v3.chain(v2).collect())
 }
 
-/// The largest ones, in order.
 fn keep_largest<T>(mut sizes: Vec<(T, u64)>) -> Vec<(T, u64)> {
     sizes.sort_by_key(|(_, bytes)| core::cmp::Reverse(*bytes));
     sizes.truncate(MAX_REPORTED);
     sizes
 }
 
-/// How many bytes the keys with a prefix take. Prefixes end in a slash.
+/// The total size of the keys under each prefix. Prefixes end in a slash.
 #[derive(Default)]
 struct PrefixSizes {
     prefixes: BTreeMap<Vec<u8>, u64>,
@@ -73,13 +72,8 @@ impl PrefixSizes {
     fn add(&mut self, key: &[u8], bytes: u64) {
         self.total += bytes;
         // A slash at the start separates nothing.
-        let slashes = key
-            .iter()
-            .enumerate()
-            .take(MAX_PREFIX_BYTES)
-            .skip(1)
-            .filter(|(_, byte)| **byte == b'/');
-        for (at, _) in slashes.take(MAX_DEPTH) {
+        let end = key.len().min(MAX_PREFIX_BYTES);
+        for at in (1..end).filter(|at| key[*at] == b'/').take(MAX_DEPTH) {
             if let Some(size) = self.prefixes.get_mut(&key[..=at]) {
                 *size += bytes;
             } else if self.prefixes.len() < MAX_PREFIXES {
@@ -90,7 +84,7 @@ impl PrefixSizes {
         }
     }
 
-    /// The prefixes that are one part longer than this one.
+    /// The prefixes that are one path component longer than `prefix`.
     fn children<'a>(&'a self, prefix: &'a [u8]) -> impl Iterator<Item = (&'a [u8], u64)> {
         let within = self.prefixes.range::<[u8], _>((Bound::Included(prefix), Bound::Unbounded));
         let within = within.take_while(move |(longer, _)| longer.starts_with(prefix));
@@ -101,7 +95,7 @@ impl PrefixSizes {
         next.map(|(longer, bytes)| (&longer[..], *bytes))
     }
 
-    /// The longest prefix that still has most of the bytes of this one.
+    /// Descends to the longest prefix that still holds 80 % of the bytes of its parent.
     fn narrow<'a>(&'a self, mut found: (&'a [u8], u64)) -> (&'a [u8], u64) {
         while let Some(part) = self.children(found.0).max_by_key(|(_, bytes)| *bytes)
             && part.1 >= found.1 / 5 * 4

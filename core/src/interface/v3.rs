@@ -1,6 +1,6 @@
-//! What the node does for clients of the v3 API.
+//! The v3 requests that a node handles, and its responses.
 //!
-//! Plain reads and watches are not here: they are answered from the published
+//! Plain reads and watches bypass the node: they are served from the published
 //! [`View`](super::View).
 
 use alloc::boxed::Box;
@@ -20,105 +20,104 @@ use crate::state::v3::auth;
 use crate::state::v3::auth::internal_header;
 use crate::state::v3::keyspace::{self, KeyChange};
 
-/// A request to the node.
+/// A v3 request to the node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum NodeRequest {
-    /// Carry out a request through the log. Its fields were checked.
+    /// Apply an already validated request through the log.
     Write(WriteRequest),
-    /// Answer once the published view shows everything that was acknowledged before. A read of that
-    /// view is then linearizable.
+    /// Respond once the published view includes every write acknowledged before this request. A
+    /// read of that view is then linearizable.
     Latest,
-    /// Let a lease begin again.
+    /// Renew the lease with this ID.
     KeepAlive(i64),
-    /// Tell how long a lease still lives.
+    /// Get the remaining TTL of the lease with this ID.
     TimeToLive(i64),
-    /// One of the two above, for a member that does not lead. Refused if this member does not lead
-    /// either.
+    /// A `KeepAlive` or `TimeToLive` that a follower has forwarded. Refused except on the leader.
     Forwarded(Box<Self>),
-    /// Hand leadership over to this member.
+    /// Transfer leadership to this member.
     MoveLeader(MemberId),
 }
 
 /// A request that goes through the log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WriteRequest {
-    /// What to do.
+    /// The operation to apply.
     #[serde(with = "crate::state::entry::request::as_bytes")]
     pub proposal: Proposal,
-    /// The user who asks; empty if the client has shown no credentials.
+    /// The requesting user; empty if the client presented no credentials.
     pub user: String,
-    /// The revision of users, roles and permissions by which the user was admitted.
+    /// The auth revision at which the user was authorized.
     pub auth_revision: u64,
 }
 
 impl WriteRequest {
-    /// A request that this member makes for itself. No change of users and roles stops it.
+    /// An internal request of this member, which no change of users or roles can invalidate.
     pub fn by_member(proposal: Proposal) -> Self {
         let RequestHeader { username: user, auth_revision, .. } = internal_header();
         Self { proposal, user, auth_revision }
     }
 }
 
-/// The answer to an [`NodeRequest`], unless that is [`Response::Failed`](super::Response::Failed).
+/// The response to a [`NodeRequest`], apart from [`Response::Failed`](super::Response::Failed).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum NodeResponse {
-    /// The request was carried out.
+    /// The write was applied.
     Written {
-        /// What came of it. Its header is absent.
+        /// The result, without its response header.
         outcome: WriteOutcome,
-        /// The revision of the keyspace after it.
+        /// The revision of the keyspace after the write.
         revision: i64,
     },
-    /// The published view is new enough.
+    /// The published view is up to date.
     Latest,
-    /// A lease, in whole seconds. `None` if there is none with that ID.
+    /// The TTL of the lease. `None` if there is no lease with that ID.
     Lease(Option<LeaseTtl>),
-    /// The other member leads now.
+    /// Leadership was transferred.
     Moved,
     /// The request was refused. Nothing has changed.
     Refused(NodeError),
 }
 
-/// How long a lease still lives.
+/// The TTL of a lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LeaseTtl {
-    /// What was granted, in seconds.
+    /// The granted TTL, in seconds.
     pub granted: i64,
-    /// What is left, in seconds.
+    /// The remaining TTL, in seconds.
     pub left: i64,
 }
 
-/// What came of a request that went through the log.
+/// The result of a request that went through the log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum WriteOutcome {
-    /// Of a write.
+    /// The result of a put.
     Put(PutResponse),
-    /// Of a deletion.
+    /// The result of a deletion.
     DeleteRange(DeleteRangeResponse),
-    /// Of a transaction.
+    /// The result of a transaction.
     Txn(TxnResponse),
-    /// Of a new lease.
+    /// The result of a lease grant.
     LeaseGrant(LeaseGrantResponse),
-    /// Of a login.
+    /// The result of an authentication.
     Authenticate(AuthenticateResponse),
-    /// Of a request about alarms.
+    /// The result of an alarm request.
     Alarm(Vec<AlarmMember>),
-    /// Of any other request: there is nothing to tell.
+    /// Any other request, which returns no data.
     Done,
 }
 
-/// What a member has applied since its start.
+/// Counts the v3 operations that a member has applied since its start.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ApplyCounters {
     /// Keys that were written.
     pub puts: u64,
-    /// Keys that were deleted, also by the end of a lease.
+    /// Keys that were deleted, including by the expiry or revocation of a lease.
     pub deletions: u64,
     /// Transactions.
     pub txns: u64,
     /// Leases that were granted.
     pub grants: u64,
-    /// Leases that have ended.
+    /// Leases that have expired or were revoked.
     pub revocations: u64,
 }
 
@@ -134,10 +133,10 @@ impl ApplyCounters {
 /// Why a request was refused.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NodeError {
-    /// By the keyspace.
+    /// The keyspace rejected the request.
     #[error(transparent)]
     Keys(#[from] keyspace::KeyspaceError),
-    /// By the rules for users and roles.
+    /// Authentication or authorization failed, or a change of users or roles is invalid.
     #[error(transparent)]
     Users(#[from] auth::AuthError),
     /// The store has reached its quota, or a member has raised the alarm `NOSPACE`.
@@ -152,10 +151,10 @@ pub enum NodeError {
     /// Only the leader can do this.
     #[error("not leader")]
     NotLeader,
-    /// The member cannot take over.
+    /// The target of a leadership transfer cannot become the leader.
     #[error("bad leader transferee")]
     BadTransferee,
-    /// The cluster has members that do not know the v3 API.
+    /// The cluster has members that do not support the v3 API.
     #[error("not capable")]
     NotCapable,
 }

@@ -1,7 +1,7 @@
 //! The view: an immutable copy of a member's state, published to readers.
 //!
-//! Readers (the HTTP tasks) answer plain reads and status questions from the last published view,
-//! without asking the loop. A view never changes; a new one replaces it.
+//! Readers (the connection tasks) serve plain reads and status requests from the last published
+//! view, without entering the loop. A view never changes; a new one replaces it.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
@@ -25,7 +25,7 @@ use crate::state::v3::keyspace::{self, Keyspace};
 use crate::storage::dump::{StateSnapshot, V3State};
 use crate::storage::etcd_db;
 
-/// The state of a member at one moment, as far as readers need it.
+/// A point-in-time copy of the state that readers need.
 #[derive(Clone, Debug)]
 pub struct View {
     /// This member's own ID; absent until the boot decision.
@@ -34,23 +34,23 @@ pub struct View {
     pub cluster_id: Option<ClusterId>,
     /// The versions that this member reports to peers and clients.
     pub personality: VersionProfile,
-    /// This member's introduction to others: its incarnation once it is durable, and the nonce of
-    /// the cluster once it is known.
+    /// This member's introduction to its peers: its incarnation once that is durable, and the
+    /// cluster's nonce once that is known.
     pub said: Introduction,
-    /// The incarnations and the past of the peers, as this member has recorded them.
+    /// The incarnation and history that this member has recorded for each peer.
     pub peers: Arc<BTreeMap<MemberId, KnownPeer>>,
     /// Whether the cluster is formed, as far as this member knows, so that its log exists.
     pub formed: bool,
-    /// Members that contact this one while it waits to form a cluster, and are not on its list.
+    /// The members that contacted this member during formation, but are not on its list.
     pub unlisted: BTreeSet<MemberId>,
-    /// Whether plain reads may be answered. After a restart, the member must first have applied
-    /// everything that it may have shown before.
+    /// Whether plain reads may be served. After a restart, the member must first reapply everything
+    /// that it may have published before.
     pub ready: bool,
-    /// The members.
+    /// The cluster membership.
     pub cluster: Arc<Cluster>,
-    /// Users, roles and permissions.
+    /// The users and roles of the v2 API.
     pub auth: Arc<Auth>,
-    /// The store.
+    /// The store of the v2 API.
     pub store: StoreImage,
     /// The keyspace of the v3 API.
     pub keys: keyspace::KeyspaceImage,
@@ -58,11 +58,11 @@ pub struct View {
     pub users: auth::UsersImage,
     /// The alarms of the v3 API.
     pub alarms: Arc<Alarms>,
-    /// Whether the cluster has switched to the v3 API. Before, the three above are empty.
+    /// Whether the cluster has enabled v3. Until then, `keys`, `users` and `alarms` are empty.
     pub has_v3: bool,
-    /// What this member has applied of the v3 API since its start.
+    /// The v3 operations that this member has applied since its start.
     pub tally: ApplyCounters,
-    /// The clock for times to live.
+    /// The clock by which TTLs expire.
     pub clock: ExpiryClock,
     /// The indexes to send with a read.
     pub stamp: IndexStamp,
@@ -75,13 +75,13 @@ pub struct View {
 }
 
 impl View {
-    /// This member's introduction to `peer`, with what it has recorded of that peer's past.
+    /// This member's introduction to `peer`, including the history recorded for that peer.
     pub fn intro_for(&self, peer: MemberId) -> Introduction {
         Introduction { evidence: self.peers.get(&peer).copied(), ..self.said }
     }
 
-    /// Whether the view can decide who may see or change this member. That needs no quorum, but a member
-    /// that restarts must have read its data, and one that joins must have caught up.
+    /// Whether the view can authorize access to this member. That needs no quorum, but a restarting
+    /// member must have loaded its data, and a joining member must have caught up.
     pub const fn knows_users(&self) -> bool {
         self.ready || !self.users.is_provisional()
     }
@@ -103,7 +103,7 @@ impl View {
         })
     }
 
-    /// About how many bytes the keys of both APIs take, with their values.
+    /// The approximate size of the keys and values of both APIs, in bytes.
     pub fn bytes(&self) -> u64 {
         self.store.bytes().saturating_add(self.keys.bytes() + self.keys.lease_bytes())
     }
@@ -129,7 +129,7 @@ impl View {
         }
     }
 
-    /// The view before the start is decided: only the expected members.
+    /// The view before the boot decision, which has only the expected members.
     pub fn new(expected: impl IntoIterator<Item = Member>) -> Self {
         let members = expected.into_iter().map(|member| (member.id, member)).collect();
         Self {

@@ -1,17 +1,17 @@
-//! How a start is decided and carried out, up to a member that takes part.
+//! The boot sequence: from the flags and the data directory to a running member or a proxy.
 //!
 //! ```text
-//!   look ─▶ decide ─▶ settle the list ─▶ listen ─▶ lock ─▶ look again ─▶ decide again ─▶ identity
+//!   probe ─▶ decide ─▶ get member list ─▶ listen ─▶ lock ─▶ probe and decide again ─▶ identity
 //!                                                                                          │
 //!                     ┌──────────── restart ◀──────────────────────────────────────────────┤
 //!                     ▼                                                                    ▼ form
-//!        read log and snapshots                                     ask the others ─▶ first log
-//!                     └──────────────────▶ Booted ◀────────────────────────────────────────┘
+//!        read WAL and snapshots                                    query the peers ─▶ first log
+//!                     └──────────────────▶ BootOutcome ◀───────────────────────────────────┘
 //! ```
 //!
 //! Nothing is created or changed before the member list is valid and the ports are bound, so a
-//! wrong flag leaves no trace. With a discovery service, the member only queries the service until
-//! then. It registers after its identity is written, and that settles the list.
+//! wrong flag leaves no trace. Until then, a member that uses a discovery service only queries it.
+//! The member registers after its identity is written, and the registration fixes the list.
 
 mod discovering;
 mod enroll;
@@ -21,8 +21,8 @@ pub mod forming;
 mod join;
 mod list_check;
 mod new_cluster;
+mod outcome;
 mod probe;
-mod progress;
 pub(crate) mod refusals;
 mod restore;
 pub(crate) mod srv;
@@ -33,11 +33,15 @@ pub(crate) mod versions;
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeSet;
-use alloc::string::String;
+use alloc::string::{String, ToString as _};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use crate::base::disk::{DiskError, DiskErrorKind, Op, OpOutput, OpResult, Ticket};
+use bytes::Bytes;
+
+use crate::base::disk::{
+    DirEntry, DiskError, DiskErrorKind, DiskOps, Op, OpOutput, OpResult, Ticket,
+};
 use crate::base::dns;
 use crate::base::error::Refusal;
 use crate::base::http::CallResponse;
@@ -50,16 +54,17 @@ use crate::interface::{Effects, ListenError, Output, TaskResult};
 use crate::state::cluster::identity::{Identity, Incarnation};
 use crate::storage::checkpoint::Completion;
 use crate::storage::disk_state::DiskState;
+use discovering::DiscoveryDecision;
 use first_log::FirstLog;
 use force::ForceNewCluster;
+pub(crate) use outcome::{BootOutcome, BootResult, RestoredSnapshot};
 use probe::DirProbe;
-pub(crate) use progress::{BootOutcome, BootProgress, RestoredSnapshot, StageResult};
 use restore::{LoadResult, MemberLoader};
 use srv::SrvRefresh;
 use stage::{BootPath, BootStage};
 use table::BootPlan;
 
-/// A start under way.
+/// The state machine of a booting node. If a handler returns a [`Refusal`], the node exits.
 #[derive(Debug)]
 pub(crate) struct Boot {
     config: Arc<Config>,
@@ -68,15 +73,16 @@ pub(crate) struct Boot {
     /// Whether the ports are bound and the data directory is locked.
     bound: bool,
     identity: Option<Identity>,
-    /// Set if the list comes from DNS.
+    /// Set if the member list comes from DNS.
     srv_refresh: Option<Box<SrvRefresh>>,
-    /// Empty log segments of an earlier start. They are removed once this start writes something: a
-    /// refused start changes nothing.
+    /// Empty WAL segments left by an earlier start. They are removed only once this start writes
+    /// something, because a refused start must change nothing.
     blank_segments: Vec<Arc<str>>,
+    result: Option<BootResult>,
 }
 
 impl Boot {
-    /// A start that has not begun. `seed` feeds the jitter of its pauses.
+    /// Creates the state machine. `seed` is used for retry jitter.
     pub(crate) const fn new(config: Arc<Config>, seed: [u8; 32]) -> Self {
         Self {
             config,
@@ -86,37 +92,36 @@ impl Boot {
             identity: None,
             srv_refresh: None,
             blank_segments: Vec::new(),
+            result: None,
         }
     }
 
-    /// Time has passed.
-    pub(crate) fn wake(&mut self, now: Instant, fx: &mut Effects<'_>) -> BootProgress {
+    /// Returns the result of the boot sequence, once it has finished.
+    pub(crate) const fn take_result(&mut self) -> Option<BootResult> {
+        self.result.take()
+    }
+
+    /// Does the work that is due at `now`.
+    pub(crate) fn wake(&mut self, now: Instant, fx: &mut Effects<'_>) -> Result<(), Refusal> {
         match &mut self.stage {
             BootStage::Idle => {
-                self.stage = BootStage::Probing(DirProbe::begin(&self.config, fx.ops))
+                self.stage = BootStage::Probing(DirProbe::begin(&self.config, fx.ops));
             }
             BootStage::Forming(cluster, forming) => {
                 if let Some(srv_refresh) = &mut self.srv_refresh {
-                    let refreshed =
-                        srv_refresh.wake(now, cluster.list(), &forming.differences(), fx);
-                    if let Err(refusal) = refreshed {
-                        return refusal.into();
-                    }
+                    srv_refresh.wake(now, &cluster.list, &forming.differences(), fx)?;
                 }
-                let calls = forming.ask(now, || fx.next_call());
-                fx.out.extend(
-                    calls.into_iter().map(|(call, request)| Output::Http { call, request }),
-                );
-                if let Some(waiting) = forming.report(now) {
-                    fx.note(waiting);
+                for (call, request) in forming.ask(now, || fx.next_call()) {
+                    fx.out.push(Output::Http { call, request });
                 }
+                fx.notes(forming.report(now));
             }
             BootStage::Joining(join) => join.wake(now, fx),
             BootStage::Discovering(discovering) => discovering.wake(now, fx),
             BootStage::SearchingSrv(srv, _) => srv.wake(now, fx),
             _ => {}
         }
-        BootProgress::Pending
+        Ok(())
     }
 
     /// When to call [`Boot::wake`] next.
@@ -128,7 +133,7 @@ impl Boot {
         self.stage.deadline().into_iter().chain(srv_refresh).min()
     }
 
-    /// The IDs of this member and its cluster, once it tells them to others.
+    /// The member ID and cluster ID, once this member publishes them to its peers.
     pub(crate) fn owner(&self) -> Option<LogOwner> {
         self.stage.owner()
     }
@@ -143,14 +148,14 @@ impl Boot {
         self.stage.members()
     }
 
-    /// A member of the same cluster has contacted this one.
+    /// Records that a member with the same cluster ID has contacted this member.
     pub(crate) fn record_contact(&mut self, from: MemberId) {
         if let BootStage::Forming(_, forming) = &mut self.stage {
             forming.record_contact(from);
         }
     }
 
-    /// The members that have contacted this one before it forms, and are not on its list.
+    /// The members that contacted this member during formation, but are not on its list.
     pub(crate) fn unlisted(&self) -> BTreeSet<MemberId> {
         match &self.stage {
             BootStage::Forming(_, forming) => forming.unlisted().clone(),
@@ -158,58 +163,51 @@ impl Boot {
         }
     }
 
-    /// Whether this member knows of a cluster: it joins one, or writes the first log of one, which
-    /// may be durable by now.
+    /// Whether this member knows of a cluster: it is joining one, or writing its first log, which
+    /// may already be durable.
     pub(crate) const fn has_cluster(&self) -> bool {
         matches!(self.stage, BootStage::WritingMembers(..) | BootStage::CreatingLog(_))
     }
 
-    /// Whether this member waits for others to form a new cluster, which has no users yet.
+    /// Whether this member is waiting for its peers to form a new cluster, which has no users yet.
     pub(crate) const fn is_founding(&self) -> bool {
         matches!(self.stage, BootStage::Forming(..) | BootStage::Discovering(_))
     }
 
-    /// A disk operation has ended.
+    /// Handles the result of a disk operation.
     pub(crate) fn handle_disk(
         &mut self,
         now: Instant,
         done: OpResult,
         fx: &mut Effects<'_>,
-    ) -> BootProgress {
-        self.try_handle_disk(now, done, fx).unwrap_or_else(BootProgress::Refused)
-    }
-
-    fn try_handle_disk(
-        &mut self,
-        now: Instant,
-        done: OpResult,
-        fx: &mut Effects<'_>,
-    ) -> Result<BootProgress, Refusal> {
+    ) -> Result<(), Refusal> {
         match core::mem::replace(&mut self.stage, BootStage::Finished) {
             BootStage::CreatingLog(mut first) => {
                 if first.handle_disk(&self.config, &done, fx.ops)? {
-                    fx.note(if first.is_joining() { Note::Joined } else { Note::Formed });
-                    return Ok(BootProgress::Done(Box::new(first.into_booted(fx.ops))));
+                    fx.note(if first.joined { Note::Joined } else { Note::Formed });
+                    self.result = Some(BootResult::Member(Box::new(first.into_booted(fx.ops))));
+                } else {
+                    self.stage = BootStage::CreatingLog(first);
                 }
-                self.stage = BootStage::CreatingLog(first);
             }
             BootStage::Restoring(restore) => {
-                return self.advance_restore(now, restore, Completion::Disk(&done), fx);
+                self.advance_restore(now, restore, Completion::Disk(&done), fx)?;
             }
             BootStage::Forcing(mut forcing) => {
                 if forcing.handle_disk(&self.config, &done, fx.ops)?
                     && let Some(identity) = self.identity
                 {
-                    return Ok(BootProgress::Done(Box::new(forcing.into_booted(identity))));
+                    self.result = Some(BootResult::Member(Box::new(forcing.into_booted(identity))));
+                } else {
+                    self.stage = BootStage::Forcing(forcing);
                 }
-                self.stage = BootStage::Forcing(forcing);
             }
             BootStage::ReadingIdentity(ticket, path) if ticket == done.ticket => {
                 self.handle_identity(now, path, done.result, fx)?;
             }
             BootStage::Discovering(discovering) => {
-                let outcome = discovering.handle_disk(&self.config, now, done, fx)?;
-                self.after_discovery(now, outcome, fx)?;
+                let discovering = discovering.handle_disk(&self.config, now, done, fx)?;
+                self.stage = BootStage::Discovering(discovering);
             }
             BootStage::Probing(mut probe) => match probe.handle_disk(&self.config, done, fx.ops)? {
                 None => self.stage = BootStage::Probing(probe),
@@ -222,64 +220,57 @@ impl Boot {
                 }
             }
             stage => {
-                done.result.map_err(|error| self.disk_refusal(&error))?;
+                done.result.map_err(|error| refusals::disk(&self.config.data_dir, &error))?;
                 self.handle_write_done(now, stage, done.ticket, fx)?;
             }
         }
-        Ok(self.to_progress(Ok(())))
+        Ok(())
     }
 
-    /// A computation has ended.
+    /// Handles the result of a background task.
     pub(crate) fn handle_task_result(
         &mut self,
         now: Instant,
         call: CallId,
         result: &TaskResult,
         fx: &mut Effects<'_>,
-    ) -> BootProgress {
+    ) -> Result<(), Refusal> {
         match (core::mem::replace(&mut self.stage, BootStage::Finished), result) {
-            (BootStage::Restoring(restore), TaskResult::Checkpoint(outcome)) => self
-                .advance_restore(now, restore, Completion::Work(call, &outcome.0), fx)
-                .unwrap_or_else(BootProgress::Refused),
-            (stage, _) => {
-                self.stage = stage;
-                BootProgress::Pending
+            (BootStage::Restoring(restore), TaskResult::Checkpoint(outcome)) => {
+                self.advance_restore(now, restore, Completion::Work(call, &outcome.0), fx)?;
             }
+            (stage, _) => self.stage = stage,
         }
+        Ok(())
     }
 
-    /// Continues to read the member from its disk.
     fn advance_restore(
         &mut self,
         now: Instant,
         mut restore: Box<MemberLoader>,
         completion: Completion<'_>,
         fx: &mut Effects<'_>,
-    ) -> Result<BootProgress, Refusal> {
+    ) -> Result<(), Refusal> {
         match restore.handle(completion, fx)? {
             None => self.stage = BootStage::Restoring(restore),
             Some(LoadResult::Member(loaded)) if self.config.force_new_cluster => {
                 self.log_restart(&loaded, fx);
                 let forcing = ForceNewCluster::begin(&self.config, *loaded, fx.ops)?;
-                fx.note(Note::Forced { removed: forcing.removed().to_vec() });
+                fx.note(Note::Forced { removed: forcing.removed.clone() });
                 self.stage = BootStage::Forcing(Box::new(forcing));
             }
-            Some(LoadResult::Member(loaded)) => return Ok(self.finish_restore(*loaded, fx)),
+            Some(LoadResult::Member(loaded)) => {
+                if let Some(identity) = self.identity {
+                    self.log_restart(&loaded, fx);
+                    self.result = Some(BootResult::Member(Box::new(loaded.into_booted(identity))));
+                }
+            }
             Some(LoadResult::Blank(segments)) => self.start_over(now, segments, fx)?,
         }
-        Ok(self.to_progress(Ok(())))
+        Ok(())
     }
 
-    /// The progress after a step, or the refusal that the step returned.
-    fn to_progress(&mut self, step: Result<(), Refusal>) -> BootProgress {
-        match (step, &mut self.stage) {
-            (Err(refusal), _) => BootProgress::Refused(refusal),
-            (Ok(()), BootStage::Proxying(members)) => BootProgress::Proxy(core::mem::take(members)),
-            (Ok(()), _) => BootProgress::Pending,
-        }
-    }
-
-    /// A disk operation that returns no data has succeeded.
+    /// Handles the success of a disk operation that returns no data.
     fn handle_write_done(
         &mut self,
         now: Instant,
@@ -308,11 +299,11 @@ impl Boot {
                 }
             }
             BootStage::WritingPeers(mut file, cluster) => match self.identity {
-                // The member with the lowest ID may campaign at once. It is hardly ever the first
-                // to hear from all others, so they can vote by then. If there is a leader already,
-                // the pre-vote disturbs nobody.
+                // The member with the lowest ID campaigns at once. It is rarely the first to hear
+                // from all peers, so they can vote by then. If there already is a leader, the
+                // pre-vote does not disrupt it.
                 Some(identity) if file.done(ticket, fx.ops) => {
-                    let first = FirstLog::begin(&self.config, &cluster, identity, true, fx.ops);
+                    let first = FirstLog::begin(&self.config, &cluster, identity, fx.ops);
                     BootStage::CreatingLog(Box::new(first))
                 }
                 _ => BootStage::WritingPeers(file, cluster),
@@ -341,75 +332,62 @@ impl Boot {
         if is_unchanged {
             return self.advance(now, path, fx);
         }
-        // Another process has used the directory in between.
+        // Another process used the directory between the two probes.
         self.decide(now, disk, fx)
     }
 
-    /// A DNS lookup has ended.
+    /// Handles the result of a DNS lookup.
     pub(crate) fn handle_dns(
         &mut self,
         now: Instant,
         call: CallId,
         answer: dns::DnsResult,
         fx: &mut Effects<'_>,
-    ) -> BootProgress {
-        match core::mem::replace(&mut self.stage, BootStage::Finished) {
-            BootStage::CheckingList(check) => check
-                .handle_dns(call, answer)
-                .and_then(|checked| self.after_list_check(now, checked, fx))
-                .map_or_else(BootProgress::Refused, BootProgress::from),
-            BootStage::Joining(join) => join
-                .handle_dns(now, call, answer, fx)
-                .and_then(|step| self.after_join(now, step, fx))
-                .map_or_else(BootProgress::Refused, BootProgress::from),
-            BootStage::SearchingSrv(srv, params) => srv
-                .handle_dns(now, call, answer, fx)
-                .and_then(|search| self.after_srv_search(now, search, params, fx))
-                .map_or_else(BootProgress::Refused, BootProgress::from),
-            BootStage::Forming(cluster, forming) => {
-                let srv_refresh = self.srv_refresh.as_mut();
-                match srv_refresh
-                    .and_then(|srv_refresh| srv_refresh.handle_dns(now, call, answer, fx))
-                {
-                    Some(listed) if listed.list != *cluster.list() => self
-                        .after_srv_search(
-                            now,
-                            StageResult::Done(listed),
-                            cluster.params().clone(),
-                            fx,
-                        )
-                        .map_or_else(BootProgress::Refused, BootProgress::from),
-                    _ => {
-                        self.stage = BootStage::Forming(cluster, forming);
-                        BootProgress::Pending
-                    }
+    ) -> Result<(), Refusal> {
+        match &mut self.stage {
+            BootStage::CheckingList(check) => {
+                check.lookups.handle_dns(call, answer);
+                if let Some(cluster) = check.finish()? {
+                    self.advance(now, BootPath::Form(cluster), fx)?;
                 }
             }
-            stage => {
-                self.stage = stage;
-                BootProgress::Pending
+            BootStage::Joining(join) => join.handle_dns(now, call, answer, fx)?,
+            BootStage::SearchingSrv(srv, params) => {
+                if let Some(listed) = srv.handle_dns(now, call, answer, fx)? {
+                    let params = params.clone();
+                    self.use_srv_list(now, listed, params, fx)?;
+                }
             }
+            BootStage::Forming(cluster, _) => {
+                if let Some(refresh) = &mut self.srv_refresh
+                    && let Some(listed) = refresh.handle_dns(now, call, answer, fx)
+                    && listed.list != cluster.list
+                {
+                    let params = cluster.params.clone();
+                    self.use_srv_list(now, listed, params, fx)?;
+                }
+            }
+            _ => {}
         }
+        Ok(())
     }
 
-    /// The ports are bound, or could not be.
+    /// Handles the result of binding the ports.
     pub(crate) fn handle_listening(
         &mut self,
         result: Result<(), ListenError>,
         fx: &mut Effects<'_>,
-    ) -> BootProgress {
+    ) -> Result<(), Refusal> {
         match core::mem::replace(&mut self.stage, BootStage::Finished) {
             BootStage::Listening(path) => {
-                if let Err(error) = result {
-                    return Refusal::from(error).into();
-                }
+                result?;
                 let ticket = fx.ops.ticket();
                 fx.ops.push(Op::Lock { ticket });
                 self.stage = BootStage::Locking(ticket, path);
             }
             stage => self.stage = stage,
         }
-        BootProgress::Pending
+        Ok(())
     }
 
     fn handle_identity(
@@ -419,20 +397,16 @@ impl Boot {
         result: Result<OpOutput, DiskError>,
         fx: &mut Effects<'_>,
     ) -> Result<(), Refusal> {
-        let stored = match result {
-            Ok(OpOutput::Bytes(file)) => Some(file),
-            Err(error) if error.kind != DiskErrorKind::NotFound => {
-                return Err(self.disk_refusal(&error));
-            }
-            _ => None,
-        };
+        let mut stored = optional_file(&self.config, result)?;
         let is_restart = matches!(path, BootPath::Restart);
         if is_restart && stored.is_none() {
             return Err(refusals::no_identity(&self.config));
         }
         // An earlier attempt may have written the identity. The directory is still the same, so it
         // keeps its incarnation.
-        let stored = stored.filter(|_| is_restart || !planted!(DrawAgain));
+        if planted!(DrawAgain) && !is_restart {
+            stored = None;
+        }
         let identity = Identity::next(stored.as_deref(), &self.config.entropy)?;
         if is_restart {
             // A refused start changes nothing, so the identity is written once the member runs.
@@ -447,42 +421,75 @@ impl Boot {
         Ok(())
     }
 
-    /// An HTTP call has ended.
+    /// Handles the result of an HTTP call.
     pub(crate) fn handle_http(
         &mut self,
         now: Instant,
         call: CallId,
         result: Result<CallResponse, String>,
         fx: &mut Effects<'_>,
-    ) -> BootProgress {
+    ) -> Result<(), Refusal> {
         match core::mem::replace(&mut self.stage, BootStage::Finished) {
             BootStage::Forming(cluster, mut forming) => {
-                let verdict = forming.answered(now, call, result);
-                self.after_forming(now, cluster, forming, verdict, fx)
-                    .map_or_else(BootProgress::Refused, BootProgress::from)
+                let decision = forming.answered(now, call, result);
+                self.stage = self.after_forming(now, cluster, forming, decision, fx)?;
             }
-            BootStage::Joining(join) => join
-                .handle_response(now, call, result, fx)
-                .and_then(|step| self.after_join(now, step, fx))
-                .map_or_else(BootProgress::Refused, BootProgress::from),
-            BootStage::Enrolling(enroll) => {
-                let enrolled = enroll.handle_response(call, result, fx);
-                let step = enrolled.and_then(|enrolled| self.after_enroll(now, enrolled, fx));
-                self.to_progress(step)
+            BootStage::Joining(mut join) => match join.handle_response(now, call, result, fx)? {
+                None => self.stage = BootStage::Joining(join),
+                Some(joined) => self.advance(now, BootPath::Join(joined), fx)?,
+            },
+            BootStage::Enrolling(mut enroll) => match enroll.handle_response(call, result, fx)? {
+                None => self.stage = BootStage::Enrolling(enroll),
+                Some(list) => self.stage = self.join(list, &self.config.name, fx)?,
+            },
+            BootStage::Discovering(mut discovery) => {
+                match discovery.handle_response(&self.config, now, call, result, fx)? {
+                    DiscoveryDecision::Wait => self.stage = BootStage::Discovering(discovery),
+                    DiscoveryDecision::Register => {
+                        self.advance(now, BootPath::Discover(discovery), fx)?;
+                    }
+                    DiscoveryDecision::Form(new) => self.advance(now, BootPath::Form(*new), fx)?,
+                    DiscoveryDecision::Proxy(list) => {
+                        self.advance(now, BootPath::Proxy(list), fx)?;
+                    }
+                }
             }
-            BootStage::Discovering(discovering) => {
-                let outcome = discovering.handle_response(&self.config, now, call, result, fx);
-                let step = outcome.and_then(|outcome| self.after_discovery(now, outcome, fx));
-                self.to_progress(step)
-            }
-            stage => {
-                self.stage = stage;
-                BootProgress::Pending
-            }
+            stage => self.stage = stage,
         }
+        Ok(())
     }
+}
 
-    fn disk_refusal(&self, error: &DiskError) -> Refusal {
-        refusals::disk(&self.config.data_dir, error)
+/// A directory listing: the ticket of the request, and the entries once they have arrived.
+type Listing = (Ticket, Option<Vec<DirEntry>>);
+
+fn list_dir(path: &str, ops: &mut DiskOps) -> Listing {
+    let ticket = ops.ticket();
+    ops.push(Op::List { path: path.into(), ticket });
+    (ticket, None)
+}
+
+pub(super) fn read_file(path: Arc<str>, ops: &mut DiskOps) -> Ticket {
+    let ticket = ops.ticket();
+    ops.push(Op::Read { path, ticket });
+    ticket
+}
+
+/// The content of a file that was read, or `None` if the file does not exist.
+pub(super) fn optional_file(
+    config: &Config,
+    result: Result<OpOutput, DiskError>,
+) -> Result<Option<Bytes>, Refusal> {
+    match result {
+        Ok(OpOutput::Bytes(file)) => Ok(Some(file)),
+        Err(error) if error.kind != DiskErrorKind::NotFound => {
+            Err(refusals::disk(&config.data_dir, &error))
+        }
+        _ => Ok(None),
     }
+}
+
+/// The name of a member, or its ID if it has never started and so has no name yet.
+pub(super) fn name_or_id(member: &Member) -> String {
+    if member.name.is_empty() { member.id.to_string() } else { member.name.clone() }
 }

@@ -1,4 +1,4 @@
-//! A running member as a value, which can be written down and run again.
+//! A serializable copy of a running member, from which a recording is replayed.
 
 use alloc::boxed::Box;
 use alloc::string::{String, ToString as _};
@@ -13,10 +13,10 @@ use crate::node::replica::Replica;
 use crate::state::entry::redactor::Redactor;
 use crate::storage::dump::StateSnapshot;
 
-/// A running member as it was at one moment. To take a copy costs little: the keys are shared.
+/// A point-in-time copy of a running member. Taking one is cheap, because the keys are shared.
 ///
-/// A copy that was written and read again counts the memory of the keys anew, without what the next
-/// compaction frees. So at its size limit, it may take a write that the original refuses.
+/// A decoded copy recomputes the memory usage of its keys, without the history that the next
+/// compaction frees. So at the quota, the copy may accept a write that the original refuses.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct MemberCopy {
     replica: Box<Replica>,
@@ -26,18 +26,18 @@ pub struct MemberCopy {
 }
 
 impl MemberCopy {
-    /// The member and its cluster.
+    /// The member ID and cluster ID.
     pub fn owner(&self) -> LogOwner {
         self.replica.owner()
     }
 
-    /// Replaces secrets and, if the veil hides them, the values of all keys. What waits for the disk
-    /// becomes zeros. So the copy can be shown to others, and run again, but not in place of the member.
+    /// Redacts secrets, and all values if `redactor` says so. Zeroes pending disk writes. The copy
+    /// can then be shared and replayed, but cannot take the member's place.
     pub(crate) fn redact(&mut self, redactor: &Redactor) {
         self.replica.redact(redactor);
     }
 
-    /// Replaces what waits for the disk by zeros.
+    /// Zeroes the data of pending disk writes.
     pub(crate) fn zero(&mut self) {
         self.replica.zero();
     }
@@ -47,22 +47,22 @@ impl MemberCopy {
         self.replica.state.snapshot()
     }
 
-    /// Everything else that the member knows, as bytes. Only the same release can read them.
+    /// Encodes everything except the [state](Self::state). Only the same release can decode it.
     pub fn encode(&self) -> Vec<u8> {
-        postcard::to_allocvec(self).expect("a member has nothing that cannot be written")
+        postcard::to_allocvec(self).expect("a member is always serializable")
     }
 
-    /// About how many bytes the [state](Self::state) and [the rest](Self::encode) take when they are
-    /// written. The rest has the entries of the log that are in memory.
+    /// The approximate encoded size of the [state](Self::state) plus [the rest](Self::encode),
+    /// which includes the log entries in memory.
     pub fn bytes(&self) -> u64 {
         let rest = postcard::serialize_with_flavor(self, postcard::ser_flavors::Size::default());
         self.state().bytes() + rest.unwrap_or_default() as u64
     }
 
-    /// Reads what [`encode`](Self::encode) has written, and adds the replicated state.
+    /// Decodes the output of [`encode`](Self::encode), and adds the replicated state.
     ///
     /// # Errors
-    /// The bytes are damaged, or another release has written them.
+    /// The bytes are corrupt, or were written by another release.
     pub fn decode(member: &[u8], state: StateSnapshot) -> Result<Self, String> {
         let mut copy: Self = postcard::from_bytes(member).map_err(|error| error.to_string())?;
         copy.replica.restore(state);
@@ -71,18 +71,17 @@ impl MemberCopy {
 }
 
 impl Node {
-    /// A copy of this member. `None` while it starts or after it has halted, for a proxy, and in moments
-    /// in which a copy would lack something: after a compaction, while history is still to be freed; while
-    /// a snapshot from the leader is installed; between two pieces of its own snapshot; while it writes or
-    /// offers segments; while writes wait for the switch to the v3 API.
+    /// Copies this member. Returns `None` unless the node is a running member, and whenever the
+    /// copy would be incomplete: while a compaction is still freeing history, a snapshot from the
+    /// leader is being installed, a local snapshot is partly encoded, segments are being written or
+    /// offered, or writes are waiting for v3 to be enabled.
     pub fn copy(&self) -> Option<MemberCopy> {
         let NodePhase::Running(replica) = &self.phase else { return None };
-        let Self { ops, last_call, dirty, .. } = self;
         replica.is_copyable().then(|| MemberCopy {
             replica: replica.clone(),
-            ops: ops.clone(),
-            last_call: *last_call,
-            dirty: *dirty,
+            ops: self.ops.clone(),
+            last_call: self.last_call,
+            dirty: self.dirty,
         })
     }
 }
@@ -90,8 +89,8 @@ impl Node {
 impl From<MemberCopy> for Node {
     fn from(copy: MemberCopy) -> Self {
         let MemberCopy { replica, ops, last_call, dirty } = copy;
-        // Only a start draws from the seed.
-        let (config, seed) = (replica.config().clone(), [0; 32]);
-        Self { config, seed, phase: NodePhase::Running(replica), ops, last_call, dirty }
+        let config = replica.config().clone();
+        // Only a booting node uses the seed.
+        Self { config, seed: [0; 32], phase: NodePhase::Running(replica), ops, last_call, dirty }
     }
 }

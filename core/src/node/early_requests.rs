@@ -1,24 +1,24 @@
-//! Client requests that arrive before the member has started.
+//! Serves clients while the node boots: queues their requests and publishes a provisional view.
 //!
-//! They wait as they would for a leader, and time out like any other request.
+//! Queued requests wait as they would for a leader, and time out like any other request.
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeSet, VecDeque};
 use alloc::sync::Arc;
 
-use super::view_before_start;
 use crate::base::id::{ClientId, LogOwner, MemberId};
 use crate::base::time::{Duration, Instant};
 use crate::config::Config;
-use crate::interface::{Effects, Output, Request, RequestFailure, Response};
+use crate::interface::{Effects, Output, Request, RequestFailure, Response, View};
 use crate::node::boot::Boot;
-use crate::node::replica as running;
-use crate::state::cluster::identity::Incarnation;
+use crate::node::replica;
+use crate::state::cluster::identity::{Incarnation, Introduction};
+use crate::state::v3::auth::Users;
 
-/// Requests that may wait; more are refused.
+/// The maximum number of queued requests. More are refused.
 const MAX_WAITING: usize = 1024;
 
-/// The requests that wait for the start, and what was last published to readers.
+/// The requests that wait for the member to start, and the state last published to readers.
 #[derive(Debug)]
 pub(super) struct EarlyRequests {
     timeout: Duration,
@@ -26,7 +26,7 @@ pub(super) struct EarlyRequests {
     published: Option<PublishedState>,
 }
 
-/// What readers see of a start.
+/// The parts of the boot state that readers can see.
 #[derive(Debug, PartialEq, Eq)]
 struct PublishedState {
     owner: Option<LogOwner>,
@@ -38,7 +38,7 @@ struct PublishedState {
 
 impl EarlyRequests {
     pub(super) fn new(config: &Config) -> Self {
-        let timeout = running::request_timeout(config);
+        let timeout = replica::request_timeout(config);
         Self { timeout, waiting: VecDeque::new(), published: None }
     }
 
@@ -71,18 +71,19 @@ impl EarlyRequests {
         self.waiting.front().map(|(deadline, ..)| *deadline)
     }
 
-    /// Fails all waiting requests: no member will start.
+    /// Fails all waiting requests, because no member will start.
     pub(super) fn reject_all(&mut self, fx: &mut Effects<'_>) {
-        self.waiting.drain(..).for_each(|(_, id, _)| fail(id, RequestFailure::Stopping, fx));
+        for (id, _) in self.drain() {
+            reject(id, fx);
+        }
     }
 
-    /// Takes the waiting requests, for the member that has started.
     pub(super) fn drain(&mut self) -> impl Iterator<Item = (ClientId, Request)> + '_ {
         self.waiting.drain(..).map(|(_, id, request)| (id, request))
     }
 
-    /// Publishes the identity of this member, if it has changed. The readers include other members
-    /// that ask before they form a cluster.
+    /// Publishes a new view if the boot state has changed. The readers include peers that poll this
+    /// member during cluster formation.
     pub(super) fn publish(&mut self, boot: &Boot, fx: &mut Effects<'_>) {
         let published = Some(PublishedState {
             owner: boot.owner(),
@@ -98,7 +99,26 @@ impl EarlyRequests {
     }
 }
 
-/// Fails a request, because there will be no member to take it.
+/// The view of a member that is still booting.
+fn view_before_start(boot: &Boot) -> View {
+    let owner = boot.owner();
+    View {
+        member: owner.map(|owner| owner.member),
+        cluster_id: owner.map(|owner| owner.cluster),
+        // A peer connection may outlive the boot phase, so it must already announce v3 support.
+        said: Introduction {
+            incarnation: boot.incarnation(),
+            knows_v3: true,
+            ..Introduction::default()
+        },
+        formed: boot.has_cluster(),
+        unlisted: boot.unlisted(),
+        users: Users::new().image().with_provisional(!boot.is_founding()),
+        ..View::new(boot.members())
+    }
+}
+
+/// Fails a request, because no member will start to handle it.
 pub(super) fn reject(id: ClientId, fx: &mut Effects<'_>) {
     fail(id, RequestFailure::Stopping, fx);
 }

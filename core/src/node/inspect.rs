@@ -1,4 +1,4 @@
-//! The state that tests may inspect.
+//! Read-only access to the internal state of a node, for tests and the simulator.
 
 use super::{Node, NodePhase};
 use crate::config::BoundsReached;
@@ -8,7 +8,7 @@ use crate::state::cluster::Cluster;
 use crate::state::v2::store::StoreImage;
 use crate::state::v3::keyspace;
 
-/// The inner state of a running member, for oracles. Nothing in production depends on it.
+/// The internal state of a running member, for oracles. Nothing in production depends on it.
 #[derive(Clone, Copy, Debug)]
 pub struct Inspection<'a> {
     /// Term, log, commit index and configuration.
@@ -19,15 +19,14 @@ pub struct Inspection<'a> {
     pub keys: &'a keyspace::KeyspaceImage,
     /// The members as of the last applied entry.
     pub cluster: &'a Cluster,
-    /// Whether plain reads are answered.
+    /// Whether the member serves plain reads.
     pub ready: bool,
     /// The bounds that were reached since the start.
     pub reached: BoundsReached,
 }
 
 impl Node {
-    /// The inner state of the member, even after it has halted. `None` while it starts, and for a
-    /// proxy.
+    /// The member's internal state, even after it has halted. `None` while booting, or for a proxy.
     pub fn inspect(&self) -> Option<Inspection<'_>> {
         match &self.phase {
             NodePhase::Running(replica) | NodePhase::Halted(Some(replica)) => Some(Inspection {
@@ -42,7 +41,7 @@ impl Node {
         }
     }
 
-    /// The replication progress of the members, if this one leads.
+    /// The replication progress of all members, if this member is the leader.
     pub fn progress(&self) -> Option<Progress> {
         match &self.phase {
             NodePhase::Running(replica) => replica.progress(),

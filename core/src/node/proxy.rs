@@ -1,13 +1,13 @@
-//! A proxy: forwards the requests of clients to a cluster that this process is not a member of.
+//! Proxy mode: forwards client requests to a cluster that this process is not a member of.
 //!
-//! The node finds the members and checks which of them answer, and publishes [`Routes`]. The shell
-//! asks the routes where each request goes, and forwards it. The bodies never pass through the
-//! node.
+//! The node finds the members, tracks which of them respond, and publishes
+//! [`Routes`](crate::interface::Routes). The shell picks an endpoint from the routes and forwards
+//! each request itself, so request bodies never pass through the node.
 //!
 //! ```text
 //!   source ──▶ peer URLs ──GET /members──▶ client URLs ──▶ Routes ──▶ requests
-//!     ▲            │ none answers                  ▲                     │
-//!     └────────────┘                               └── failed, for a while
+//!     ▲            │ none responds                 ▲                     │
+//!     └────────────┘                               └── marked as down ───┘
 //! ```
 
 mod endpoints;

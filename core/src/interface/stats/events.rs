@@ -1,32 +1,29 @@
-//! The events that explain the condition of a member.
+//! Derives a member's condition report from its log events.
 
 use alloc::collections::VecDeque;
 use alloc::format;
-use alloc::string::{String, ToString as _};
-use alloc::vec::Vec;
+use alloc::string::ToString as _;
 
 use super::start;
 use crate::base::id::MemberId;
-use crate::base::member::display_name;
+use crate::base::member::{Member, display_name};
 use crate::base::note::Note;
 use crate::base::time::Now;
 use crate::base::time::rfc3339::Rfc3339;
 use crate::interface::condition::{Election, MemberCondition, RefusedPeer};
 
-/// How many elections are kept.
 const MAX_ELECTIONS: usize = 8;
-/// How many refused peers are kept.
 const MAX_REFUSED_PEERS: usize = 4;
 
-/// What is kept of the notes.
+/// The recent events that explain a member's condition.
 #[derive(Clone, Debug, Default)]
 pub(super) struct EventHistory {
     condition: MemberCondition,
     elections: VecDeque<Election>,
     refused: VecDeque<RefusedPeer>,
-    /// The term of the last pre-vote that this member asked for.
+    /// The term of the last pre-vote that this member started.
     pre_vote: Option<u64>,
-    /// Whether this member led, and why it gave up.
+    /// Why this member stepped down, if it was the last leader.
     step_down_reason: Option<&'static str>,
     /// Whether this member has known a leader.
     had_leader: bool,
@@ -52,12 +49,8 @@ impl EventHistory {
                 self.record_election(now, *term, local.unwrap_or_default(), reason);
             }
             Note::BecameFollower { term, leader: Some(leader) } => {
-                self.record_election(
-                    now,
-                    *term,
-                    *leader,
-                    self.step_down_reason.unwrap_or_default(),
-                );
+                let reason = self.step_down_reason.unwrap_or_default();
+                self.record_election(now, *term, *leader, reason);
             }
             Note::DiskFull { cause } | Note::NoFiles { cause } => {
                 self.condition.disk_full.clone_from(cause);
@@ -67,11 +60,8 @@ impl EventHistory {
             Note::BroughtBack => self.condition.lost_data.clear(),
             Note::PeerRefused { cause, .. } => {
                 let at = Rfc3339(now.wall.unix_nanos()).to_string();
-                push_bounded(
-                    &mut self.refused,
-                    MAX_REFUSED_PEERS,
-                    RefusedPeer { at, cause: cause.clone() },
-                );
+                let refused = RefusedPeer { at, cause: cause.clone() };
+                push_bounded(&mut self.refused, MAX_REFUSED_PEERS, refused);
             }
             Note::Formed | Note::Joined | Note::Ready | Note::QuorumBack => self.clear_waits(),
             _ => self.record_waits(note),
@@ -88,42 +78,37 @@ impl EventHistory {
             return;
         }
         let at = Rfc3339(now.wall.unix_nanos()).to_string();
-        push_bounded(
-            &mut self.elections,
-            MAX_ELECTIONS,
-            Election { at, term, leader, reason: reason.into() },
-        );
+        let election = Election { at, term, leader, reason: reason.into() };
+        push_bounded(&mut self.elections, MAX_ELECTIONS, election);
     }
 
     fn clear_waits(&mut self) {
         self.condition.waits_for.clear();
     }
 
-    /// Keeps what the member waits for, if the note says that.
+    /// Records what the member waits for, if the event says so.
     fn record_waits(&mut self, note: &Note) {
-        let waits_for: Vec<String> = match note {
+        self.condition.waits_for = match note {
             Note::WaitingToForm { missing }
             | Note::WaitingToComeLate { missing }
             | Note::WaitingToJoin { missing } => {
                 missing.iter().map(|(name, reason)| format!("{name}: {reason}")).collect()
             }
             Note::WaitingForRecords { domain, missing } => {
-                let lines = missing.iter().map(|line| format!("{domain} in DNS: {line}"));
-                lines.collect()
+                missing.iter().map(|line| format!("{domain} in DNS: {line}")).collect()
             }
             Note::Discovered { missing, .. } if *missing > 0 => {
                 [format!("{missing} more members must register with the discovery service")].into()
             }
             Note::DiscoveryFailed { service, cause, .. } => [format!("{service}: {cause}")].into(),
             Note::NoQuorum { missing, .. } => {
-                let describe = |member: &crate::base::member::Member| {
+                let describe = |member: &Member| {
                     format!("{}: no answer at its peer URLs", display_name(&member.name, member.id))
                 };
                 missing.iter().map(describe).collect()
             }
             _ => return,
         };
-        self.condition.waits_for = waits_for;
     }
 
     pub(super) fn condition(&self) -> MemberCondition {

@@ -1,30 +1,30 @@
-//! How a follower answers its leader.
+//! The leader's statistics on the responses of each follower (`/v2/stats/leader`).
 
 use crate::base::time::{Instant, Now};
 
 /// The leader's statistics of one follower.
 #[derive(Clone, Debug, Default)]
 pub struct FollowerStats {
-    /// Appends that were answered.
+    /// The number of appends that got a response.
     pub success: u64,
-    /// Appends that were lost.
+    /// The number of appends that were lost.
     pub fail: u64,
-    /// How long answers took.
+    /// The latency of the responses.
     pub latency: Latency,
-    /// Since when the follower has answered without a loss; `None` after a loss.
+    /// Since when the follower has responded without a loss; `None` after a loss.
     pub well_since: Option<Now>,
-    /// When the oldest append without an answer was sent.
+    /// When the oldest unacknowledged append was sent.
     sent_at: Option<Instant>,
 }
 
-/// How long answers took, in nanoseconds.
+/// Response latencies, in nanoseconds.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Latency {
-    /// The last answer.
+    /// The latency of the last response.
     pub current: u64,
-    /// The fastest answer; `None` before the first one.
+    /// The lowest latency; `None` before the first response.
     pub minimum: Option<u64>,
-    /// The slowest answer.
+    /// The highest latency.
     pub maximum: u64,
     count: u64,
     sum: u128,
@@ -32,7 +32,7 @@ pub struct Latency {
 }
 
 impl FollowerStats {
-    /// Notes when an append is sent. If several wait for an answer, the first one is timed.
+    /// Records that an append was sent. Of several in flight, only the first is timed.
     pub(super) fn record_send(&mut self, now: Instant) {
         self.sent_at.get_or_insert(now);
     }
@@ -45,7 +45,6 @@ impl FollowerStats {
         }
     }
 
-    /// Records that a message came from the follower.
     pub(super) fn record_contact(&mut self, now: Now) {
         self.well_since.get_or_insert(now);
     }

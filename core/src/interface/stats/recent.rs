@@ -1,24 +1,22 @@
-//! What a member did in the last minutes, in steps of a few seconds.
+//! A member's throughput and latency over the last ten minutes, for the status page.
 
 use alloc::collections::VecDeque;
-use alloc::vec::Vec;
 
 use crate::base::note::Note;
 use crate::base::time::{Duration, Instant};
 use crate::interface::condition;
 
-/// The length of a step.
 const BUCKET_WIDTH: Duration = Duration::from_secs(5);
-/// How many steps are kept: those of ten minutes.
+/// Ten minutes of buckets.
 const MAX_BUCKETS: usize = 120;
 
-/// The last minutes of a member. It costs a few additions for each request and sync.
+/// Time buckets for the last ten minutes. Updating them costs a few additions per request and sync.
 #[derive(Clone, Debug, Default)]
 pub struct RecentStats {
     buckets: VecDeque<StatsBucket>,
-    /// The number of the last of them, counted from the clock's origin.
+    /// The number of the newest bucket, counted from the clock's origin.
     last: u64,
-    /// The last committed entry.
+    /// The last commit index.
     committed: u64,
 }
 
@@ -29,7 +27,6 @@ struct StatsBucket {
     syncs: DurationSum,
 }
 
-/// Several durations.
 #[derive(Clone, Copy, Debug, Default)]
 struct DurationSum {
     count: u64,
@@ -51,11 +48,11 @@ impl DurationSum {
 }
 
 impl RecentStats {
-    /// Counts the entries that are committed.
+    /// Counts newly committed entries.
     pub fn note(&mut self, now: Instant, note: &Note) {
         match note {
             Note::Committed { last } => {
-                // After a start, nobody knows when the earlier entries were committed.
+                // After a start, the commit times of the earlier entries are unknown.
                 let has_baseline = self.committed > 0;
                 let delta = last.index.saturating_sub(self.committed);
                 self.committed = last.index;
@@ -66,37 +63,34 @@ impl RecentStats {
         }
     }
 
-    /// Counts a request that needed the cluster, and how long its client waited.
+    /// Records the latency of a request that needed the cluster.
     pub fn answered(&mut self, now: Instant, latency: Duration) {
         self.bucket_at(now).requests.add(latency);
     }
 
-    /// Counts a sync of the log.
+    /// Records the latency of a WAL sync.
     pub fn synced(&mut self, now: Instant, latency: Duration) {
         self.bucket_at(now).syncs.add(latency);
     }
 
-    /// What happened up to now, without the step that has just begun.
+    /// The time series up to `now`, without the current, incomplete bucket.
     pub fn series(&self, now: Instant) -> condition::RecentSeries {
         let mut recent = self.clone();
         recent.bucket_at(now);
         recent.buckets.pop_back();
-        let (step, buckets) = (BUCKET_WIDTH.as_secs(), &recent.buckets);
+        let buckets = &recent.buckets;
         condition::RecentSeries {
-            step,
-            committed: buckets.iter().map(|step| step.committed).collect(),
-            answer_ms: buckets.iter().map(|step| step.requests.mean_ms()).collect::<Vec<_>>(),
-            sync_ms: buckets.iter().map(|step| step.syncs.mean_ms()).collect(),
+            step: BUCKET_WIDTH.as_secs(),
+            committed: buckets.iter().map(|bucket| bucket.committed).collect(),
+            answer_ms: buckets.iter().map(|bucket| bucket.requests.mean_ms()).collect(),
+            sync_ms: buckets.iter().map(|bucket| bucket.syncs.mean_ms()).collect(),
         }
     }
 
-    /// The step of this moment. Steps in which nothing happened are empty.
+    /// The bucket for `now`. Adds empty buckets for any idle time before it.
     fn bucket_at(&mut self, now: Instant) -> &mut StatsBucket {
         let number = now.as_nanos() / u64::try_from(BUCKET_WIDTH.as_nanos()).unwrap_or(u64::MAX);
-        let new = match self.buckets.is_empty() {
-            true => 1,
-            false => number.saturating_sub(self.last),
-        };
+        let new = if self.buckets.is_empty() { 1 } else { number.saturating_sub(self.last) };
         self.last = self.last.max(number);
         for _ in 0..new.min(MAX_BUCKETS as u64 + 1) {
             if self.buckets.len() > MAX_BUCKETS {
@@ -126,7 +120,8 @@ mod tests {
 
     #[test]
     fn buckets_hold_commit_counts_and_mean_latencies() {
-        let (mut recent, ms) = (RecentStats::default(), Duration::from_millis);
+        let mut recent = RecentStats::default();
+        let ms = Duration::from_millis;
         recent.note(at(1_000), &committed(500));
         recent.note(at(1_001), &committed(510));
         recent.answered(at(1_001), ms(2));
@@ -138,7 +133,7 @@ mod tests {
         assert_eq!(series.committed, [10, 0, 1]);
         assert_eq!(series.answer_ms, [Some(3.5), None, None]);
         assert_eq!(series.sync_ms, [None, None, Some(1.23)]);
-        assert_eq!(recent.series(at(1_014)).committed, [10, 0], "a step that goes on");
+        assert_eq!(recent.series(at(1_014)).committed, [10, 0], "omits the current bucket");
         assert_eq!(RecentStats::default().series(at(1_000)).committed, vec![0; 0]);
     }
 

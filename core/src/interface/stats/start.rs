@@ -1,4 +1,4 @@
-//! How a member has started, and why so.
+//! Summarizes how a member started, and why, from the log events of its boot sequence.
 
 use alloc::format;
 use alloc::string::{String, ToString as _};
@@ -7,34 +7,27 @@ use alloc::vec::Vec;
 use crate::base::note::Note;
 use crate::interface::condition::StartSummary;
 
-/// How many reasons are kept.
 const MAX_REASONS: usize = 8;
-/// Why a start is a first one.
 const EMPTY_DIR_REASON: &str = "its data directory held no member";
 
-/// Takes a note of a start into account. `waited_for` has what the member waited for last.
+/// Updates the summary from a log event. `waited_for` is what the member last waited for.
 pub(super) fn note(start: &mut StartSummary, note: &Note, waited_for: &[String]) {
     match note {
-        Note::BootDecided { restart: true, .. } => set_decision(
-            start,
-            "continued as the member that it was",
-            ["its data directory holds a member, so the flags for a first start do not count"
-                .into()],
-        ),
+        Note::BootDecided { restart: true, .. } => {
+            let reason =
+                "its data directory holds a member, so the flags for a first start do not count";
+            set_decision(start, "continued as the member that it was", [reason.into()]);
+        }
         Note::BootDecided { restart: false, .. } => {
             set_decision(start, "started for the first time", [EMPTY_DIR_REASON.into()]);
         }
         Note::Formed => {
-            let ready = "all members on its list were ready for that".to_string();
-            let reasons =
-                [EMPTY_DIR_REASON.into(), ready].into_iter().chain(wait_reason(waited_for));
+            let reasons = first_reasons("all members on its list were ready for that", waited_for);
             set_decision(start, "formed a new cluster", reasons);
         }
         Note::Joined => {
-            let running = "the cluster ran already, and had a place for it".to_string();
-            let reasons =
-                [EMPTY_DIR_REASON.into(), running].into_iter().chain(wait_reason(waited_for));
-            set_decision(start, "joined a running cluster", reasons);
+            let running = "the cluster ran already, and had a place for it";
+            set_decision(start, "joined a running cluster", first_reasons(running, waited_for));
         }
         Note::Forced { removed } => {
             let removed: Vec<String> = removed.iter().map(|id| id.to_string()).collect();
@@ -43,7 +36,7 @@ pub(super) fn note(start: &mut StartSummary, note: &Note, waited_for: &[String])
             set_decision(start, "became a cluster of its own", [flag, removed]);
         }
         Note::FlagIgnored { flag, .. } => {
-            add_reason(start, format!("-{flag} was given, and ignored"))
+            add_reason(start, format!("-{flag} was given, and ignored"));
         }
         Note::AloneDespiteList { listed, .. } => {
             let listed = listed.join(", ");
@@ -71,9 +64,11 @@ fn add_reason(start: &mut StartSummary, reason: String) {
     }
 }
 
-fn wait_reason(waited_for: &[String]) -> Option<String> {
-    let last = (!waited_for.is_empty()).then(|| waited_for.join("; "));
-    last.map(|last| format!("before that, it waited for {last}"))
+/// The reasons for a first start.
+fn first_reasons(reason: &str, waited_for: &[String]) -> impl Iterator<Item = String> {
+    let wait = (!waited_for.is_empty())
+        .then(|| format!("before that, it waited for {}", waited_for.join("; ")));
+    [EMPTY_DIR_REASON.into(), reason.into()].into_iter().chain(wait)
 }
 
 #[cfg(test)]
@@ -85,7 +80,9 @@ mod tests {
 
     fn summarize(notes: &[Note], waited_for: &[String]) -> StartSummary {
         let mut start = StartSummary::default();
-        notes.iter().for_each(|it| note(&mut start, it, waited_for));
+        for event in notes {
+            note(&mut start, event, waited_for);
+        }
         start
     }
 

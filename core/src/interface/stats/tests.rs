@@ -1,3 +1,5 @@
+//! Tests the statistics that a member derives from its messages and log events.
+
 use alloc::string::String;
 use alloc::vec;
 use alloc::vec::Vec;

@@ -1,4 +1,4 @@
-//! The number and rate of messages.
+//! The count and rate of Raft append messages (`/v2/stats/self`).
 
 use alloc::collections::VecDeque;
 

@@ -1,16 +1,15 @@
-//! A start with a discovery service.
+//! Boots a member through a discovery service (`-discovery`).
 //!
-//! At first the member only queries the service, so a wrong or used-up token leaves no trace. Once
-//! there is a place for this member, the ports are bound, and the directory gets an identity and a
-//! record of the coming registration. Then the member registers, and waits for the others.
+//! At first the member only queries the service, so a wrong or used-up token leaves no trace. If
+//! the cluster has a free slot, the member binds its ports, and writes its identity and a record of
+//! the pending registration. Then the member registers and waits for its peers.
 
 use alloc::boxed::Box;
 use alloc::string::String;
 
 use super::new_cluster::{ClusterParams, NewCluster};
-use super::refusals;
-use super::stage::BootPath;
-use crate::base::disk::{AtomicWrite, DiskErrorKind, Op, OpOutput, OpResult, Ticket};
+use super::{optional_file, read_file, refusals};
+use crate::base::disk::{AtomicWrite, Op, OpResult, Ticket};
 use crate::base::error::Refusal;
 use crate::base::http::CallResponse;
 use crate::base::id::CallId;
@@ -20,11 +19,10 @@ use crate::base::time::Instant;
 use crate::config::{Config, Discovery, Fallback, FormPolicy};
 use crate::discovery::{DiscoveryClient, DiscoveryStatus, Registration};
 use crate::interface::{Effects, Output};
-use crate::node::boot::StageResult;
 use crate::state::cluster::list::InitialCluster;
 use crate::storage::disk_state::REGISTRATION;
 
-/// A member that finds the others through a discovery service.
+/// The state of a boot through a discovery service.
 #[derive(Debug)]
 pub(super) struct DiscoveryBoot {
     form: FormPolicy,
@@ -37,14 +35,24 @@ pub(super) struct DiscoveryBoot {
 enum DiscoveryStep {
     /// Reads the record of an earlier registration.
     Reading(Ticket, Discovery, Rng),
-    /// Queries the service.
     Querying(DiscoveryClient),
-    /// Records the coming registration.
+    /// Writes the record of the pending registration.
     Recording(AtomicWrite, DiscoveryClient),
 }
 
+/// The next step after a response from the discovery service.
+pub(super) enum DiscoveryDecision {
+    Wait,
+    /// The cluster has a free slot: prepare the data directory, then register.
+    Register,
+    /// All members have registered.
+    Form(Box<NewCluster>),
+    /// The cluster is full: become a proxy of these members.
+    Proxy(InitialCluster),
+}
+
 impl DiscoveryBoot {
-    /// Begins to look for the others. `local` lists this member alone.
+    /// Starts discovery. `local` lists only this member.
     pub(super) fn begin(
         local: InitialCluster,
         form: FormPolicy,
@@ -52,13 +60,12 @@ impl DiscoveryBoot {
         rng: Rng,
         fx: &mut Effects<'_>,
     ) -> Self {
-        let ticket = fx.ops.ticket();
-        fx.ops.push(Op::Read { path: REGISTRATION.into(), ticket });
+        let ticket = read_file(REGISTRATION.into(), fx.ops);
         let fallback = discovery.fallback;
         Self { form, fallback, local, step: DiscoveryStep::Reading(ticket, discovery, rng) }
     }
 
-    /// A disk operation has ended.
+    /// Handles the result of a disk operation.
     ///
     /// # Errors
     /// The disk failed, the record is damaged, or this member cannot be registered.
@@ -68,16 +75,11 @@ impl DiscoveryBoot {
         now: Instant,
         done: OpResult,
         fx: &mut Effects<'_>,
-    ) -> Result<StageResult<Box<Self>, BootPath>, Refusal> {
+    ) -> Result<Box<Self>, Refusal> {
         self.step = match self.step {
             DiscoveryStep::Reading(ticket, discovery, rng) if ticket == done.ticket => {
-                let recorded = match done.result {
-                    Ok(OpOutput::Bytes(file)) => Some(Registration::decode(&file)?),
-                    Err(error) if error.kind != DiskErrorKind::NotFound => {
-                        return Err(refusals::disk(&config.data_dir, &error));
-                    }
-                    _ => None,
-                };
+                let file = optional_file(config, done.result)?;
+                let recorded = file.map(|file| Registration::decode(&file)).transpose()?;
                 let Discovery { token, via, .. } = discovery;
                 let client = DiscoveryClient::new(token, via, config.data_dir.clone(), rng, now);
                 DiscoveryStep::Querying(client.member(&self.local, recorded)?)
@@ -93,11 +95,11 @@ impl DiscoveryBoot {
             }
             step => step,
         };
-        Ok(StageResult::Waiting(self))
+        Ok(self)
     }
 
-    /// Records the coming registration, then registers. By now the ports are bound, and the
-    /// directory has an identity.
+    /// Records the pending registration, then registers. The ports must be bound and the identity
+    /// written.
     pub(super) fn register(mut self: Box<Self>, now: Instant, fx: &mut Effects<'_>) -> Box<Self> {
         self.step = match self.step {
             DiscoveryStep::Querying(mut client) => match client.to_record() {
@@ -112,7 +114,7 @@ impl DiscoveryBoot {
         self
     }
 
-    /// Time has passed.
+    /// Sends the next request, if it is due.
     pub(super) fn wake(&mut self, now: Instant, fx: &mut Effects<'_>) {
         let DiscoveryStep::Querying(client) = &mut self.step else { return };
         if let Some((call, request)) = client.ask(now, || fx.next_call()) {
@@ -128,39 +130,38 @@ impl DiscoveryBoot {
         }
     }
 
-    /// A call has ended.
+    /// Handles a response from the discovery service.
     ///
     /// # Errors
-    /// This member cannot get into the cluster of this token.
+    /// This member cannot enter the cluster of this token.
     pub(super) fn handle_response(
-        mut self: Box<Self>,
+        &mut self,
         config: &Config,
         now: Instant,
         call: CallId,
         result: Result<CallResponse, String>,
         fx: &mut Effects<'_>,
-    ) -> Result<StageResult<Box<Self>, BootPath>, Refusal> {
+    ) -> Result<DiscoveryDecision, Refusal> {
         let DiscoveryStep::Querying(client) = &mut self.step else {
-            return Ok(StageResult::Waiting(self));
+            return Ok(DiscoveryDecision::Wait);
         };
-        let verdict = client.answered(now, call, result);
-        client.take_notes().into_iter().for_each(|note| fx.note(note));
-        if verdict.is_err() && client.record_is_wrong() {
+        let status = client.answered(now, call, result);
+        fx.notes(client.take_notes());
+        if status.is_err() && client.record_is_wrong() {
             fx.ops.push(Op::Remove { path: REGISTRATION.into() });
         }
-        match verdict? {
-            DiscoveryStatus::Wait => Ok(StageResult::Waiting(self)),
-            DiscoveryStatus::Register => Ok(StageResult::Done(BootPath::Discover(self))),
+        match status? {
+            DiscoveryStatus::Wait => Ok(DiscoveryDecision::Wait),
+            DiscoveryStatus::Register => Ok(DiscoveryDecision::Register),
             DiscoveryStatus::Complete(list) => {
                 let params =
                     ClusterParams { token: client.token().as_str().into(), form: self.form };
-                let cluster = NewCluster::new(list, params, &config.name)?;
-                Ok(StageResult::Done(BootPath::Form(cluster)))
+                Ok(DiscoveryDecision::Form(Box::new(NewCluster::new(list, params, &config.name)?)))
             }
             DiscoveryStatus::Full(_, refusal) if self.fallback == Fallback::Exit => Err(refusal),
             DiscoveryStatus::Full(list, _) => {
                 fx.note(Note::DiscoveryFull);
-                Ok(StageResult::Done(BootPath::Proxy(list)))
+                Ok(DiscoveryDecision::Proxy(list))
             }
         }
     }

@@ -1,70 +1,83 @@
 //! Adds this member to a running cluster (`quorate join`).
 //!
 //! Joining takes two steps that must match: the cluster adds the member, and the member starts with
-//! the list of all. Here both are done, and the client URL of any one member is enough. The data
-//! directory is not touched before the cluster knows the member. If an answer is lost, or this
-//! start is cut off, the next one finds the member on the list and goes on from there.
+//! the full member list. This module does both, given the client URL of any one member. The data
+//! directory is not touched before the cluster knows the member. If a response is lost or this
+//! start is interrupted, the next start finds the member on the list and resumes from there.
+//!
+//! `-replace` replaces a member that has lost its data. That member cannot return under its old ID,
+//! because it has forgotten its votes and acknowledgements. So it is removed, and this process is
+//! added as a new member. A removal is permanent, so the start first checks that the old member is
+//! not still running on another directory.
 
-mod member_list;
-mod replace;
-
-use alloc::boxed::Box;
 use alloc::collections::VecDeque;
 use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
 use bytes::Bytes;
+use serde::Deserialize;
 
 use crate::base::error::Refusal;
 use crate::base::http::{Call, CallResponse, Method};
 use crate::base::id::CallId;
 use crate::base::secret::redact;
+use crate::base::server_url::ServerUrl;
 use crate::base::time::Duration;
+use crate::base::tls::TlsRole;
 use crate::base::url::Url;
-use crate::interface::{Effects, Output};
-use crate::node::boot::StageResult;
+use crate::interface::Effects;
 use crate::state::cluster::list::InitialCluster;
-use member_list::{ListedMember, list_members, members_request, no_usable_endpoint, parse_members};
 
-/// How long a member may take to answer: the time to agree on a change, and some more.
+/// The request timeout: the time to commit a membership change, plus a margin.
 const TIMEOUT: Duration = Duration::from_secs(15);
 
-/// After this many requests without a clear outcome, another member is asked.
+/// The timeout of the check whether the member to be replaced is still running.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// After this many requests without a clear outcome, the next endpoint is tried.
 const MAX_ATTEMPTS: u32 = 3;
 
-/// A member that is being added.
+/// The state of `quorate join`, until the cluster has added this member.
 #[derive(Debug)]
 pub(super) struct Enrollment {
     name: String,
     urls: Vec<Url>,
-    /// The client URL of the member that is asked.
+    /// The client URL that requests go to.
     endpoint: Url,
-    /// The client URLs to try if it does not answer.
+    /// The client URLs to try if `endpoint` fails.
     fallbacks: VecDeque<Url>,
     errors: Vec<String>,
     attempts: u32,
     call: CallId,
-    /// Whether it replaces the member that was here before and has lost its data.
+    /// Whether `-replace` is set.
     replaces: bool,
     step: EnrollStep,
 }
 
 #[derive(Debug)]
 enum EnrollStep {
-    /// Asks for the members.
     Listing,
-    /// Checks whether the lost member is running after all, at its peer URL.
+    /// Checks at its peer URL whether the member to be replaced is still running.
     Probing(ListedMember),
-    /// Has the cluster remove the lost member.
     Removing(ListedMember),
-    /// Has the cluster add this member to those.
+    /// Adds this member to the cluster of these members.
     Adding(Vec<ListedMember>),
 }
 
+/// A member as `/v2/members` lists it.
+#[derive(Clone, Debug, Deserialize)]
+struct ListedMember {
+    id: String,
+    #[serde(default)]
+    name: String,
+    #[serde(rename = "peerURLs", default)]
+    peer_urls: Vec<String>,
+}
+
 impl Enrollment {
-    /// Asks the first of `endpoints` for its members. This member is called `name`, and the others
-    /// reach it at `urls`. If it `replaces`, the member that was there before is removed.
+    /// Requests the member list from the first of `endpoints`. `name` and `urls` are the name and
+    /// the peer URLs of this member.
     ///
     /// # Errors
     /// There are no endpoints.
@@ -74,75 +87,115 @@ impl Enrollment {
         endpoints: Vec<Url>,
         replaces: bool,
         fx: &mut Effects<'_>,
-    ) -> Result<Box<Self>, Refusal> {
+    ) -> Result<Self, Refusal> {
         let mut fallbacks = VecDeque::from(endpoints);
         let endpoint = fallbacks.pop_front().ok_or_else(|| no_usable_endpoint(&[]))?;
-        let call = list_members(&endpoint, fx);
-        let (errors, attempts, step) = (Vec::new(), 0, EnrollStep::Listing);
-        let name = name.into();
-        Ok(Box::new(Self {
-            name,
+        Ok(Self {
+            name: name.into(),
             urls,
+            call: fx.http(members_request(&endpoint, "")),
             endpoint,
             fallbacks,
-            errors,
-            attempts,
-            call,
+            errors: Vec::new(),
+            attempts: 0,
             replaces,
-            step,
-        }))
+            step: EnrollStep::Listing,
+        })
     }
 
-    /// An HTTP call has ended.
+    /// Handles the result of an HTTP call. Returns the full member list once this member is added.
     ///
     /// # Errors
     /// This member cannot be added.
     pub(super) fn handle_response(
-        mut self: Box<Self>,
+        &mut self,
         call: CallId,
         result: Result<CallResponse, String>,
         fx: &mut Effects<'_>,
-    ) -> Result<StageResult<Box<Self>, InitialCluster>, Refusal> {
+    ) -> Result<Option<InitialCluster>, Refusal> {
         if call != self.call {
-            return Ok(StageResult::Waiting(self));
+            return Ok(None);
         }
         match core::mem::replace(&mut self.step, EnrollStep::Listing) {
             EnrollStep::Listing => match result.and_then(|response| parse_members(&response)) {
-                Ok(members) => self.handle_list(members, fx),
-                Err(cause) => self.try_next_endpoint(&cause, fx),
+                Ok(members) => return self.handle_list(members, fx),
+                Err(cause) => self.try_next_endpoint(&cause, fx)?,
             },
-            EnrollStep::Probing(local) => self.handle_probe(local, &result, fx),
-            EnrollStep::Removing(local) => self.handle_remove(&local, result, fx),
-            EnrollStep::Adding(members) => self.handle_add(&members, result, fx),
+            // Any response to the probe means that the old member is running.
+            EnrollStep::Probing(old) if result.is_ok() => return Err(still_running(&old)),
+            EnrollStep::Probing(old) => self.remove(old, fx),
+            EnrollStep::Removing(old) => match result {
+                Ok(response) if [204, 404, 410].contains(&response.status) => {
+                    self.attempts = 0;
+                    self.list_members(fx);
+                }
+                Ok(response) if is_rejection(&response) => {
+                    let action = format!("remove member {}", old.id);
+                    return Err(self.request_refusal(&action, &response));
+                }
+                unclear => self.retry(unclear, fx)?,
+            },
+            EnrollStep::Adding(members) => match result {
+                Ok(response) if response.status == 201 => {
+                    return self.initial_cluster(&members).map(Some);
+                }
+                Ok(response)
+                    if is_rejection(&response) || response.header("x-quorate-cause").is_some() =>
+                {
+                    return Err(self.request_refusal("add this member", &response));
+                }
+                unclear => self.retry(unclear, fx)?,
+            },
         }
+        Ok(None)
     }
 
-    fn try_next_endpoint(
-        mut self: Box<Self>,
-        cause: &str,
+    fn list_members(&mut self, fx: &mut Effects<'_>) {
+        self.call = fx.http(members_request(&self.endpoint, ""));
+    }
+
+    /// Lists the members again, because a change without a clear outcome may still take effect.
+    fn retry(
+        &mut self,
+        result: Result<CallResponse, String>,
         fx: &mut Effects<'_>,
-    ) -> Result<StageResult<Box<Self>, InitialCluster>, Refusal> {
+    ) -> Result<(), Refusal> {
+        if self.attempts < MAX_ATTEMPTS {
+            self.list_members(fx);
+            return Ok(());
+        }
+        let cause = match result {
+            Ok(response) => format!("it answered with {}", response.outline()),
+            Err(cause) => cause,
+        };
+        self.try_next_endpoint(&cause, fx)
+    }
+
+    fn try_next_endpoint(&mut self, cause: &str, fx: &mut Effects<'_>) -> Result<(), Refusal> {
         self.errors.push(format!("{}: {cause}", self.endpoint.without_userinfo()));
         self.endpoint =
             self.fallbacks.pop_front().ok_or_else(|| no_usable_endpoint(&self.errors))?;
         self.attempts = 0;
-        self.call = list_members(&self.endpoint, fx);
-        Ok(StageResult::Waiting(self))
+        self.list_members(fx);
+        Ok(())
     }
 
     fn handle_list(
-        mut self: Box<Self>,
+        &mut self,
         members: Vec<ListedMember>,
         fx: &mut Effects<'_>,
-    ) -> Result<StageResult<Box<Self>, InitialCluster>, Refusal> {
+    ) -> Result<Option<InitialCluster>, Refusal> {
         if let Some(local) = members.iter().find(|member| self.has_local_urls(member)) {
             if local.name.is_empty() {
-                return self.initial_cluster(&members);
+                return self.initial_cluster(&members).map(Some);
             }
-            if self.replaces {
-                return Ok(self.probe(local.clone(), fx));
+            if !self.replaces {
+                return Err(self.already_started(local));
             }
-            return Err(self.already_started(local));
+            let url = self.urls.first().map(|url| format!("{url}/members")).unwrap_or_default();
+            self.call = fx.http(Call::get(url, TlsRole::Peer, PROBE_TIMEOUT));
+            self.step = EnrollStep::Probing(local.clone());
+            return Ok(None);
         }
         if let Some(other) = members.iter().find(|member| member.name == self.name) {
             return Err(Refusal::new(format!("the name {} is taken", self.name))
@@ -156,54 +209,31 @@ impl Enrollment {
         self.attempts += 1;
         let urls: Vec<String> =
             self.urls.iter().map(|url| format!("\"{}\"", url.as_str())).collect();
-        let body = format!("{{\"peerURLs\":[{}]}}", urls.join(","));
-        let (method, body) = (Method::Post, Bytes::from(body));
-        let mut request = Call { method, body, ..members_request(&self.endpoint, "") };
+        let body = Bytes::from(format!("{{\"peerURLs\":[{}]}}", urls.join(",")));
+        let mut request =
+            Call { method: Method::Post, body, ..members_request(&self.endpoint, "") };
         request.headers.push(("Content-Type".into(), "application/json".into()));
-        self.call = fx.next_call();
-        fx.out.push(Output::Http { call: self.call, request });
+        self.call = fx.http(request);
         self.step = EnrollStep::Adding(members);
-        Ok(StageResult::Waiting(self))
+        Ok(None)
     }
 
-    /// The request to add this member has ended. Without a clear answer it may still take effect,
-    /// so the members are asked for again.
-    fn handle_add(
-        mut self: Box<Self>,
-        members: &[ListedMember],
-        result: Result<CallResponse, String>,
-        fx: &mut Effects<'_>,
-    ) -> Result<StageResult<Box<Self>, InitialCluster>, Refusal> {
-        let cause = match result {
-            Ok(response) if response.status == 201 => return self.initial_cluster(members),
-            Ok(response) if (400..500).contains(&response.status) && response.status != 408 => {
-                return Err(self.add_refusal(&response));
-            }
-            Ok(response) if response.header("x-quorate-cause").is_some() => {
-                return Err(self.add_refusal(&response));
-            }
-            Ok(response) => format!("it answered with {}", response.outline()),
-            Err(cause) => cause,
-        };
-        if self.attempts >= MAX_ATTEMPTS {
-            return self.try_next_endpoint(&cause, fx);
-        }
-        self.call = list_members(&self.endpoint, fx);
-        Ok(StageResult::Waiting(self))
+    fn remove(&mut self, old: ListedMember, fx: &mut Effects<'_>) {
+        self.attempts += 1;
+        let request = members_request(&self.endpoint, &format!("/{}", old.id));
+        self.call = fx.http(Call { method: Method::Delete, ..request });
+        self.step = EnrollStep::Removing(old);
     }
 
-    /// The list of all members, with this one. The others stand under their IDs, because their
-    /// names may be the same, or missing.
-    fn initial_cluster(
-        &self,
-        members: &[ListedMember],
-    ) -> Result<StageResult<Box<Self>, InitialCluster>, Refusal> {
+    /// The full member list, including this member. Peers are listed by ID, because their names
+    /// may be missing or not unique.
+    fn initial_cluster(&self, members: &[ListedMember]) -> Result<InitialCluster, Refusal> {
         let others = members.iter().filter(|member| !self.has_local_urls(member));
         let others = others
             .flat_map(|member| member.peer_urls.iter().map(|url| format!("{}={url}", member.id)));
         let local = self.urls.iter().map(|url| format!("{}={}", self.name, url.as_str()));
         let pairs: Vec<String> = others.chain(local).collect();
-        InitialCluster::parse(&pairs.join(",")).map(StageResult::Done)
+        InitialCluster::parse(&pairs.join(","))
     }
 
     fn has_local_urls(&self, member: &ListedMember) -> bool {
@@ -226,11 +256,6 @@ impl Enrollment {
             ))
     }
 
-    fn add_refusal(&self, response: &CallResponse) -> Refusal {
-        self.request_refusal("add this member", response)
-    }
-
-    /// The cluster has refused a request.
     fn request_refusal(&self, action: &str, response: &CallResponse) -> Refusal {
         let cause = match response.header("x-quorate-cause") {
             Some(cause) => cause.into(),
@@ -252,6 +277,51 @@ impl Enrollment {
             _ => refusal.hint("nothing was changed; fix the cause and start this member again"),
         }
     }
+}
+
+/// Builds a GET request for `/v2/members{path}`, with the credentials in the endpoint's URL.
+fn members_request(endpoint: &Url, path: &str) -> Call {
+    let url = format!("{}/v2/members{path}", endpoint.without_userinfo());
+    let mut call = Call::get(url, TlsRole::Client, TIMEOUT);
+    let credentials =
+        ServerUrl::parse(endpoint.as_str()).ok().and_then(|(address, _)| address.credentials);
+    call.headers.extend(credentials.map(|value| ("Authorization".into(), value)));
+    call
+}
+
+fn parse_members(response: &CallResponse) -> Result<Vec<ListedMember>, String> {
+    #[derive(Deserialize)]
+    struct Body {
+        members: Vec<ListedMember>,
+    }
+    if response.status != 200 {
+        return Err(format!("it answered with {}", response.outline()));
+    }
+    let body: Body = serde_json::from_slice(&response.body)
+        .map_err(|error| format!("its answer is not a list of members: {error}"))?;
+    if body.members.is_empty() {
+        return Err("it has no members yet".into());
+    }
+    Ok(body.members)
+}
+
+/// Whether the cluster has definitely rejected the request. After a 408, the outcome is unknown.
+fn is_rejection(response: &CallResponse) -> bool {
+    (400..500).contains(&response.status) && response.status != 408
+}
+
+fn still_running(old: &ListedMember) -> Refusal {
+    let urls = old.peer_urls.join(",");
+    Refusal::new(format!("member {} is running: it answers at {}", old.id, redact(&urls)))
+        .hint("only a member that has stopped can be replaced; nothing was changed")
+        .hint("check whether another process on this machine uses these URLs")
+}
+
+fn no_usable_endpoint(errors: &[String]) -> Refusal {
+    let refusal =
+        Refusal::new("cannot join the cluster: no URL in -endpoints gave a usable answer");
+    let refusal = errors.iter().fold(refusal, Refusal::hint);
+    refusal.hint("set -endpoints to client URLs of running members, such as http://10.0.1.10:2379")
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! Writes the first log of a new member.
+//! Writes the initial WAL of a member that forms or joins a cluster.
 
 use alloc::vec::Vec;
 
@@ -16,49 +16,48 @@ use crate::storage::checkpoint::SegmentFiles;
 use crate::storage::snap::SnapshotDir;
 use crate::storage::wal::{self, Wal};
 
-/// The first log of a member, while it is being made durable.
+/// The initial log of a member, while it is being made durable.
 #[derive(Debug)]
 pub(super) struct FirstLog {
     wal: Wal,
     ticket: Ticket,
-    owner: LogOwner,
-    members: Vec<Member>,
+    pub(super) owner: LogOwner,
+    pub(super) members: Vec<Member>,
     identity: Identity,
     hard: HardState,
     log: Log,
-    campaign: bool,
-    joined: bool,
-    /// How many snapshots will be kept.
+    /// Whether the member campaigns at once, without waiting for the election timeout.
+    pub(super) campaign: bool,
+    /// Whether the member joins an existing cluster.
+    pub(super) joined: bool,
     max_snapshots: usize,
 }
 
 impl FirstLog {
-    /// Begins to write the log of a new cluster. With `may_campaign`, the member with the lowest ID
-    /// campaigns at once, before any timer runs out.
+    /// Starts writing the log of a new cluster. The member with the lowest ID campaigns at once.
     pub(super) fn begin(
         config: &Config,
         cluster: &NewCluster,
         identity: Identity,
-        may_campaign: bool,
         ops: &mut DiskOps,
     ) -> Self {
         let owner = cluster.owner();
-        let entries = cluster.bootstrap_entries();
+        let entries = cluster.list.bootstrap_entries(&cluster.params.token);
         let hard = HardState { term: 1, vote: None, commit: entries.len() as u64 };
-        let campaign = may_campaign && cluster.lowest_id() == Some(owner.member);
-        let first = Self::write(config, owner, identity, (hard, entries), ops);
-        Self { members: cluster.members(), campaign, ..first }
+        let members = cluster.members();
+        let campaign = members.first().is_some_and(|lowest| lowest.id == owner.member);
+        Self { members, campaign, ..Self::write(config, owner, identity, hard, entries, ops) }
     }
 
-    /// Begins to write the log of a member that joins. It is empty: the leader sends the entries.
+    /// Starts writing the log of a joining member. The log is empty: the leader sends the entries.
     pub(super) fn begin_join(
         config: &Config,
         joined: JoinInfo,
         identity: Identity,
         ops: &mut DiskOps,
     ) -> Self {
-        let empty = (HardState::default(), Vec::new());
-        let first = Self::write(config, joined.owner, identity, empty, ops);
+        let first =
+            Self::write(config, joined.owner, identity, HardState::default(), Vec::new(), ops);
         Self { members: joined.members, joined: true, ..first }
     }
 
@@ -66,7 +65,8 @@ impl FirstLog {
         config: &Config,
         owner: LogOwner,
         identity: Identity,
-        (hard, entries): (HardState, Vec<Entry>),
+        hard: HardState,
+        entries: Vec<Entry>,
         ops: &mut DiskOps,
     ) -> Self {
         let mut wal = Wal::create(
@@ -78,28 +78,21 @@ impl FirstLog {
             ops,
         );
         let batch = wal::WalBatch { hard_state: Some(hard), entries: &entries, mark: None };
-        let ticket = wal.append(&batch, ops);
-        let log = Log::new(LogId::default(), entries);
-        let (members, campaign, joined) = (Vec::new(), false, false);
-        let max_snapshots = config.storage.snapshots;
-        Self { wal, ticket, owner, members, identity, hard, log, campaign, joined, max_snapshots }
+        Self {
+            ticket: wal.append(&batch, ops),
+            wal,
+            owner,
+            members: Vec::new(),
+            identity,
+            hard,
+            log: Log::new(LogId::default(), entries),
+            campaign: false,
+            joined: false,
+            max_snapshots: config.storage.snapshots,
+        }
     }
 
-    pub(super) const fn owner(&self) -> LogOwner {
-        self.owner
-    }
-
-    /// The members that it begins with.
-    pub(super) fn members(&self) -> &[Member] {
-        &self.members
-    }
-
-    /// Whether this member joins an existing cluster.
-    pub(super) const fn is_joining(&self) -> bool {
-        self.joined
-    }
-
-    /// A disk operation has ended. Returns true once the log is durable.
+    /// Handles the result of a disk operation. Returns true once the log is durable.
     ///
     /// # Errors
     /// The disk failed, or is full.
@@ -117,25 +110,19 @@ impl FirstLog {
         fault.map_or(Ok(false), |error| Err(refusals::disk(&config.data_dir, &error)))
     }
 
-    /// The member that begins with this log.
     pub(super) fn into_booted(self, ops: &mut DiskOps) -> BootOutcome {
-        let Self { wal, owner, members, identity, hard, log, campaign, joined, .. } = self;
-        let snap_dir = SnapshotDir::keeping(self.max_snapshots, &[], &[], ops);
-        let join_members = if joined { members } else { Vec::new() };
-        let segments = SegmentFiles::default();
-        let (fresh, snapshot) = (true, None);
         BootOutcome {
-            owner,
-            identity,
-            fresh,
-            wal,
-            snap_dir,
-            segments,
-            hard,
-            log,
-            snapshot,
-            campaign,
-            join_members,
+            owner: self.owner,
+            identity: self.identity,
+            fresh: true,
+            wal: self.wal,
+            snap_dir: SnapshotDir::keeping(self.max_snapshots, &[], &[], ops),
+            segments: SegmentFiles::default(),
+            hard: self.hard,
+            log: self.log,
+            snapshot: None,
+            campaign: self.campaign,
+            join_members: if self.joined { self.members } else { Vec::new() },
         }
     }
 }

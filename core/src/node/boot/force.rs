@@ -1,9 +1,9 @@
-//! Makes a cluster of one member alone from its data (`-force-new-cluster`), when the others are
-//! lost for good.
+//! Turns the data of one member into a single-member cluster (`-force-new-cluster`), after the
+//! other members are permanently lost.
 //!
-//! Every durable entry may have been acknowledged, so all of them become committed. Configuration
-//! changes are the exception: those that are not known to be committed are left out, and all other
-//! members are removed. IDs stay, so a member that comes back finds that it was removed.
+//! Every durable entry may have been acknowledged, so all entries become committed. The exception
+//! is configuration changes that are not known to be committed: they are dropped. Then all other
+//! members are removed. IDs do not change, so a returning member learns that it was removed.
 
 use alloc::vec::Vec;
 
@@ -24,43 +24,36 @@ use crate::state::entry::conf_change::{ConfChange, ConfChangeKind};
 use crate::state::v2::store::{Command, Store, StoreImage, Verb};
 use crate::storage::wal;
 
-/// A member whose log is being changed.
+/// A member whose rewritten log is being made durable.
 #[derive(Debug)]
 pub(super) struct ForceNewCluster {
     loaded: LoadedMember,
     ticket: Ticket,
-    /// The members that are removed.
-    removed: Vec<MemberId>,
+    pub(super) removed: Vec<MemberId>,
 }
 
-/// The changes to the log.
 struct LogRewrite {
-    /// The new entries, from the first that differs.
+    /// The new entries, from the first one that differs.
     tail: Vec<Entry>,
     removed: Vec<MemberId>,
 }
 
 impl ForceNewCluster {
-    /// Begins to write the changed log.
+    /// Rewrites the log and starts writing it.
     ///
     /// # Errors
-    /// This member is not in the cluster by its own log.
+    /// According to its own log, this member is not in the cluster.
     pub(super) fn begin(
         config: &Config,
         mut loaded: LoadedMember,
         ops: &mut DiskOps,
     ) -> Result<Self, Refusal> {
         let local = loaded.owner.member;
-        let LogRewrite { tail, removed } = rewrite_log(
-            local,
-            loaded.snapshot.as_ref().map(|snapshot| &snapshot.content.state.store),
-            loaded.hard,
-            &loaded.log,
-        )
-        .map_err(|cluster| {
-            refusals::not_a_member(local, cluster.removed.contains(&local), &config.data_dir)
-        })?;
-        let (base, first) = (loaded.log.base(), tail.first().map(|entry| entry.index));
+        let image = loaded.snapshot.as_ref().map(|snapshot| &snapshot.content.state.store);
+        let LogRewrite { tail, removed } = rewrite_log(local, image, loaded.hard, &loaded.log)
+            .map_err(|cluster| refusals::not_a_member(local, &cluster, &config.data_dir))?;
+        let base = loaded.log.base();
+        let first = tail.first().map(|entry| entry.index);
         let retained = (base.index + 1..=loaded.log.last().index)
             .take_while(|index| first.is_none_or(|first| *index < first));
         let entries: Vec<Entry> = retained
@@ -68,22 +61,14 @@ impl ForceNewCluster {
             .chain(tail.clone())
             .collect();
         loaded.log = Log::new(base, entries);
-        loaded.hard = HardState {
-            term: loaded.hard.term.max(loaded.log.last().term),
-            commit: loaded.log.last().index,
-            ..loaded.hard
-        };
+        loaded.hard.term = loaded.hard.term.max(loaded.log.last().term);
+        loaded.hard.commit = loaded.log.last().index;
         let batch = wal::WalBatch { hard_state: Some(loaded.hard), entries: &tail, mark: None };
         let ticket = loaded.wal.append(&batch, ops);
         Ok(Self { loaded, ticket, removed })
     }
 
-    /// The members that are removed.
-    pub(super) fn removed(&self) -> &[MemberId] {
-        &self.removed
-    }
-
-    /// A disk operation has ended. Returns true once the log is durable.
+    /// Handles the result of a disk operation. Returns true once the log is durable.
     ///
     /// # Errors
     /// The disk failed, or is full.
@@ -101,28 +86,17 @@ impl ForceNewCluster {
         fault.map_or(Ok(false), |error| Err(refusals::disk(&config.data_dir, &error)))
     }
 
-    /// The member, which is a cluster alone now.
     pub(super) fn into_booted(self, identity: Identity) -> BootOutcome {
-        let LoadedMember { owner, wal, snap_dir, segments, hard, log, snapshot, .. } = self.loaded;
-        let (fresh, campaign, join_members) = (false, true, Vec::new());
         BootOutcome {
-            owner,
-            identity,
-            fresh,
-            wal,
-            snap_dir,
-            segments,
-            hard,
-            log,
-            snapshot,
-            campaign,
-            join_members,
+            campaign: true,
+            join_members: Vec::new(),
+            ..self.loaded.into_booted(identity)
         }
     }
 }
 
-/// The changes to the log after the snapshot. Returns the cluster as the error if this member is
-/// not in it.
+/// Computes the changes to the log after the snapshot. If this member is not in the cluster,
+/// returns the cluster as the error.
 fn rewrite_log(
     local: MemberId,
     image: Option<&StoreImage>,
@@ -134,13 +108,12 @@ fn rewrite_log(
     let mut tail: Vec<Entry> = Vec::new();
     for index in log.base().index + 1..=log.last().index {
         let Some(entry) = log.get(index) else { continue };
-        let keep = index <= hard.commit || entry.kind == EntryKind::Normal;
-        if keep {
-            apply_membership(entry, &mut cluster, &mut store);
-        }
-        if !keep {
+        if index > hard.commit && entry.kind != EntryKind::Normal {
             tail.push(Entry { kind: EntryKind::Normal, data: Bytes::new(), ..entry.clone() });
-        } else if !tail.is_empty() {
+            continue;
+        }
+        apply_membership(entry, &mut cluster, &mut store);
+        if !tail.is_empty() {
             tail.push(entry.clone());
         }
     }
@@ -165,7 +138,6 @@ fn rewrite_log(
     Ok(LogRewrite { tail, removed })
 }
 
-/// Applies an entry to the membership.
 fn apply_membership(entry: &Entry, cluster: &mut Cluster, store: &mut Store) {
     match entry.kind {
         EntryKind::Normal => {
@@ -177,14 +149,14 @@ fn apply_membership(entry: &Entry, cluster: &mut Cluster, store: &mut Store) {
         }
         EntryKind::ConfChange => {
             if let Ok(change) = ConfChange::decode(entry.data.clone()) {
-                // A refused change has no effect, here as when it is applied.
+                // A rejected change has no effect, as in a running member.
                 let _ = cluster.apply_change(&change, store);
             }
         }
     }
 }
 
-/// Makes this learner a voter, because there is no cluster without one.
+/// The change that promotes a learner. A cluster needs at least one voter.
 fn promotion(member: &Member) -> ConfChange {
     let context = ConfChangeContext { member: member.clone(), promote: true }.encode().into();
     ConfChange { id: 0, kind: ConfChangeKind::AddNode, node: member.id, context }
@@ -209,12 +181,13 @@ mod tests {
     }
 
     fn removal(index: u64, node: MemberId) -> Entry {
-        let (kind, context) = (ConfChangeKind::RemoveNode, Bytes::new());
+        let kind = ConfChangeKind::RemoveNode;
+        let context = Bytes::new();
         let data = ConfChange { id: 7, kind, node, context }.encode();
         Entry { term: 2, index, kind: EntryKind::ConfChange, data }
     }
 
-    /// An entry that says that all members are Quorate.
+    /// The entry that ends mixed mode: all members run Quorate.
     fn nonce_entry(index: u64) -> Entry {
         let value = Nonce::new(&[1; 32]).to_string().into();
         let request = Command { value, ..Command::new(Verb::Quorate, NONCE_PATH) };
@@ -235,7 +208,7 @@ mod tests {
         entries.extend([removal(4, ids[2]), write(5), removal(6, ids[0]), write(7)]);
         let log = Log::new(LogId::default(), entries);
         let rewrite = rewrite_log(ids[0], None, hard(5), &log).map_err(drop).unwrap();
-        assert_eq!(rewrite.removed, [ids[1]], "the third one has gone before");
+        assert_eq!(rewrite.removed, [ids[1]], "the third member was removed earlier");
         let noop = Entry { data: Bytes::new(), ..write(6) };
         let last = Entry { term: 3, ..removal(8, ids[1]) };
         let last = Entry { data: ConfChange { id: 0, ..decoded(&last) }.encode(), ..last };
@@ -277,7 +250,7 @@ mod tests {
         assert!(cluster.removed.contains(&ids[0]));
         assert!(
             rewrite_log(ids[0], None, hard(3), &log).is_ok(),
-            "that is not known to be committed"
+            "the removal is not known to be committed"
         );
     }
 }

@@ -1,33 +1,32 @@
-//! Asks the other members before it forms a cluster.
+//! Queries the peers before a new cluster is formed, so that it is never formed twice.
 //!
-//! A member with an empty directory asks all the others on its list whether there is a cluster
-//! already. It forms the cluster only when each of them has answered that it is empty too and has
-//! the same list. So no second cluster forms while one member still has its data and can be
-//! reached. All ask at once, and all answer while they ask.
+//! A member with an empty data directory polls all peers on its list. It forms the cluster only
+//! when every peer has reported that it is also empty and has the same list. So no second cluster
+//! forms while one reachable member still has its data. All members poll concurrently, and respond
+//! while they poll.
 //!
-//! A member that starts late, after the others have formed the cluster, also waits for answers from
-//! all of them, and from the voters added since. Any of them may know that it has taken part
-//! before.
+//! A *late* member starts after its peers have formed the cluster. It also waits for responses from
+//! all of them, and from the voters added since: any of them may know that it has run before.
 //!
-//! A member that was added at run time is on no list, so nobody asks it. But it contacts the others
-//! as long as it runs. A member that it contacts learns from this that the cluster was formed
-//! before, and does not form it again. It names the contact in its answers, so the others do not
-//! either.
+//! A member that was added at run time is on no list, so it is never polled. But it keeps
+//! contacting its peers. Such a contact proves that the cluster was formed before, so the contacted
+//! member does not form it again. That member reports the contact in its responses, which stops the
+//! other members too.
 //!
-//! The answers also name the data directories of the members. Only these are the members from then
-//! on, and not another process with the same flags, or the same process with another directory.
+//! The responses also carry the incarnation of each member's data directory. From then on, a
+//! process with the same flags but another directory is not accepted as that member.
 
 mod evaluate;
-mod known_directory;
 mod unlisted;
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
-use alloc::string::{String, ToString as _};
+use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::join::JoinInfo;
+use super::name_or_id;
 use crate::base::error::Refusal;
 use crate::base::http::{Call, CallResponse};
 use crate::base::id::{CallId, ClusterId, LogOwner, MemberId};
@@ -39,21 +38,20 @@ use crate::base::url::Url;
 use crate::state::cluster::identity::{Incarnation, Introduction};
 use crate::state::cluster::list::InitialCluster;
 
-/// How long to wait for an answer before the member is asked again.
+/// The timeout of a request to a peer.
 const TIMEOUT: Duration = Duration::from_millis(1000);
 
-/// The pause before a member that is not ready is asked again. Short, because all the others wait
-/// for the last one to start.
+/// The delay before a peer is polled again. Short, because all members wait for the last one.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The shortest time between two reports of missing members.
 const REPORT_INTERVAL: Duration = Duration::from_secs(5);
 
-/// How long a member listens at least before it forms. Members that are not on its list contact it
-/// as soon as it can be reached.
+/// The minimum time that a member listens before it forms the cluster. Unlisted members contact it
+/// as soon as it is reachable.
 const MIN_LISTEN_TIME: Duration = Duration::from_millis(300);
 
-/// The queries to the other members, before the cluster forms.
+/// Polls the peers, and decides when this member may form the cluster.
 #[derive(Debug)]
 pub struct ClusterFormation {
     local: Box<LocalMember>,
@@ -61,25 +59,23 @@ pub struct ClusterFormation {
     calls: BTreeMap<CallId, MemberId>,
     /// When this member has listened long enough to form.
     listen_until: Instant,
-    /// Members of this cluster that have contacted this one, and are not on the list.
+    /// Members with this cluster ID that have contacted this member, but are not on the list.
     unlisted: BTreeSet<MemberId>,
     report_due: Instant,
     reported: Option<Note>,
 }
 
-/// The member that asks.
 #[derive(Debug)]
 struct LocalMember {
     member: Member,
     cluster: ClusterId,
-    /// The URLs on the list.
+    /// The peer URLs of all listed members.
     listed_urls: Vec<Url>,
     data_dir: String,
-    /// The incarnation of its data directory.
     incarnation: Incarnation,
-    /// Whether it may join a running cluster instead of forming one.
+    /// Whether this member may join a running cluster instead of forming one.
     may_join: bool,
-    /// The token, if the list comes from DNS.
+    /// The cluster token, if the list comes from DNS.
     srv_token: Option<String>,
 }
 
@@ -87,88 +83,91 @@ struct LocalMember {
 struct FormingPeer {
     name: String,
     urls: Vec<Url>,
-    /// Selects the URL that is asked next.
+    /// Selects the URL for the next request.
     url_index: usize,
-    /// When it is asked next; absent while it is being asked.
+    /// When the next request is due. `None` while a request is in flight.
     due: Option<Instant>,
     state: PeerState,
-    /// The incarnation of its data directory, if it is a member of Quorate, and ready or running.
+    /// Set if the peer runs Quorate, and is ready or running.
     incarnation: Option<Incarnation>,
-    /// The voters in its last answer, if it is running.
+    /// The voters in the peer's last response, if the peer is running.
     voters: Vec<Member>,
-    /// Whether it was added after the cluster had formed, so that it is not on the list.
+    /// Whether the peer was added after the cluster had formed, and so is not on the list.
     added: bool,
-    /// The unlisted members that have contacted it, in words, by its last answer.
+    /// A message that names the unlisted members in the peer's last response.
     unlisted: Option<String>,
 }
 
 impl FormingPeer {
     fn new(member: Member, now: Instant) -> Self {
-        let Member { id, mut name, peer_urls: urls, .. } = member;
-        if name.is_empty() {
-            name = id.to_string();
+        Self {
+            name: name_or_id(&member),
+            urls: member.peer_urls,
+            url_index: 0,
+            due: Some(now),
+            state: PeerState::Missing("not asked yet".into()),
+            incarnation: None,
+            voters: Vec::new(),
+            added: false,
+            unlisted: None,
         }
-        let state = PeerState::Missing("not asked yet".into());
-        let (incarnation, voters, unlisted) = (None, Vec::new(), None);
-        let due = Some(now);
-        Self { name, urls, url_index: 0, due, state, incarnation, voters, added: false, unlisted }
     }
 }
 
-/// What is known of another member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum PeerState {
-    /// It did not answer, or its answer was of no use; the cause.
+    /// The peer gave no usable response, for this reason.
     Missing(String),
-    /// It is empty and has another list; the difference in words.
+    /// The peer is empty and has a different list, as this message describes.
     Differs(String),
-    /// It is empty and has the same list.
+    /// The peer is empty and has the same list.
     Ready,
-    /// It has formed the cluster, and knows no more of this member than its place on the list.
+    /// The peer has formed the cluster, and lists this member as never started.
     Formed,
-    /// The cluster has removed it, so its answer is not needed.
+    /// The cluster has removed the peer, so its response is not needed.
     Removed,
 }
 
-/// What to do after an answer.
+/// The next step after a response from a peer.
 #[derive(Debug, PartialEq, Eq)]
 pub enum FormDecision {
-    /// Go on asking.
+    /// Keep polling.
     Wait,
-    /// Form the cluster: everybody is there.
+    /// Form the cluster: all peers are ready.
     Form,
-    /// The others have formed it already and wait for this member.
+    /// The peers have already formed the cluster, and wait for this member.
     Late,
-    /// The same, but they formed it from an earlier list in DNS.
+    /// Like `Late`, but the peers formed the cluster from this earlier list in DNS.
     Earlier(InitialCluster),
-    /// Another cluster runs there, and this member was added to it.
+    /// A cluster with another ID runs at the listed URLs, and this member was added to it.
     Join(JoinInfo),
     /// Do not start.
     Refuse(Refusal),
 }
 
 impl ClusterFormation {
-    /// Asks the others among `members` on behalf of `own`.
+    /// Prepares to poll all `members` except `own`, which is this member. `directory` is the path
+    /// and the incarnation of its data directory.
     pub fn new(
         own: Member,
         members: impl IntoIterator<Item = Member>,
         cluster: ClusterId,
-        (data_dir, incarnation): (String, Incarnation),
+        directory: (String, Incarnation),
         now: Instant,
     ) -> Self {
         let members: Vec<Member> = members.into_iter().collect();
         let listed_urls = members.iter().flat_map(|member| member.peer_urls.clone()).collect();
         let peers = members.into_iter().filter(|member| member.id != own.id);
         let peers = peers.map(|member| (member.id, FormingPeer::new(member, now))).collect();
-        let (may_join, srv_token) = (false, None);
+        let (data_dir, incarnation) = directory;
         let local = LocalMember {
             member: own,
             cluster,
             listed_urls,
             data_dir,
             incarnation,
-            may_join,
-            srv_token,
+            may_join: false,
+            srv_token: None,
         };
         Self {
             peers,
@@ -188,8 +187,8 @@ impl ClusterFormation {
         self
     }
 
-    /// Sets the token if the list comes from DNS. DNS may have had another list a moment ago, and
-    /// others may have formed the cluster from that one.
+    /// Sets the cluster token if the list comes from DNS. The records may have just changed, and
+    /// peers may have formed the cluster from the earlier list.
     #[must_use]
     pub fn with_srv_token(mut self, token: Option<String>) -> Self {
         self.local.srv_token = token;
@@ -206,7 +205,7 @@ impl ClusterFormation {
         self.peers.iter().filter_map(|(id, peer)| Some((*id, peer.incarnation?))).collect()
     }
 
-    /// The calls that are due now, each with an ID from `next_call`.
+    /// Returns the requests that are due, each with an ID from `next_call`.
     pub fn ask(
         &mut self,
         now: Instant,
@@ -232,7 +231,7 @@ impl ClusterFormation {
         self.peers.values().filter_map(|peer| peer.due).min()
     }
 
-    /// A note that names the missing members and why, if one is due and says something new.
+    /// Returns a note on the missing peers and the causes, if a report is due and has changed.
     pub fn report(&mut self, now: Instant) -> Option<Note> {
         if now < self.report_due {
             return None;
@@ -260,12 +259,12 @@ impl ClusterFormation {
         (self.reported.as_ref() != Some(&note)).then(|| self.reported.insert(note).clone())
     }
 
-    /// Whether others have formed the cluster already.
+    /// Whether peers have already formed the cluster.
     fn is_late(&self) -> bool {
         self.peers.values().any(|peer| peer.state == PeerState::Formed)
     }
 
-    /// The members that have another list, in words.
+    /// One message for each peer that has a different list.
     pub fn differences(&self) -> Vec<String> {
         let differs = self.peers.values().filter_map(|peer| match &peer.state {
             PeerState::Differs(cause) => Some(format!("{}: {cause}", peer.name)),
@@ -274,7 +273,7 @@ impl ClusterFormation {
         differs.collect()
     }
 
-    /// An HTTP call has ended.
+    /// Handles the result of an HTTP call.
     pub fn answered(
         &mut self,
         now: Instant,
@@ -304,19 +303,20 @@ impl ClusterFormation {
                 self.verdict(now)
             }
             ResponseOutcome::Late(members) => {
-                (peer.state, peer.incarnation) = (PeerState::Formed, incarnation);
+                peer.state = PeerState::Formed;
+                peer.incarnation = incarnation;
                 peer.voters = members.iter().filter(|member| !member.learner).cloned().collect();
                 self.update_peers(&members, now);
                 self.verdict(now)
             }
-            ResponseOutcome::Final(verdict) => verdict,
+            ResponseOutcome::Final(decision) => decision,
         }
     }
 
-    /// Updates the members that must answer, from an answer that names the cluster's `members`.
-    /// Listed members that the cluster has removed need not answer. Voters that were added must,
-    /// because they may know what this member has promised. A member may lag and not know of an
-    /// addition or a removal yet, so an added voter must answer as long as any answer names it.
+    /// Updates the set of peers that must respond, given the `members` of the running cluster.
+    /// Removed members need not respond. Added voters must, because they may know that this member
+    /// has run before. A lagging peer may have missed an addition or a removal, so an added voter
+    /// is required as long as any response lists it.
     fn update_peers(&mut self, members: &[Member], now: Instant) {
         for (id, peer) in &mut self.peers {
             if !peer.added && members.iter().all(|member| member.id != *id) {
@@ -333,18 +333,23 @@ impl ClusterFormation {
         }
     }
 
-    /// Whether all needed answers are there, at `now`. For a late start, one running member is not
-    /// enough: this one may have lost its data, and any of the others may know what it had
-    /// promised.
+    /// Decides from the responses so far. For a late member, one running peer is not enough: the
+    /// member may have lost its data, and any peer may be the one that remembers it.
     pub fn verdict(&self, now: Instant) -> FormDecision {
         let count =
             |state: &PeerState| self.peers.values().filter(|peer| peer.state == *state).count();
-        let (ready, formed) = (count(&PeerState::Ready), count(&PeerState::Formed));
-        let all = ready + formed + count(&PeerState::Removed) == self.peers.len();
-        let enough = planted!(FormWithMajority) && ready + 1 > self.peers.len().div_ceil(2);
+        let ready = count(&PeerState::Ready);
+        let formed = count(&PeerState::Formed);
+        let mut complete = ready + formed + count(&PeerState::Removed) == self.peers.len();
+        if planted!(LateByOne) && formed > 0 {
+            complete = true;
+        }
+        if planted!(FormWithMajority) && formed == 0 && ready + 1 > self.peers.len().div_ceil(2) {
+            complete = true;
+        }
         match formed {
-            1.. if all || planted!(LateByOne) => FormDecision::Late,
-            0 if (all || enough) && self.may_form(now) => FormDecision::Form,
+            1.. if complete => FormDecision::Late,
+            0 if complete && self.may_form(now) => FormDecision::Form,
             _ => FormDecision::Wait,
         }
     }
@@ -352,7 +357,7 @@ impl ClusterFormation {
 
 enum ResponseOutcome {
     State(PeerState),
-    /// A cluster of these members waits for this one.
+    /// A running cluster of these members waits for this member.
     Late(Vec<Member>),
     Final(FormDecision),
 }

@@ -1,11 +1,10 @@
-//! Checks the list of initial members before anything is touched.
+//! Validates the initial member list before anything is written.
 //!
-//! All errors are found here: in the list itself, in this member's place on it, and in the URLs
-//! that this member advertises. Those must match the list; host names are looked up only if the
-//! comparison needs it.
+//! The check covers the list itself, this member's entry, and the advertised peer URLs, which must
+//! match that entry. Host names are resolved only if the comparison needs it.
 
-use alloc::collections::BTreeSet;
-use alloc::sync::Arc;
+use alloc::collections::BTreeMap;
+use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::new_cluster::{ClusterParams, NewCluster};
@@ -14,22 +13,20 @@ use crate::base::error::Refusal;
 use crate::base::id::CallId;
 use crate::base::url::Url;
 use crate::config::{Bootstrap, MemberSource, not_supported};
-use crate::interface::{Effects, Output};
-use crate::node::boot::StageResult;
+use crate::interface::Effects;
 use crate::state::cluster::list::{InitialCluster, ResolvedHosts};
 
-/// The list, while names in it are looked up.
+/// A list whose check is waiting for DNS lookups.
 #[derive(Debug)]
 pub(super) struct ListCheck {
     cluster: NewCluster,
     /// `-initial-advertise-peer-urls`
     urls: Vec<Url>,
-    waiting: BTreeSet<(CallId, Arc<str>)>,
-    resolved: ResolvedHosts,
+    pub(super) lookups: HostLookups,
 }
 
 impl ListCheck {
-    /// Checks the list in the flags of the member `name`.
+    /// Starts checking the list in the flags of the member `name`.
     ///
     /// # Errors
     /// The list is invalid.
@@ -37,55 +34,53 @@ impl ListCheck {
         bootstrap: Bootstrap,
         name: &str,
         fx: &mut Effects<'_>,
-    ) -> Result<StageResult<Self, NewCluster>, Refusal> {
+    ) -> Result<Self, Refusal> {
         let (MemberSource::New(text) | MemberSource::Auto(text)) = &bootstrap.members else {
             return Err(not_supported("a list of members that is not for a new cluster"));
         };
         let list = InitialCluster::parse(text)?;
-        let mut cluster = NewCluster::new(
-            list,
-            ClusterParams { token: bootstrap.token, form: bootstrap.form },
-            name,
-        )?;
-        if matches!(bootstrap.members, MemberSource::Auto(_)) {
-            cluster.allow_join();
-        }
-        let mut check = Self {
-            cluster,
-            urls: bootstrap.advertise_peer_urls,
-            waiting: BTreeSet::new(),
-            resolved: ResolvedHosts::new(),
-        };
-        for host in check.cluster.list().hosts_to_resolve(name, &check.urls) {
-            let (call, host) = (fx.next_call(), Arc::<str>::from(host));
-            fx.out.push(Output::Dns { call, query: DnsQuery::Addresses(host.clone()) });
-            check.waiting.insert((call, host));
-        }
-        check.try_finish()
+        let params = ClusterParams { token: bootstrap.token, form: bootstrap.form };
+        let mut cluster = NewCluster::new(list, params, name)?;
+        cluster.may_join = matches!(bootstrap.members, MemberSource::Auto(_));
+        let urls = bootstrap.advertise_peer_urls;
+        let lookups = HostLookups::begin(cluster.list.hosts_to_resolve(name, &urls), fx);
+        Ok(Self { cluster, urls, lookups })
     }
 
-    /// A DNS lookup has ended.
+    /// Returns the checked cluster once all lookups are done.
     ///
     /// # Errors
-    /// The list does not match what this member advertises.
-    pub(super) fn handle_dns(
-        mut self,
-        call: CallId,
-        answer: dns::DnsResult,
-    ) -> Result<StageResult<Self, NewCluster>, Refusal> {
-        if let Some(lookup) = self.waiting.iter().find(|(id, _)| *id == call).cloned() {
-            self.waiting.remove(&lookup);
-            self.resolved.insert(&lookup.1, dns::addresses(&lookup.1, answer));
+    /// The list does not match the advertised peer URLs.
+    pub(super) fn finish(&self) -> Result<Option<NewCluster>, Refusal> {
+        if !self.lookups.is_done() {
+            return Ok(None);
         }
-        self.try_finish()
+        let NewCluster { list, local, .. } = &self.cluster;
+        list.advertised_matches(&local.name, &self.urls, &self.lookups.resolved)?;
+        Ok(Some(self.cluster.clone()))
+    }
+}
+
+/// Concurrent address lookups for a set of host names.
+#[derive(Debug)]
+pub(super) struct HostLookups {
+    pending: BTreeMap<CallId, String>,
+    pub(super) resolved: ResolvedHosts,
+}
+
+impl HostLookups {
+    pub(super) fn begin(hosts: impl IntoIterator<Item = String>, fx: &mut Effects<'_>) -> Self {
+        let lookup = |host: String| (fx.dns(DnsQuery::Addresses(host.as_str().into())), host);
+        Self { pending: hosts.into_iter().map(lookup).collect(), resolved: ResolvedHosts::new() }
     }
 
-    fn try_finish(self) -> Result<StageResult<Self, NewCluster>, Refusal> {
-        if !self.waiting.is_empty() {
-            return Ok(StageResult::Waiting(self));
+    pub(super) fn handle_dns(&mut self, call: CallId, answer: dns::DnsResult) {
+        if let Some(host) = self.pending.remove(&call) {
+            self.resolved.insert(&host, dns::addresses(&host, answer));
         }
-        let list = self.cluster.list();
-        list.advertised_matches(&self.cluster.local().name, &self.urls, &self.resolved)?;
-        Ok(StageResult::Done(self.cluster))
+    }
+
+    pub(super) fn is_done(&self) -> bool {
+        self.pending.is_empty()
     }
 }

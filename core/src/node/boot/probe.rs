@@ -1,39 +1,33 @@
-//! Inspects a data directory without changing it.
+//! Classifies the contents of a data directory without changing it.
 
-use alloc::vec::Vec;
-
-use super::refusals;
-use crate::base::disk::{DirEntry, DiskErrorKind, DiskOps, Op, OpOutput, OpResult, Ticket};
+use super::{Listing, list_dir, read_file, refusals};
+use crate::base::disk::{DiskErrorKind, DiskOps, OpOutput, OpResult, Ticket};
 use crate::base::error::Refusal;
 use crate::config::Config;
 use crate::storage::disk_state::{self, DiskState};
 use crate::storage::wal::location;
 
-/// The listings that a decision needs.
+/// The directory listings that the boot decision needs.
 #[derive(Debug)]
 pub(super) struct DirProbe {
-    root: (Ticket, Option<Vec<DirEntry>>),
-    wal: (Ticket, Option<Vec<DirEntry>>),
-    /// The log's default place in the data directory; listed only with `-wal-dir`.
-    default_wal: Option<(Ticket, Option<Vec<DirEntry>>)>,
-    /// The file that records where the log was; read only if no log is found.
+    root: Listing,
+    wal: Listing,
+    /// The default WAL location in the data directory. Listed only if `-wal-dir` is set.
+    default_wal: Option<Listing>,
+    /// The read of the file that records the WAL location. Issued only if no WAL is found.
     record: Option<Ticket>,
 }
 
 impl DirProbe {
     pub(super) fn begin(config: &Config, ops: &mut DiskOps) -> Self {
-        let mut list = |path: &str| {
-            let ticket = ops.ticket();
-            ops.push(Op::List { path: path.into(), ticket });
-            (ticket, None)
-        };
-        let (root, wal) = (list(""), list(disk_state::WAL));
-        let default_wal = config.storage.wal_dir.as_ref().map(|_| list(location::IN_DATA_DIR));
+        let root = list_dir("", ops);
+        let wal = list_dir(disk_state::WAL, ops);
+        let default_wal =
+            config.storage.wal_dir.as_ref().map(|_| list_dir(location::IN_DATA_DIR, ops));
         Self { root, wal, default_wal, record: None }
     }
 
-    /// Handles the end of a disk operation. Returns the state of the directory once all results are
-    /// there.
+    /// Handles the result of a disk operation. Returns the directory's state once it is known.
     ///
     /// # Errors
     /// The directory cannot be read, or the log is not where the flags say.
@@ -48,13 +42,13 @@ impl DirProbe {
             Err(error) if is_record && error.kind == DiskErrorKind::NotFound => OpOutput::Nothing,
             result => result.map_err(|error| refusals::disk(&config.data_dir, &error))?,
         };
-        let (data_dir, wal_dir) = (&config.data_dir, config.storage.wal_dir.as_deref());
+        let data_dir = &config.data_dir;
+        let wal_dir = config.storage.wal_dir.as_deref();
         match found {
             OpOutput::Entries(entries) => {
-                let listings =
+                let mut listings =
                     [&mut self.root, &mut self.wal].into_iter().chain(&mut self.default_wal);
-                if let Some(listing) = listings.into_iter().find(|listing| listing.0 == done.ticket)
-                {
+                if let Some(listing) = listings.find(|listing| listing.0 == done.ticket) {
                     listing.1 = Some(entries);
                 }
             }
@@ -80,9 +74,7 @@ impl DirProbe {
         let state = disk_state::classify(root, wal);
         let has_root = root.iter().any(|entry| entry.name == disk_state::ROOT);
         if state == DiskState::Empty && has_root && self.record.is_none() {
-            let ticket = ops.ticket();
-            ops.push(Op::Read { path: location::LOCATION_FILE.into(), ticket });
-            self.record = Some(ticket);
+            self.record = Some(read_file(location::LOCATION_FILE.into(), ops));
             return Ok(None);
         }
         Ok(Some(state))

@@ -1,62 +1,19 @@
-//! The refusals of a start: those of the boot table, and those for the disk and the ports.
+//! The error messages and hints of a refused start.
 
 use alloc::format;
 
-use super::table::BootAction;
 use crate::base::disk::{DiskError, DiskErrorKind};
 use crate::base::error::Refusal;
 use crate::base::id::{LogOwner, MemberId};
 use crate::config::Config;
 use crate::interface::ListenError;
-use crate::storage::disk_state::{self, DiskState};
+use crate::state::cluster::Cluster;
+use crate::storage::disk_state;
 
-/// The refusal of a table cell. The directory was not touched.
-pub(super) fn for_cell(cell: BootAction, disk: &DiskState, config: &Config) -> Refusal {
-    let dir = &config.data_dir;
-    match (cell, disk) {
-        (BootAction::RefuseBeside, _) => beside_etcd(config),
-        (BootAction::RefuseEtcd, DiskState::Etcd(entries)) => {
-            Refusal::new(format!("the data directory {dir} was written by etcd"))
-                .hint(format!("found in it: {}", entries.join(", ")))
-                .hint(format!(
-                    "nothing was changed; to start with this data and the same settings, stop \
-                     etcd, then run as the user of this process: mv {old} {old}.etcd && quorate \
-                     import -from {old}.etcd -data-dir {old}",
-                    old = dir.trim_end_matches('/')
-                ))
-                .hint("to start without it, use another -data-dir (or ETCD_DATA_DIR)")
-        }
-        (BootAction::RefuseForeign, DiskState::Foreign(entries)) => Refusal::new(format!(
-            "the data directory {dir} holds files that are not Quorate's"
-        ))
-        .hint(format!("found in it: {}", entries.join(", ")))
-        .hint("nothing was changed; start with a -data-dir that is empty or does not exist yet"),
-        (_, disk) => {
-            let found = if *disk == DiskState::Proxy { "belongs to a proxy" } else { "is empty" };
-            Refusal::new("-force-new-cluster needs the data of a member, but none was found")
-                .hint(format!("the data directory {dir} {found}"))
-                .hint("if the data is in another directory, use that -data-dir")
-                .hint("to form a new cluster without data, omit -force-new-cluster")
-        }
-    }
-}
-
-fn beside_etcd(config: &Config) -> Refusal {
-    let (dir, etcd) = (&config.data_dir, config.etcd_dir.as_deref().unwrap_or_default());
-    Refusal::new(format!(
-        "-data-dir is not set: the default {dir} is empty, but there is etcd data in {etcd}"
-    ))
-    .hint(format!("to start without the etcd data, use -data-dir {dir}"))
-    .hint(format!(
-        "to start with the etcd data, stop etcd and import it first: quorate import -from {etcd} \
-         -data-dir {dir}; {etcd} was not changed"
-    ))
-}
-
-/// By its own log, a member that is to be a cluster alone is not in its cluster.
-pub(super) fn not_a_member(local: MemberId, removed: bool, dir: &str) -> Refusal {
+/// `-force-new-cluster` is set, but this member is not in the `cluster` that its log describes.
+pub(super) fn not_a_member(local: MemberId, cluster: &Cluster, dir: &str) -> Refusal {
     let refusal = Refusal::new(format!("-force-new-cluster: member {local} is not in its cluster"));
-    let refusal = if removed {
+    let refusal = if cluster.removed.contains(&local) {
         refusal.hint(format!(
             "the log in {dir} shows that it was removed; a removed member cannot come back"
         ))
@@ -72,7 +29,6 @@ pub(super) fn not_a_member(local: MemberId, removed: bool, dir: &str) -> Refusal
 }
 
 impl From<ListenError> for Refusal {
-    /// The ports could not be bound.
     fn from(error: ListenError) -> Self {
         match error {
             ListenError::Address(cause) => Self::new(cause)
@@ -107,7 +63,8 @@ pub(super) fn already_bootstrapped(owner: LogOwner, name: &str, dir: &str) -> Re
 
 /// There is a log, but no identity file.
 pub(super) fn no_identity(config: &Config) -> Refusal {
-    let (file, dir) = (disk_state::IDENTITY, &config.data_dir);
+    let file = disk_state::IDENTITY;
+    let dir = &config.data_dir;
     if let Some(wal_dir) = &config.storage.wal_dir {
         return Refusal::new(format!(
             "-wal-dir {wal_dir} holds a log, but the data directory {dir} holds no member"

@@ -1,4 +1,4 @@
-//! Reads what a member left when it ended: its log, then the snapshot to begin from.
+//! Loads a restarting member from disk: first the WAL, then the snapshot to start from.
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -9,16 +9,15 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use super::{RestoredSnapshot, refusals};
-use crate::base::disk::{
-    DirEntry, DiskError, DiskErrorKind, DiskOps, Op, OpOutput, OpResult, Ticket,
-};
+use super::{BootOutcome, Listing, RestoredSnapshot, list_dir, read_file, refusals};
+use crate::base::disk::{DirEntry, DiskError, DiskErrorKind, DiskOps, OpOutput, OpResult, Ticket};
 use crate::base::error::Refusal;
 use crate::base::id::{LogId, LogOwner};
 use crate::base::member::Member;
 use crate::base::note::Note;
 use crate::config::{Config, StorageConfig};
 use crate::raft::{Entry, EntryKind, HardState, Log, Snapshot};
+use crate::state::cluster::identity::Identity;
 use crate::state::entry::command::ClockUpdate;
 use crate::state::v2::store::{Command, LeaderClock};
 use crate::state::v3::keyspace::segment::SegmentId;
@@ -30,16 +29,16 @@ use crate::storage::join_members;
 use crate::storage::snap::{self, SnapshotCandidate, SnapshotDir};
 use crate::storage::wal::{self, RecoveredWal, Wal, WalReader};
 
-/// A member that is being read from disk, one file at a time.
+/// Loads a member from disk, one file at a time.
 #[derive(Debug)]
 pub(super) struct MemberLoader {
     data_dir: String,
     entropy: u64,
     segment_bytes: u64,
     storage: StorageConfig,
-    /// The directories of the log, the snapshots and the segments.
-    listings: [(Ticket, Option<Vec<DirEntry>>); 3],
-    /// The file with the members of the cluster that this one joined; empty if there is none.
+    /// The directories of the WAL, the snapshots and the checkpoint segments.
+    listings: [Listing; 3],
+    /// The member list that was saved when this member joined. Empty if there is no such file.
     join_file: (Ticket, Option<Bytes>),
     step: Option<LoadStep>,
 }
@@ -52,9 +51,9 @@ enum LoadStep {
         candidate: SnapshotCandidate,
         found: RecoveryState,
     },
-    /// The snapshot before the chosen one, which tells which segments it needs.
+    /// Reads the next older snapshot, to learn which segments must be kept for it.
     Fallback(Ticket, RecoveryState),
-    /// The segments of a sound snapshot file.
+    /// Verifies the segments of an intact snapshot file.
     Segments {
         verifier: SegmentVerifier,
         snapshot: Snapshot,
@@ -62,27 +61,25 @@ enum LoadStep {
     },
 }
 
-/// The log, and the snapshots that may go with it.
+/// The recovered WAL, and the snapshots that may match it.
 #[derive(Debug)]
 struct RecoveryState {
     recovered: RecoveredWal,
     candidates: VecDeque<SnapshotCandidate>,
-    /// The newest snapshot that is sound, and its verified segments.
+    /// The newest intact snapshot, and its verified segments.
     readable: Option<Snapshot>,
     segments: BTreeMap<SegmentId, Bytes>,
-    /// The segments that have made a newer snapshot useless.
+    /// The corrupt segments that made a newer snapshot unusable.
     damaged: BTreeSet<SegmentId>,
-    /// The segments of the snapshot before the sound one. `None` if that cannot be read.
+    /// The segments of the snapshot before `readable`. `None` if that snapshot is unreadable.
     fallback: Option<Vec<SegmentId>>,
 }
 
-/// What was read from disk.
 #[derive(Debug)]
 pub(super) enum LoadResult {
-    /// A member.
     Member(Box<LoadedMember>),
-    /// The segments of a log without entries. An earlier start ended before its first entries were
-    /// durable, so it has told nobody that it took part.
+    /// The segment files of a WAL without entries. An earlier start exited before its first entries
+    /// were durable, so it never took part in a cluster.
     Blank(Vec<Arc<str>>),
 }
 
@@ -96,26 +93,43 @@ pub(super) struct LoadedMember {
     pub(super) hard: HardState,
     pub(super) log: Log,
     pub(super) snapshot: Option<RestoredSnapshot>,
-    /// The members of the cluster that it joined, if its log does not have them yet.
+    /// The member list saved at the join, as long as the log is empty.
     pub(super) join_members: Vec<Member>,
     pub(super) notes: Vec<Note>,
 }
 
+impl LoadedMember {
+    pub(super) fn into_booted(self, identity: Identity) -> BootOutcome {
+        BootOutcome {
+            owner: self.owner,
+            identity,
+            fresh: false,
+            wal: self.wal,
+            snap_dir: self.snap_dir,
+            segments: self.segments,
+            hard: self.hard,
+            log: self.log,
+            snapshot: self.snapshot,
+            campaign: false,
+            join_members: self.join_members,
+        }
+    }
+}
+
 impl MemberLoader {
     pub(super) fn begin(config: &Config, ops: &mut DiskOps) -> Self {
-        let listings = [wal::DIR, snap::DIR, checkpoint::SEGMENT_DIR].map(|path| {
-            let ticket = ops.ticket();
-            ops.push(Op::List { path: path.into(), ticket });
-            (ticket, None)
-        });
-        let (entropy, segment_bytes) = (config.wal_entropy(), config.wal_segment_bytes);
-        let join_file = (read_file(JOIN_MEMBERS.into(), ops), None);
-        let storage = config.storage.clone();
-        let data_dir = config.data_dir.clone();
-        Self { data_dir, entropy, segment_bytes, storage, listings, join_file, step: None }
+        Self {
+            data_dir: config.data_dir.clone(),
+            entropy: config.wal_entropy(),
+            segment_bytes: config.wal_segment_bytes,
+            storage: config.storage.clone(),
+            listings: [wal::DIR, snap::DIR, checkpoint::SEGMENT_DIR].map(|dir| list_dir(dir, ops)),
+            join_file: (read_file(JOIN_MEMBERS.into(), ops), None),
+            step: None,
+        }
     }
 
-    /// A disk operation or a computation has ended.
+    /// Handles the result of a disk operation or a background task.
     ///
     /// # Errors
     /// A file could not be read, or is damaged.
@@ -164,7 +178,7 @@ impl MemberLoader {
             self.start_replay(ops)?;
             return Ok(None);
         }
-        // The verifier of a snapshot that was given up may have asked for more missing segments.
+        // The verifier of an abandoned snapshot may still have reads of missing segments in flight.
         if let Some(LoadStep::Snapshots { ticket, .. }) = &self.step
             && *ticket != done.ticket
             && is_not_found(done)
@@ -215,13 +229,12 @@ impl MemberLoader {
         }
     }
 
-    /// Begins to read the log, once all listings are there.
+    /// Starts reading the WAL, once all listings have arrived.
     fn start_replay(&mut self, ops: &mut DiskOps) -> Result<(), Refusal> {
         if let [(_, Some(segments)), (_, Some(snapshots)), (_, Some(_))] = &self.listings
             && self.join_file.1.is_some()
         {
-            // Unless `-max-wals` keeps more of the log, there is hardly anything that is not
-            // needed.
+            // Skipping old segments pays off only if `-max-wals` retains them.
             let from = snap::oldest_needed(snapshots).filter(|_| self.storage.segments > 0);
             let replay = WalReader::new(segments)?.skip_to(from.unwrap_or_default());
             // A member has at least one segment: without any, this would not be a restart.
@@ -255,7 +268,7 @@ impl MemberLoader {
         )
     }
 
-    /// Ends with `snapshot` once its segments are verified.
+    /// Continues with `snapshot` once its segments are verified.
     fn verify(
         &mut self,
         mut verifier: SegmentVerifier,
@@ -280,7 +293,7 @@ impl MemberLoader {
         Ok(None)
     }
 
-    /// Reads snapshots, newest first, until one is sound.
+    /// Reads the next older snapshot, or finishes if none is left.
     fn read_snapshot(
         &mut self,
         mut found: RecoveryState,
@@ -323,7 +336,8 @@ impl MemberLoader {
         if let Some(wal::TornTail { file, at, cut }) = recovered.tail.clone() {
             notes.push(Note::TornTail { file, at, cut });
         }
-        let (owner, hard) = (recovered.owner, recovered.hard_state);
+        let owner = recovered.owner;
+        let hard = recovered.hard_state;
         let marks = recovered.marks.clone();
         let wal = recovered.into_wal(self.entropy, self.segment_bytes, ops);
         let listing = self.listings[1].1.as_deref().unwrap_or_default();
@@ -336,7 +350,10 @@ impl MemberLoader {
             segments.keep_all();
         }
         let log = Log::new(base, entries);
-        let join_members = self.join_members(log.last())?;
+        let join_members = match &self.join_file.1 {
+            Some(file) if log.last().index == 0 && !file.is_empty() => join_members::decode(file)?,
+            _ => Vec::new(),
+        };
         let loaded = LoadedMember {
             owner,
             wal,
@@ -352,23 +369,12 @@ impl MemberLoader {
     }
 }
 
-impl MemberLoader {
-    /// The members of the cluster that this one joined, if its log does not have them yet.
-    fn join_members(&self, last: LogId) -> Result<Vec<Member>, Refusal> {
-        match &self.join_file.1 {
-            Some(file) if last.index == 0 && !file.is_empty() => join_members::decode(file),
-            _ => Ok(Vec::new()),
-        }
-    }
-}
-
-/// Whether the file does not exist.
 fn is_not_found(done: &OpResult) -> bool {
     matches!(&done.result, Err(error) if error.kind == DiskErrorKind::NotFound)
 }
 
 impl RecoveryState {
-    /// Reads a snapshot file. `None` if it is damaged.
+    /// Decodes a snapshot file. Returns `None` if it is corrupt.
     fn decode(
         &self,
         candidate: &SnapshotCandidate,
@@ -396,7 +402,7 @@ fn is_blank(recovered: &RecoveredWal) -> bool {
         && recovered.marks.is_empty()
 }
 
-/// Adds the segments that are the reason why no snapshot can be read.
+/// Names the corrupt segments that made every snapshot unusable.
 fn with_corrupt_segments(mut refusal: Refusal, damaged: &BTreeSet<SegmentId>) -> Refusal {
     for id in damaged {
         refusal.message += &format!(": {} is missing or damaged", id.path());
@@ -418,10 +424,11 @@ fn restore_state(
     Ok(RestoredSnapshot { last: snapshot.last, conf: snapshot.conf, content, clock: Vec::new() })
 }
 
-/// The last entry of each kind about the leader's clock, up to `index`.
+/// The last update of each kind to the leader's clock, up to `index`.
 fn clock_at(entries: &[Entry], index: u64) -> Vec<ClockUpdate> {
     let until = entries.partition_point(|entry| entry.index <= index);
-    let (mut time, mut distance) = (None, None);
+    let mut time = None;
+    let mut distance = None;
     for entry in entries[..until].iter().rev().filter(|entry| entry.kind == EntryKind::Normal) {
         match Command::decode(&entry.data).ok().and_then(|request| request.clock_news()) {
             Some(update @ ClockUpdate::Time(_)) => time = time.or(Some(update)),
@@ -433,12 +440,6 @@ fn clock_at(entries: &[Entry], index: u64) -> Vec<ClockUpdate> {
         }
     }
     time.into_iter().chain(distance).collect()
-}
-
-fn read_file(path: Arc<str>, ops: &mut DiskOps) -> Ticket {
-    let ticket = ops.ticket();
-    ops.push(Op::Read { path, ticket });
-    ticket
 }
 
 #[cfg(test)]

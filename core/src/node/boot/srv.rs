@@ -1,14 +1,13 @@
-//! The member list from DNS (`-discovery-srv`).
+//! Gets the member list from DNS SRV records (`-discovery-srv`).
 //!
-//! If there are records under `_etcd-server-ssl._tcp`, only they count; otherwise those under
-//! `_etcd-server._tcp` do. The two are never mixed, and a failed query does not mean that there are
-//! no records. Each record is a member, at the host name in the record. IDs are hashes of that
-//! name, so all members agree on them, whether they advertise names or addresses. This member finds
-//! itself by address and port.
+//! Records under `_etcd-server-ssl._tcp` take precedence over those under `_etcd-server._tcp`. The
+//! two are never mixed, and a failed query does not count as "no records". Each record is a member,
+//! at the record's host name. Member IDs are hashes of that name, so all members agree on them,
+//! whether they advertise names or addresses. This member finds its record by address and port.
 //!
-//! Only a complete list is used. As long as records are missing, a target does not resolve, or this
-//! member is not among them, DNS is asked again with backoff. In the end the start is refused, with
-//! a table of what was found.
+//! Only a complete list is used. While records are missing, a target does not resolve, or this
+//! member has no record, the lookup is retried with backoff. After a timeout the start is refused,
+//! with a table of the records found.
 
 mod earlier;
 mod own_record;
@@ -17,7 +16,6 @@ mod round;
 #[cfg(test)]
 mod tests;
 
-use alloc::boxed::Box;
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -28,35 +26,33 @@ use crate::base::id::CallId;
 use crate::base::note::Note;
 use crate::base::time::{Duration, Instant};
 use crate::base::url::Url;
-use crate::config::{ClusterState, SrvDiscovery as Asked};
+use crate::config::{ClusterState, SrvDiscovery};
 use crate::interface::Effects;
-use crate::node::boot::StageResult;
 use crate::state::cluster::list::InitialCluster;
 pub(super) use earlier::earlier_list;
 use own_record::RecordMatch;
 pub(super) use refresh::SrvRefresh;
 use round::{SrvRecords, SrvRound};
 
-/// The pause after the first round; it doubles up to [`MAX_BACKOFF`].
+/// The delay after the first round. It doubles up to [`MAX_BACKOFF`].
 const INITIAL_BACKOFF: Duration = Duration::from_millis(250);
-/// The longest pause between two rounds.
 const MAX_BACKOFF: Duration = Duration::from_secs(5);
 
-/// The list, and which member on it is this one.
+/// A complete member list from DNS.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct SrvList {
     /// The members under provisional names, which are the same for every member.
     pub(crate) list: InitialCluster,
     /// The provisional name of this member; empty for a proxy.
     pub(crate) local_name: String,
-    /// Whether to form their cluster, or to join it.
+    /// Whether to form the cluster or to join it.
     pub(crate) state: ClusterState,
 }
 
-/// A search for the list.
+/// Repeats DNS lookups until the member list is complete.
 #[derive(Debug)]
 pub(crate) struct SrvSearch {
-    config: Asked,
+    config: SrvDiscovery,
     name: String,
     /// `-initial-advertise-peer-urls`
     urls: Vec<Url>,
@@ -74,11 +70,11 @@ enum SrvStep {
 }
 
 impl SrvSearch {
-    /// Begins to ask for the member `name`, which advertises `urls`. A proxy advertises nothing,
-    /// and need not be on the list.
+    /// Starts the search for the member `name`, which advertises `urls`. A proxy advertises no URL,
+    /// and needs no record.
     pub(crate) fn begin(
         name: &str,
-        config: Asked,
+        config: SrvDiscovery,
         urls: Vec<Url>,
         now: Instant,
         fx: &mut Effects<'_>,
@@ -95,29 +91,24 @@ impl SrvSearch {
         }
     }
 
-    /// A DNS lookup has ended.
+    /// Handles the result of a DNS lookup. Returns the list once it is complete.
     ///
     /// # Errors
-    /// This member contradicts the records, or there was no complete list in time.
+    /// The flags contradict the records, or the search has timed out.
     pub(crate) fn handle_dns(
-        mut self,
+        &mut self,
         now: Instant,
         call: CallId,
         answer: DnsResult,
         fx: &mut Effects<'_>,
-    ) -> Result<StageResult<Box<Self>, SrvList>, Refusal> {
-        let SrvStep::Querying(round) = &mut self.step else {
-            return Ok(StageResult::Waiting(Box::new(self)));
-        };
-        let Some(records) = round.handle_dns(call, answer, fx) else {
-            return Ok(StageResult::Waiting(Box::new(self)));
-        };
+    ) -> Result<Option<SrvList>, Refusal> {
+        let SrvStep::Querying(round) = &mut self.step else { return Ok(None) };
+        let Some(records) = round.handle_dns(call, answer, fx) else { return Ok(None) };
         let missing = match records {
             SrvRecords::Missing(causes) => causes,
             SrvRecords::Services(services) => match services.find(&self.name, &self.urls) {
                 RecordMatch::Complete(list, local_name) => {
-                    let state = self.config.state;
-                    return Ok(StageResult::Done(SrvList { list, local_name, state }));
+                    return Ok(Some(SrvList { list, local_name, state: self.config.state }));
                 }
                 RecordMatch::Conflict(refusal) => return Err(refusal),
                 RecordMatch::Incomplete(table) => table,
@@ -133,10 +124,10 @@ impl SrvSearch {
         let due = (now + self.backoff).min(self.give_up_at);
         self.backoff = self.backoff.saturating_mul(2).min(MAX_BACKOFF);
         self.step = SrvStep::Backoff(due);
-        Ok(StageResult::Waiting(Box::new(self)))
+        Ok(None)
     }
 
-    /// Time has passed.
+    /// Starts the next round, if it is due.
     pub(crate) fn wake(&mut self, now: Instant, fx: &mut Effects<'_>) {
         if self.deadline().is_some_and(|due| due <= now) {
             self.step = SrvStep::Querying(SrvRound::begin(&self.config, &self.urls, fx));
@@ -152,13 +143,13 @@ impl SrvSearch {
     }
 
     fn timeout_refusal(&self, missing: &[String]) -> Refusal {
-        let Asked { domain, service, patience: timeout, .. } = &self.config;
+        let SrvDiscovery { domain, service, patience: timeout, .. } = &self.config;
         let dash = if service.is_empty() { "" } else { "-" };
         let refusal = Refusal::new(format!(
             "error setting up initial cluster: no list of members in DNS under {domain} after \
              {timeout:?}"
         ));
-        let refusal = missing.iter().fold(refusal, |refusal, line| refusal.hint(line.clone()));
+        let refusal = missing.iter().fold(refusal, Refusal::hint);
         refusal
             .hint(format!(
                 "each member needs a record under _etcd-server-ssl{dash}{service}._tcp.{domain} (https) \

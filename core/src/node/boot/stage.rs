@@ -1,4 +1,4 @@
-//! The stages of a start, and the courses that it can take.
+//! The stages of the boot sequence, and the paths through it.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -21,7 +21,7 @@ use crate::base::time::Instant;
 use crate::state::cluster::identity::Identity;
 use crate::state::cluster::list::InitialCluster;
 
-/// How far a start has come.
+/// The stage that the boot sequence is in.
 #[derive(Debug)]
 pub(super) enum BootStage {
     /// Before the first wake.
@@ -31,11 +31,11 @@ pub(super) enum BootStage {
     SearchingSrv(Box<SrvSearch>, ClusterParams),
     /// Checks the list, and compares its URLs by address.
     CheckingList(ListCheck),
-    /// Has a running cluster add this member.
+    /// Asks a running cluster to add this member.
     Enrolling(Box<Enrollment>),
-    /// Asks a running cluster for its members, and compares them with the list.
+    /// Requests the members of a running cluster, and compares them with the list.
     Joining(Box<ClusterJoin>),
-    /// Asks a discovery service for the list.
+    /// Gets the list from a discovery service.
     Discovering(Box<DiscoveryBoot>),
     Listening(BootPath),
     Locking(Ticket, BootPath),
@@ -46,43 +46,40 @@ pub(super) enum BootStage {
     Forming(NewCluster, ClusterFormation),
     /// Records the incarnations of the other members.
     WritingPeers(AtomicWrite, NewCluster),
-    /// Records the members of the cluster that it joins.
+    /// Records the members of the cluster that this member joins.
     WritingMembers(AtomicWrite, Identity, JoinInfo),
     CreatingLog(Box<FirstLog>),
-    /// The node becomes a proxy.
-    Proxying(InitialCluster),
     Restoring(Box<MemberLoader>),
-    /// Changes the log to that of a cluster of this member alone.
+    /// Rewrites the log for `-force-new-cluster`.
     Forcing(Box<ForceNewCluster>),
-    /// The start was refused, or has handed over its result as [`BootOutcome`](super::BootOutcome).
+    /// The boot sequence has a result, or was refused.
     Finished,
 }
 
-/// What was decided, with the data for it.
+/// The decision how to start, with the data that it needs.
 #[derive(Debug)]
 pub(super) enum BootPath {
-    /// Start from the log.
+    /// Restart from the WAL.
     Restart,
     /// Form a new cluster of these members.
     Form(NewCluster),
     /// Join a running cluster.
     Join(JoinInfo),
-    /// Be a proxy of the cluster of these members, or, if the list is empty, of the one in the
-    /// flags.
+    /// Become a proxy of these members or, if the list is empty, of the cluster in the flags.
     Proxy(InitialCluster),
-    /// Register with a discovery service, and form a new cluster of all that register.
+    /// Register with a discovery service, and form a new cluster of the registered members.
     Discover(Box<DiscoveryBoot>),
 }
 
 impl BootPath {
-    /// Whether it is known that there are no other members.
+    /// Whether this member is known to be the only one.
     pub(super) fn is_alone(&self) -> bool {
-        matches!(self, Self::Form(cluster) if cluster.list().len() == 1)
+        matches!(self, Self::Form(cluster) if cluster.list.len() == 1)
     }
 }
 
 impl BootStage {
-    /// When the start must be woken next.
+    /// When the next wake is due.
     pub(super) fn deadline(&self) -> Option<Instant> {
         match self {
             Self::Idle => Some(Instant::default()),
@@ -94,13 +91,13 @@ impl BootStage {
         }
     }
 
-    /// The IDs of this member and its cluster, once it tells them to others.
+    /// The member ID and cluster ID, once this member publishes them to its peers.
     pub(super) fn owner(&self) -> Option<LogOwner> {
         match self {
             Self::Forming(cluster, _) | Self::WritingPeers(_, cluster) => Some(cluster.owner()),
             Self::Joining(join) => join.owner(),
             Self::WritingMembers(_, _, joined) => Some(joined.owner),
-            Self::CreatingLog(first) => Some(first.owner()),
+            Self::CreatingLog(first) => Some(first.owner),
             _ => None,
         }
     }
@@ -110,7 +107,7 @@ impl BootStage {
         match self {
             Self::Forming(cluster, _) | Self::WritingPeers(_, cluster) => cluster.members(),
             Self::WritingMembers(_, _, joined) => joined.members.clone(),
-            Self::CreatingLog(first) => first.members().to_vec(),
+            Self::CreatingLog(first) => first.members.clone(),
             _ => Vec::new(),
         }
     }

@@ -1,7 +1,5 @@
-//! The steps of a start: what follows each outcome.
-//!
-//! [`Boot`](super::Boot) passes each event to the stage that waits for it. The functions here
-//! choose the next stage.
+//! The transitions of the boot sequence. [`Boot`] passes each event to the current stage, and the
+//! functions here choose the next stage.
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;
@@ -11,17 +9,17 @@ use super::discovering::DiscoveryBoot;
 use super::enroll::Enrollment;
 use super::first_log::FirstLog;
 use super::forming::{ClusterFormation, FormDecision};
-use super::join::{ClusterJoin, JoinInfo};
+use super::join::ClusterJoin;
 use super::list_check::ListCheck;
 use super::new_cluster::{ClusterParams, NewCluster};
-use super::restore::{self, MemberLoader};
+use super::restore::{LoadedMember, MemberLoader};
 use super::srv::{SrvList, SrvRefresh, SrvSearch};
 use super::stage::{BootPath, BootStage};
 use super::table::{self, BootPlan};
-use super::{Boot, BootOutcome, BootProgress};
+use super::{Boot, BootResult, read_file};
 use crate::base::disk::{DiskOps, Op};
 use crate::base::error::Refusal;
-use crate::base::id::{LogOwner, MemberId};
+use crate::base::id::LogOwner;
 use crate::base::member::Member;
 use crate::base::note::Note;
 use crate::base::rng::{Rng, RngStream};
@@ -29,7 +27,6 @@ use crate::base::time::Instant;
 use crate::base::url::{Scheme, Url};
 use crate::config::{Bootstrap, ClusterState, Config, FormPolicy, MemberSource};
 use crate::interface::{Effects, Output};
-use crate::node::boot::StageResult;
 use crate::state::cluster::identity::Identity;
 use crate::state::cluster::list::InitialCluster;
 use crate::storage::disk_state::{self, DiskState};
@@ -37,8 +34,7 @@ use crate::storage::join_members;
 use crate::storage::peers::write_initial;
 
 impl Boot {
-    /// Decides by the contents of the data directory. Until the ports are bound nothing is touched,
-    /// so a refusal leaves no trace.
+    /// Decides how to start from the contents of the data directory.
     pub(super) fn decide(
         &mut self,
         now: Instant,
@@ -52,136 +48,76 @@ impl Boot {
         }
     }
 
-    /// Begins to find out who the members are.
+    /// Starts getting the member list for a first start.
     fn begin_bootstrap(
         &mut self,
         now: Instant,
         bootstrap: Bootstrap,
         fx: &mut Effects<'_>,
     ) -> Result<(), Refusal> {
-        let (config, name) = (&*self.config, &self.config.name);
-        match bootstrap.members {
+        let config = &*self.config;
+        let name = &config.name;
+        self.stage = match bootstrap.members {
             MemberSource::New(_) | MemberSource::Auto(_) => {
-                let step = ListCheck::begin(bootstrap, name, fx)?;
-                self.after_list_check(now, step, fx)
+                let check = ListCheck::begin(bootstrap, name, fx)?;
+                if let Some(cluster) = check.finish()? {
+                    return self.advance(now, BootPath::Form(cluster), fx);
+                }
+                BootStage::CheckingList(check)
             }
             MemberSource::Existing(_) if !config.endpoints.is_empty() => {
-                let (urls, endpoints) = (bootstrap.advertise_peer_urls, config.endpoints.clone());
-                let enroll = Enrollment::begin(name, urls, endpoints, config.replaces, fx)?;
-                self.after_enroll(now, StageResult::Waiting(enroll), fx)
+                let urls = bootstrap.advertise_peer_urls;
+                let enroll =
+                    Enrollment::begin(name, urls, config.endpoints.clone(), config.replaces, fx)?;
+                BootStage::Enrolling(Box::new(enroll))
             }
-            MemberSource::Existing(list) => {
-                let list = InitialCluster::parse(&list)?;
-                let step = ClusterJoin::begin(config, list, name, fx)?;
-                self.after_join(now, step, fx)
-            }
+            MemberSource::Existing(list) => self.join(InitialCluster::parse(&list)?, name, fx)?,
             MemberSource::Discovery(discovery) => {
                 let rng = Rng::new(self.seed, RngStream::Boot);
                 let local = InitialCluster::alone(name, &bootstrap.advertise_peer_urls);
                 let discovering = DiscoveryBoot::begin(local, bootstrap.form, discovery, rng, fx);
-                self.stage = BootStage::Discovering(Box::new(discovering));
-                Ok(())
+                BootStage::Discovering(Box::new(discovering))
             }
             MemberSource::Srv(options) => {
                 let urls = bootstrap.advertise_peer_urls;
                 self.srv_refresh = Some(Box::new(SrvRefresh::new(&options, name, &urls)));
                 let srv = SrvSearch::begin(name, options, urls, now, fx);
                 let params = ClusterParams { token: bootstrap.token, form: bootstrap.form };
-                self.stage = BootStage::SearchingSrv(Box::new(srv), params);
-                Ok(())
+                BootStage::SearchingSrv(Box::new(srv), params)
             }
-        }
+        };
+        Ok(())
     }
 
-    pub(super) fn after_list_check(
+    /// Forms or joins the cluster of a member list from DNS.
+    pub(super) fn use_srv_list(
         &mut self,
         now: Instant,
-        step: StageResult<ListCheck, NewCluster>,
-        fx: &mut Effects<'_>,
-    ) -> Result<(), Refusal> {
-        match step {
-            StageResult::Done(new_cluster) => self.advance(now, BootPath::Form(new_cluster), fx),
-            StageResult::Waiting(check) => {
-                self.stage = BootStage::CheckingList(check);
-                Ok(())
-            }
-        }
-    }
-
-    pub(super) fn after_srv_search(
-        &mut self,
-        now: Instant,
-        search: StageResult<Box<SrvSearch>, SrvList>,
+        listed: SrvList,
         params: ClusterParams,
         fx: &mut Effects<'_>,
     ) -> Result<(), Refusal> {
-        let SrvList { list, local_name, state } = match search {
-            StageResult::Done(listed) => listed,
-            StageResult::Waiting(srv) => {
-                self.stage = BootStage::SearchingSrv(srv, params);
-                return Ok(());
-            }
-        };
+        let SrvList { list, local_name, state } = listed;
         if state == ClusterState::Existing {
-            let step = ClusterJoin::begin(&self.config, list, &local_name, fx)?;
-            return self.after_join(now, step, fx);
+            self.stage = self.join(list, &local_name, fx)?;
+            return Ok(());
         }
         let mut new_cluster = NewCluster::new(list, params, &local_name)?;
-        if state == ClusterState::Auto {
-            new_cluster.allow_join();
-        }
+        new_cluster.may_join = state == ClusterState::Auto;
         self.advance(now, BootPath::Form(new_cluster), fx)
     }
 
-    pub(super) fn after_enroll(
-        &mut self,
-        now: Instant,
-        step: StageResult<Box<Enrollment>, InitialCluster>,
+    /// Starts joining the cluster of `list`, on which this member is called `name`.
+    pub(super) fn join(
+        &self,
+        list: InitialCluster,
+        name: &str,
         fx: &mut Effects<'_>,
-    ) -> Result<(), Refusal> {
-        match step {
-            StageResult::Waiting(enroll) => {
-                self.stage = BootStage::Enrolling(enroll);
-                Ok(())
-            }
-            StageResult::Done(list) => {
-                let step = ClusterJoin::begin(&self.config, list, &self.config.name, fx)?;
-                self.after_join(now, step, fx)
-            }
-        }
+    ) -> Result<BootStage, Refusal> {
+        Ok(BootStage::Joining(Box::new(ClusterJoin::begin(&self.config, list, name, fx)?)))
     }
 
-    pub(super) fn after_join(
-        &mut self,
-        now: Instant,
-        step: StageResult<Box<ClusterJoin>, JoinInfo>,
-        fx: &mut Effects<'_>,
-    ) -> Result<(), Refusal> {
-        match step {
-            StageResult::Done(joined) => self.advance(now, BootPath::Join(joined), fx),
-            StageResult::Waiting(join) => {
-                self.stage = BootStage::Joining(join);
-                Ok(())
-            }
-        }
-    }
-
-    pub(super) fn after_discovery(
-        &mut self,
-        now: Instant,
-        discovered: StageResult<Box<DiscoveryBoot>, BootPath>,
-        fx: &mut Effects<'_>,
-    ) -> Result<(), Refusal> {
-        match discovered {
-            StageResult::Done(path) => self.advance(now, path, fx),
-            StageResult::Waiting(discovering) => {
-                self.stage = BootStage::Discovering(discovering);
-                Ok(())
-            }
-        }
-    }
-
-    /// Takes the next step that the course needs.
+    /// Takes the next step on `path`: binds the ports, gets the identity, then follows the path.
     pub(super) fn advance(
         &mut self,
         now: Instant,
@@ -191,39 +127,33 @@ impl Boot {
         if !self.bound {
             return self.listen(path, fx);
         }
-        if let BootPath::Proxy(members) = path {
-            self.remove_blank_segments(fx.ops);
-            self.stage = BootStage::Proxying(members);
-            return Ok(());
-        }
-        let Some(identity) = self.identity else {
-            let ticket = fx.ops.ticket();
-            fx.ops.push(Op::Read { path: disk_state::IDENTITY.into(), ticket });
-            self.stage = BootStage::ReadingIdentity(ticket, path);
-            return Ok(());
-        };
-        self.stage = match path {
-            BootPath::Restart => {
+        self.stage = match (path, self.identity) {
+            (BootPath::Proxy(members), _) => {
+                self.remove_blank_segments(fx.ops);
+                self.result = Some(BootResult::Proxy(members));
+                BootStage::Finished
+            }
+            (path, None) => {
+                BootStage::ReadingIdentity(read_file(disk_state::IDENTITY.into(), fx.ops), path)
+            }
+            (BootPath::Restart, Some(_)) => {
                 BootStage::Restoring(Box::new(MemberLoader::begin(&self.config, fx.ops)))
             }
-            BootPath::Form(new_cluster) => self.form(now, new_cluster, identity, fx),
-            BootPath::Join(joined) => {
-                let joined = joined.check_incarnation(identity, &self.config)?;
-                let LogOwner { member, cluster } = joined.owner;
-                fx.note(Note::BootDecided { member, cluster, restart: false });
-                self.warn_unused_proxy(member, &joined.members, fx);
+            (BootPath::Form(cluster), Some(identity)) => self.form(now, cluster, identity, fx),
+            (BootPath::Join(joined), Some(identity)) => {
+                joined.check_incarnation(identity, &self.config)?;
+                self.log_first_start(joined.owner, &joined.members, fx);
                 let file = join_members::write(&joined.members, fx.ops);
                 BootStage::WritingMembers(file, identity, joined)
             }
-            BootPath::Discover(discovering) => {
+            (BootPath::Discover(discovering), Some(_)) => {
                 BootStage::Discovering(discovering.register(now, fx))
             }
-            BootPath::Proxy(members) => BootStage::Proxying(members),
         };
         Ok(())
     }
 
-    pub(super) fn listen(&mut self, path: BootPath, fx: &mut Effects<'_>) -> Result<(), Refusal> {
+    fn listen(&mut self, path: BootPath, fx: &mut Effects<'_>) -> Result<(), Refusal> {
         let Config { listen_peer_urls: peer, listen_client_urls: client, security, .. } =
             &*self.config;
         security.check_listeners(peer, client)?;
@@ -241,8 +171,7 @@ impl Boot {
         Ok(())
     }
 
-    /// An earlier start ended before its log held anything, so this one starts as if the directory
-    /// were empty.
+    /// Starts as if the directory were empty, because an earlier start left a WAL without entries.
     pub(super) fn start_over(
         &mut self,
         now: Instant,
@@ -254,113 +183,79 @@ impl Boot {
         self.decide(now, &DiskState::Empty, fx)
     }
 
-    /// Removes the empty log segments of an earlier start, before this one writes anything.
+    /// Removes the empty WAL segments of an earlier start, before this start writes anything.
     pub(super) fn remove_blank_segments(&mut self, ops: &mut DiskOps) {
         ops.extend(self.blank_segments.drain(..).map(|path| Op::Remove { path }));
     }
 
-    /// Asks the others, or forms the cluster at once. The directory has an identity by now.
-    pub(super) fn form(
+    /// Starts polling the peers, or forms the cluster at once.
+    fn form(
         &self,
         now: Instant,
         new_cluster: NewCluster,
         identity: Identity,
         fx: &mut Effects<'_>,
     ) -> BootStage {
-        let LogOwner { member, cluster } = new_cluster.owner();
-        fx.note(Note::BootDecided { member, cluster, restart: false });
-        self.warn_unused_proxy(member, &new_cluster.members(), fx);
-        let (local, data_dir) =
-            (new_cluster.local().clone(), (self.config.data_dir.clone(), identity.incarnation));
-        let srv_token =
-            self.srv_refresh.as_ref().map(|_| new_cluster.params().token.as_str().into());
-        let forming = ClusterFormation::new(local, new_cluster.members(), cluster, data_dir, now)
-            .or_join(new_cluster.may_join())
-            .with_srv_token(srv_token);
+        let owner = new_cluster.owner();
+        let members = new_cluster.members();
+        self.log_first_start(owner, &members, fx);
+        let NewCluster { local, params, may_join, .. } = &new_cluster;
+        let directory = (self.config.data_dir.clone(), identity.incarnation);
+        let forming = ClusterFormation::new(local.clone(), members, owner.cluster, directory, now)
+            .or_join(*may_join)
+            .with_srv_token(self.srv_refresh.is_some().then(|| params.token.clone()));
         let alone = forming.verdict(now) == FormDecision::Form;
-        if alone || new_cluster.params().form == FormPolicy::Majority && !new_cluster.may_join() {
-            // Others may do the same, and this member has not asked them. So it campaigns at once
-            // only if it is alone; otherwise the election timers decide.
-            let first = FirstLog::begin(&self.config, &new_cluster, identity, alone, fx.ops);
+        if alone || params.form == FormPolicy::Majority && !may_join {
+            let mut first = FirstLog::begin(&self.config, &new_cluster, identity, fx.ops);
+            // This member has not polled its peers, which may be forming the cluster too. Unless it
+            // is alone, it waits for its election timeout.
+            first.campaign &= alone;
             return BootStage::CreatingLog(Box::new(first));
         }
         BootStage::Forming(new_cluster, forming)
     }
 
-    /// Notes that the proxy in the environment is not used: members connect to each other directly.
-    fn warn_unused_proxy(&self, local: MemberId, members: &[Member], fx: &mut Effects<'_>) {
-        let others = members.iter().filter(|member| member.id != local);
-        self.config.environment_proxy.unused(others).into_iter().for_each(|note| fx.note(note));
+    /// Logs the IDs, and warns that peer connections bypass the HTTP proxy in the environment.
+    fn log_first_start(&self, owner: LogOwner, members: &[Member], fx: &mut Effects<'_>) {
+        let LogOwner { member, cluster } = owner;
+        fx.note(Note::BootDecided { member, cluster, restart: false });
+        let peers = members.iter().filter(|peer| peer.id != member);
+        fx.notes(self.config.environment_proxy.unused(peers));
     }
 
-    /// Another member has answered.
+    /// The stage that follows a peer's response during cluster formation.
     pub(super) fn after_forming(
-        &mut self,
+        &self,
         now: Instant,
         new_cluster: NewCluster,
         forming: ClusterFormation,
-        verdict: FormDecision,
+        decision: FormDecision,
         fx: &mut Effects<'_>,
-    ) -> Result<(), Refusal> {
-        self.stage = match (verdict, self.identity) {
+    ) -> Result<BootStage, Refusal> {
+        Ok(match (decision, self.identity) {
             (FormDecision::Refuse(refusal), _) => return Err(refusal),
             (FormDecision::Join(joined), _) => {
-                BootStage::Joining(ClusterJoin::begin_found(&self.config, joined, fx))
+                BootStage::Joining(Box::new(ClusterJoin::begin_found(&self.config, joined, fx)))
             }
             (FormDecision::Earlier(list), Some(identity)) => {
-                self.form(now, new_cluster.with_list(list)?, identity, fx)
+                let earlier = NewCluster::new(list, new_cluster.params, &new_cluster.local.name)?;
+                self.form(now, earlier, identity, fx)
             }
             (FormDecision::Form | FormDecision::Late, Some(_)) => {
                 BootStage::WritingPeers(write_initial(forming.incarnations(), fx.ops), new_cluster)
             }
             _ => BootStage::Forming(new_cluster, forming),
-        };
-        Ok(())
+        })
     }
 
-    pub(super) fn finish_restore(
-        &self,
-        restored: restore::LoadedMember,
-        fx: &mut Effects<'_>,
-    ) -> BootProgress {
-        let Some(identity) = self.identity else { return BootProgress::Pending };
-        self.log_restart(&restored, fx);
-        let restore::LoadedMember {
-            owner,
-            wal,
-            snap_dir,
-            segments,
-            hard,
-            log,
-            snapshot,
-            join_members,
-            ..
-        } = restored;
-        let (fresh, campaign) = (false, false);
-        let booted = BootOutcome {
-            owner,
-            identity,
-            fresh,
-            wal,
-            snap_dir,
-            segments,
-            hard,
-            log,
-            snapshot,
-            campaign,
-            join_members,
-        };
-        BootProgress::Done(Box::new(booted))
-    }
-
-    /// Notes what was found, and which flags are ignored because of it.
-    pub(super) fn log_restart(&self, loaded: &restore::LoadedMember, fx: &mut Effects<'_>) {
+    /// Logs the IDs, the flags that a restart ignores, and the findings of the recovery.
+    pub(super) fn log_restart(&self, loaded: &LoadedMember, fx: &mut Effects<'_>) {
         let LogOwner { member, cluster } = loaded.owner;
         fx.note(Note::BootDecided { member, cluster, restart: true });
         for flag in self.config.ignored_with_data() {
             let data_dir = self.config.data_dir.clone();
             fx.note(Note::FlagIgnored { flag, data_dir });
         }
-        loaded.notes.iter().for_each(|note| fx.note(note.clone()));
+        fx.notes(loaded.notes.iter().cloned());
     }
 }

@@ -1,11 +1,12 @@
 //! The boot decision as a table: contents of the data directory × what the flags request.
 
 use alloc::boxed::Box;
+use alloc::format;
 
-use super::refusals;
 use crate::base::error::Refusal;
 use crate::config::{Bootstrap, Config, MemberSource, ProxyMode};
 use crate::storage::disk_state::DiskState;
+// The short names keep the columns of `TABLE` narrow.
 use BootAction::{
     Discover, Force, Form, FormOrJoin, Join, LookUp, Proxy, RefuseBeside as Beside,
     RefuseEtcd as Etcd, RefuseFlags as Flags, RefuseForeign as Foreign, RefuseNoData as NoData,
@@ -15,20 +16,20 @@ use BootAction::{
 /// How a member starts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum BootPlan {
-    /// From its log. The flags for the first start are ignored.
+    /// Restart from the WAL. The bootstrap flags are ignored.
     Restart,
-    /// For the first time, as these flags say.
+    /// Start for the first time, with these bootstrap flags.
     First(Box<Bootstrap>),
-    /// As a proxy of a cluster.
+    /// Run as a proxy of a cluster.
     Proxy,
 }
 
 /// The contents of the data directory: a row of the table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DirKind {
-    /// Nothing, or nothing yet.
+    /// The directory is empty or does not exist.
     Empty,
-    /// Nothing. It is the default directory, and etcd's default directory is beside it.
+    /// The directory is the empty default one, and etcd's default directory exists next to it.
     BesideEtcd,
     /// A member of Quorate.
     Member,
@@ -40,8 +41,8 @@ pub enum DirKind {
     Foreign,
 }
 
-/// What the flags request: a column of the table. If they request several things, the last column
-/// counts.
+/// The mode that the flags request: a column of the table. If they request several, the rightmost
+/// column wins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StartMode {
     /// `-initial-cluster-state new`
@@ -54,7 +55,7 @@ pub enum StartMode {
     Discovery,
     /// `-discovery-srv`
     Srv,
-    /// The flags for the first start are malformed, or exclude each other.
+    /// The bootstrap flags are malformed or mutually exclusive.
     Unreadable,
     /// `-proxy`
     Proxy,
@@ -62,7 +63,7 @@ pub enum StartMode {
     ForceNewCluster,
 }
 
-/// What the start does.
+/// The action to take: a cell of the table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BootAction {
     /// Form the cluster of the list.
@@ -73,19 +74,19 @@ pub enum BootAction {
     FormOrJoin,
     /// Find the members through the discovery service, and form their cluster.
     Discover,
-    /// Look up the list, then form or join.
+    /// Look up the list in DNS, then form or join the cluster.
     LookUp,
     /// Forward requests to a cluster, without being a member.
     Proxy,
-    /// Start from the log.
+    /// Restart from the WAL.
     Restart,
-    /// Start from the log, and make a cluster of this member alone.
+    /// Restart from the WAL as a single-member cluster.
     Force,
-    /// Refuse: the flags for the first start are wrong.
+    /// Refuse: the bootstrap flags are invalid.
     RefuseFlags,
-    /// Refuse: there is no data to make a cluster of.
+    /// Refuse: `-force-new-cluster` has no member data to work on.
     RefuseNoData,
-    /// Refuse: etcd data found beside ours; the user must choose.
+    /// Refuse: etcd's default directory exists next to the empty one, so the user must choose.
     RefuseBeside,
     /// Refuse: the directory is etcd's.
     RefuseEtcd,
@@ -115,7 +116,7 @@ pub const COLUMNS: [StartMode; 8] = [
     StartMode::ForceNewCluster,
 ];
 
-/// The decision.
+/// The action for each of the [`ROWS`] and [`COLUMNS`].
 #[rustfmt::skip]
 pub const TABLE: [[BootAction; 8]; 6] = [
     //                new      existing  auto        discovery  srv      unreadable  proxy    force-new-cluster
@@ -130,7 +131,7 @@ pub const TABLE: [[BootAction; 8]; 6] = [
 /// Decides how to start.
 ///
 /// # Errors
-/// The refusals of the table. None of them has touched the directory.
+/// The table refuses the start. The directory has not been changed.
 pub fn decide(disk: &DiskState, config: &Config) -> Result<BootPlan, Refusal> {
     let bootstrap = config.bootstrap();
     let column = column(config, &bootstrap);
@@ -138,12 +139,12 @@ pub fn decide(disk: &DiskState, config: &Config) -> Result<BootPlan, Refusal> {
         (Form | FormOrJoin | Join | Discover | LookUp, Ok(first)) => {
             Ok(BootPlan::First(Box::new(first)))
         }
-        // A new proxy finds its cluster by the flags for the first start.
+        // A new proxy needs the bootstrap flags to find its cluster.
         (Proxy, Err(refusal)) if *disk != DiskState::Proxy => Err(refusal),
         (Proxy, _) => Ok(BootPlan::Proxy),
         (Restart | Force, _) => Ok(BootPlan::Restart),
         (Flags, Err(refusal)) => Err(refusal),
-        (cell, _) => Err(refusals::for_cell(cell, disk, config)),
+        (cell, _) => Err(refusal(cell, disk, config)),
     }
 }
 
@@ -175,6 +176,46 @@ fn column(config: &Config, bootstrap: &Result<Bootstrap, Refusal>) -> StartMode 
             MemberSource::Discovery(_) => StartMode::Discovery,
             MemberSource::Srv(_) => StartMode::Srv,
         },
+    }
+}
+
+fn refusal(cell: BootAction, disk: &DiskState, config: &Config) -> Refusal {
+    let dir = &config.data_dir;
+    match (cell, disk) {
+        (Beside, _) => {
+            let etcd = config.etcd_dir.as_deref().unwrap_or_default();
+            Refusal::new(format!(
+                "-data-dir is not set: the default {dir} is empty, but there is etcd data in {etcd}"
+            ))
+            .hint(format!("to start without the etcd data, use -data-dir {dir}"))
+            .hint(format!(
+                "to start with the etcd data, stop etcd and import it first: quorate import -from \
+                 {etcd} -data-dir {dir}; {etcd} was not changed"
+            ))
+        }
+        (Etcd, DiskState::Etcd(entries)) => {
+            Refusal::new(format!("the data directory {dir} was written by etcd"))
+                .hint(format!("found in it: {}", entries.join(", ")))
+                .hint(format!(
+                    "nothing was changed; to start with this data and the same settings, stop \
+                     etcd, then run as the user of this process: mv {old} {old}.etcd && quorate \
+                     import -from {old}.etcd -data-dir {old}",
+                    old = dir.trim_end_matches('/')
+                ))
+                .hint("to start without it, use another -data-dir (or ETCD_DATA_DIR)")
+        }
+        (Foreign, DiskState::Foreign(entries)) => Refusal::new(format!(
+            "the data directory {dir} holds files that are not Quorate's"
+        ))
+        .hint(format!("found in it: {}", entries.join(", ")))
+        .hint("nothing was changed; start with a -data-dir that is empty or does not exist yet"),
+        (_, disk) => {
+            let found = if *disk == DiskState::Proxy { "belongs to a proxy" } else { "is empty" };
+            Refusal::new("-force-new-cluster needs the data of a member, but none was found")
+                .hint(format!("the data directory {dir} {found}"))
+                .hint("if the data is in another directory, use that -data-dir")
+                .hint("to form a new cluster without data, omit -force-new-cluster")
+        }
     }
 }
 

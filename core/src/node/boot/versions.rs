@@ -1,10 +1,9 @@
-//! Checks by the version of a running cluster whether this program can join it.
+//! Checks that this binary supports the version of the cluster that it joins.
 //!
-//! As in etcd, every member is asked, and those that do not answer do not count. A cluster decides
-//! its version within moments of its first election, so for that long the members are asked again.
-//! A cluster that still has no version may have lost its quorum before, and may need just this
-//! member to regain it. Then the versions of its members count, because it would decide on the
-//! lowest of them.
+//! As in etcd, all members are queried, and those that do not respond are ignored. A cluster
+//! decides its version soon after its first election, so the queries are retried for that long. A
+//! cluster that still has no version may have lost its quorum early, and may need this member to
+//! regain it. Then the members' own versions are checked: the cluster would pick the lowest.
 
 use alloc::collections::BTreeMap;
 use alloc::format;
@@ -13,24 +12,23 @@ use alloc::vec::Vec;
 
 use serde::Deserialize;
 
-use super::join::send_get;
 use crate::base::error::Refusal;
-use crate::base::http::CallResponse;
+use crate::base::http::{Call, CallResponse};
 use crate::base::id::CallId;
 use crate::base::member::Member;
 use crate::base::time::{Duration, Instant};
+use crate::base::tls::TlsRole;
 use crate::interface::Effects;
 use crate::state::cluster::version::{DEFAULT_VERSION, NOT_DECIDED, Version, VersionProfile};
 
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The pause before the members are asked again.
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
-/// How long they are asked again.
+/// How long to wait for the cluster to decide its version.
 const DECISION_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// The versions of the clusters that this program joins.
+/// The range of cluster versions that this binary can join.
 const MIN_VERSION: Version = VersionProfile::V2_3.min_cluster;
 const MAX_VERSION: Version = VersionProfile::V3_4.cluster;
 
@@ -40,24 +38,20 @@ pub(super) struct VersionCheck {
     urls: Vec<String>,
     calls: BTreeMap<CallId, String>,
     decided: Vec<(String, Version)>,
-    /// The versions of the members themselves, where the cluster has decided none.
+    /// The server versions of the members that report no cluster version.
     undecided: Vec<(String, Version)>,
     errors: Vec<String>,
     due: Option<Instant>,
     give_up_at: Instant,
 }
 
-/// The result so far.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum VersionStatus {
-    /// There is none yet.
     Waiting,
-    /// This program can join the cluster.
     Compatible,
 }
 
 impl VersionCheck {
-    /// Asks these members, from `now` on.
     pub(super) fn new<'a>(members: impl Iterator<Item = &'a Member>, now: Instant) -> Self {
         Self {
             urls: members
@@ -73,14 +67,14 @@ impl VersionCheck {
         }
     }
 
-    /// Asks, if that is due.
+    /// Sends the requests, if they are due.
     pub(super) fn poll(&mut self, now: Instant, fx: &mut Effects<'_>) {
         if self.due.is_some_and(|due| due <= now) {
             self.due = None;
             self.errors.clear();
             self.undecided.clear();
-            self.calls =
-                self.urls.iter().map(|url| (send_get(url, TIMEOUT, fx), url.clone())).collect();
+            let request = |url: &String| Call::get(url.clone(), TlsRole::Peer, TIMEOUT);
+            self.calls = self.urls.iter().map(|url| (fx.http(request(url)), url.clone())).collect();
         }
     }
 
@@ -88,10 +82,10 @@ impl VersionCheck {
         self.due
     }
 
-    /// An HTTP call has ended.
+    /// Handles the result of an HTTP call.
     ///
     /// # Errors
-    /// The cluster has a version that this program does not know, or none for too long.
+    /// The cluster version is unsupported, or no member has reported a version in time.
     pub(super) fn handle_response(
         &mut self,
         now: Instant,
@@ -104,11 +98,14 @@ impl VersionCheck {
                 let cause = server.incompatibility().unwrap_or_default();
                 return Err(incompatible().hint(format!("{url}: {cause}")));
             }
-            // After an import from etcd 3.5, a member reports that version for its cluster until a
-            // leader has lowered it. No cluster uses more than its members have.
+            // After an import from etcd 3.5, a member reports cluster version 3.5 until a leader
+            // lowers it. A cluster's effective version never exceeds that of a member.
             Ok(VersionResponse { cluster: Some(version), server }) => {
-                let max = if planted!(KeepImportedVersion) { version } else { server };
-                self.decided.push((url, version.min(max.without_patch())));
+                let mut effective = version.min(server.without_patch());
+                if planted!(KeepImportedVersion) {
+                    effective = version;
+                }
+                self.decided.push((url, effective));
             }
             Ok(VersionResponse { cluster: None, server }) => self.undecided.push((url, server)),
             Err(cause) => self.errors.push(format!("{url}: {cause}")),
@@ -148,7 +145,7 @@ fn incompatible() -> Refusal {
         .hint(format!("this member can join clusters of version {MIN_VERSION} to {MAX_VERSION}"))
 }
 
-/// What a member answers.
+/// The body of `/version`.
 struct VersionResponse {
     /// The version of the cluster, if one was decided.
     cluster: Option<Version>,
@@ -156,10 +153,10 @@ struct VersionResponse {
     server: Version,
 }
 
-/// The version that a member reports for itself. `None` if it is of etcd 2.0, which does not tell.
+/// The server version in a `/version` response. `None` for etcd 2.0, which reports none.
 ///
 /// # Errors
-/// The answer has no version.
+/// The response has no valid version.
 pub(crate) fn server_version(response: &CallResponse) -> Result<Option<Version>, String> {
     parse_versions(response)
         .map(|versions| Some(versions.server).filter(|server| *server != DEFAULT_VERSION))
@@ -173,7 +170,7 @@ fn parse_versions(response: &CallResponse) -> Result<VersionResponse, String> {
     }
     match response.status {
         200 => {}
-        // etcd 2.0 does not tell its version.
+        // etcd 2.0 does not report its version.
         404 => {
             return Ok(VersionResponse { cluster: Some(DEFAULT_VERSION), server: DEFAULT_VERSION });
         }
@@ -200,7 +197,7 @@ mod tests {
     use crate::base::id::MemberId;
     use crate::base::url::Url;
 
-    /// The result for a cluster whose only other member always answers with this body.
+    /// The result for a cluster whose only other member always responds with `body`.
     fn run_check(body: &'static str) -> Result<VersionStatus, Refusal> {
         let member = Member {
             id: MemberId(1),
@@ -209,15 +206,18 @@ mod tests {
             client_urls: Vec::new(),
             learner: false,
         };
-        let (mut ops, mut calls, mut out) = (DiskOps::default(), 0, Vec::new());
+        let mut ops = DiskOps::default();
+        let mut calls = 0;
+        let mut out = Vec::new();
         let mut now = Instant::default();
         let mut versions = VersionCheck::new(core::iter::once(&member), now);
         loop {
             versions.poll(now, &mut Effects::new(&mut ops, &mut calls, &mut out));
-            let (headers, body) = (Vec::new(), bytes::Bytes::from_static(body.as_bytes()));
+            let headers = Vec::new();
+            let body = bytes::Bytes::from_static(body.as_bytes());
             let response = CallResponse { status: 200, headers, body };
             match versions.handle_response(now, CallId(calls), Ok(response)) {
-                Ok(VersionStatus::Waiting) => now = versions.deadline().expect("it asks again"),
+                Ok(VersionStatus::Waiting) => now = versions.deadline().expect("a retry is due"),
                 end => return end,
             }
         }

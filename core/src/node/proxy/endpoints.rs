@@ -1,4 +1,4 @@
-//! The endpoints to which requests can be forwarded, and which of them answer.
+//! The endpoints to which a proxy forwards requests, and which of them are down.
 
 use alloc::vec::Vec;
 
@@ -15,13 +15,13 @@ pub(super) struct ProxyEndpoints {
 #[derive(Debug)]
 struct Endpoint {
     url: Url,
-    /// Until then it is tried after all others, because it has failed.
+    /// After a failure, the endpoint is tried last until this time.
     down_until: Option<Instant>,
 }
 
 impl ProxyEndpoints {
-    /// Replaces the endpoints. Those that stay keep their place and their state. New ones follow
-    /// them, in an order that differs from proxy to proxy. Returns true if anything has changed.
+    /// Replaces the endpoints. Existing ones keep their position and state. New ones are appended
+    /// in random order. Returns true if anything has changed.
     pub(super) fn set(&mut self, urls: Vec<Url>, rng: &mut Rng) -> bool {
         let before = self.all.len();
         self.all.retain(|endpoint| urls.contains(&endpoint.url));
@@ -36,24 +36,17 @@ impl ProxyEndpoints {
         changed
     }
 
-    /// Marks an endpoint as failed for the time `wait`. Returns true if it was not marked before.
+    /// Marks an endpoint as down for the time `wait`. Returns true if it was up before.
     pub(super) fn mark_down(&mut self, url: &Url, now: Instant, wait: Duration) -> bool {
         let found = self.all.iter_mut().find(|endpoint| endpoint.url == *url);
-        found.is_some_and(|endpoint| {
-            let new = endpoint.down_until.is_none();
-            endpoint.down_until = Some(now + wait);
-            new
-        })
+        found.is_some_and(|endpoint| endpoint.down_until.replace(now + wait).is_none())
     }
 
-    /// Removes the marks whose time is over. Returns true if there was one.
+    /// Removes the marks that have expired. Returns true if there were any.
     pub(super) fn clear_expired(&mut self, now: Instant) -> bool {
         let mut cleared = false;
         for endpoint in &mut self.all {
-            if endpoint.down_until.is_some_and(|until| until <= now) {
-                endpoint.down_until = None;
-                cleared = true;
-            }
+            cleared |= endpoint.down_until.take_if(|until| *until <= now).is_some();
         }
         cleared
     }
@@ -63,17 +56,16 @@ impl ProxyEndpoints {
         self.all.iter().filter_map(|endpoint| endpoint.down_until).min()
     }
 
-    /// Whether no endpoint is known.
     pub(super) const fn is_empty(&self) -> bool {
         self.all.is_empty()
     }
 
-    /// Whether no endpoint is known, or none answers.
+    /// Whether all endpoints are down, or none is known.
     pub(super) fn all_down(&self) -> bool {
         self.all.iter().all(|endpoint| endpoint.down_until.is_some())
     }
 
-    /// The endpoints that answer, and those that do not.
+    /// The endpoints that are up, and those that are down.
     pub(super) fn split(&self) -> (Vec<Url>, Vec<Url>) {
         let urls = |down: bool| {
             let matching =
@@ -94,8 +86,7 @@ pub(super) fn is_self(url: &Url, listeners: &[Url]) -> bool {
     })
 }
 
-/// Whether a connection to `url` reaches the address that `localhost` stands for. The system also
-/// uses that address if the URL has an unspecified one.
+/// Whether a connection to `url` reaches `localhost`, as one to the unspecified address does.
 fn is_localhost(url: &Url) -> bool {
     url.is_unspecified()
         || matches!(url.canonical_host().as_str(), "localhost" | "127.0.0.1" | "::1")
@@ -124,7 +115,7 @@ mod tests {
         assert!(!endpoints.set(urls, &mut rng));
         let first = endpoints.split().0;
         assert!(endpoints.mark_down(&first[0], at(0), Duration::from_secs(5)));
-        assert!(!endpoints.mark_down(&first[0], at(1), Duration::from_secs(5)), "known");
+        assert!(!endpoints.mark_down(&first[0], at(1), Duration::from_secs(5)), "already down");
         assert_eq!(endpoints.split(), (first[1..].to_vec(), first[..1].to_vec()));
         assert!(!endpoints.clear_expired(at(5)));
         assert_eq!(endpoints.deadline(), Some(at(6)));

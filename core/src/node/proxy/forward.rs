@@ -1,4 +1,4 @@
-//! What a proxy forwards of a request, and when it may try another member.
+//! The proxy's forwarding rules: which headers pass, and which requests may be retried.
 
 use alloc::format;
 use alloc::string::{String, ToString as _};
@@ -6,11 +6,10 @@ use core::net::IpAddr;
 
 use crate::base::http::Method;
 
-/// The header with the addresses for which a request is made.
+/// The header that lists the client's address and those of earlier proxies.
 pub const FORWARDED_FOR: &str = "x-forwarded-for";
 
-/// Headers that concern one connection only (RFC 9110, 7.6.1), and `expect`, which the proxy has
-/// answered itself.
+/// The hop-by-hop headers (RFC 9110, 7.6.1), and `expect`, which the proxy handles itself.
 const HOP_BY_HOP_HEADERS: [&str; 10] = [
     "connection",
     "expect",
@@ -31,14 +30,13 @@ pub fn is_end_to_end<'a>(name: &str, connection: impl IntoIterator<Item = &'a st
     !HOP_BY_HOP_HEADERS.contains(&name) && !connection.into_iter().any(named)
 }
 
-/// The value of [`FORWARDED_FOR`] to forward. As in etcd's proxy, it has the addresses that were
-/// there before, and then that of the client.
+/// Appends the client's address to the `existing` values of [`FORWARDED_FOR`], as etcd does.
 pub fn forwarded_for<'a>(existing: impl Iterator<Item = &'a str>, client: IpAddr) -> String {
     existing.fold(String::new(), |all, value| format!("{all}{value}, ")) + &client.to_string()
 }
 
-/// Whether a request may be sent to another member, after one has not answered it. That one may
-/// have carried it out, so only reads are repeated. And a body can be sent only once.
+/// Whether a request without a response may be retried on another member. The first member may have
+/// executed it, so only reads are retried. A request body can be sent only once.
 pub const fn is_retryable(method: Method, has_body: bool) -> bool {
     matches!(method, Method::Get | Method::Head) && !has_body
 }

@@ -1,4 +1,4 @@
-//! A proxy as a state machine.
+//! The state machine of a proxy: finds the cluster, polls its members, and publishes routes.
 
 use alloc::collections::BTreeSet;
 use alloc::format;
@@ -10,7 +10,7 @@ use super::endpoints::{ProxyEndpoints, is_self};
 use super::members::{MemberPoller, PollResult};
 use super::source::{PeerSearch, PeerSource, peer_urls};
 use super::{reasons, record};
-use crate::base::disk::{AtomicWrite, DiskError, DiskErrorKind, Op, OpOutput, OpResult, Ticket};
+use crate::base::disk::{AtomicWrite, DiskError, OpOutput, OpResult, Ticket};
 use crate::base::dns;
 use crate::base::error::Refusal;
 use crate::base::http::CallResponse;
@@ -22,17 +22,17 @@ use crate::base::time::{Duration, Instant};
 use crate::base::url::Url;
 use crate::config::{Config, ProxyMode};
 use crate::interface::{Effects, Exit, Output, Routes};
+use crate::node::boot::{optional_file, read_file, refusals};
 use crate::state::cluster::list::InitialCluster;
 use crate::storage::disk_state::PROXY;
 
-/// The pause between two looks at the flags' list, discovery service or DNS, while no known member
-/// answers.
+/// The minimum delay between two searches of the [`PeerSource`], while no known member responds.
 const SEARCH_INTERVAL: Duration = Duration::from_secs(10);
-/// How many notes the search for members may write before the next success. They quote other
-/// programs, whose words may differ each time.
+/// The maximum number of log events between two successful polls. The events quote errors of other
+/// servers, which may differ each time.
 const MAX_NOTES: usize = 32;
 
-/// A process that forwards to a cluster. Its client port is bound, and its directory is locked.
+/// A running proxy. Its client port is bound, and its data directory is locked.
 #[derive(Debug)]
 pub(crate) struct Proxy {
     config: Arc<Config>,
@@ -44,46 +44,42 @@ pub(crate) struct Proxy {
     endpoints: ProxyEndpoints,
     /// The routes that were published last.
     routes: Routes,
-    /// Why there may be no endpoint, for clients and the log.
+    /// Why there may be no endpoint, for error responses and the log.
     why: String,
-    /// What the search for members has noted since the last success.
+    /// The keys of the events logged since the last successful poll.
     logged: BTreeSet<String>,
-    /// When the source may be asked again.
+    /// When the source may be searched again.
     search_at: Instant,
     /// How the process exits, once it does.
     pub(crate) exit: Option<Exit>,
 }
 
-/// What the data directory says about the proxy.
+/// The state of the proxy file in the data directory.
 #[derive(Debug)]
 enum ProxyFile {
-    /// It is being read. These peer URLs are known already.
+    /// The file is being read. These peer URLs are already known.
     Reading(Ticket, Vec<Url>),
-    /// It has no record, because no member is known yet.
+    /// There is no file, because no member is known yet.
     Absent,
-    /// This content is being written.
     Writing(AtomicWrite, Vec<Url>),
-    /// It has this content.
     Written(Vec<Url>),
 }
 
 impl Proxy {
-    /// Starts a proxy. `members` is the list of a cluster that had no place for this process, or
-    /// empty.
+    /// Starts a proxy. `members` is the list of a discovered cluster that was full, or empty.
     pub(crate) fn new(
         config: Arc<Config>,
         seed: [u8; 32],
         members: &InitialCluster,
         fx: &mut Effects<'_>,
     ) -> Self {
-        let ticket = fx.ops.ticket();
-        fx.ops.push(Op::Read { path: PROXY.into(), ticket });
+        let ticket = read_file(PROXY.into(), fx.ops);
         let mut proxying = config.proxying;
         if proxying.mode == ProxyMode::Off {
             proxying.mode = ProxyMode::On;
         }
-        let (available, down) = (Vec::new(), Vec::new());
-        let routes = Routes { proxying, available, down, why: reasons::SEARCHING.into() };
+        let why = reasons::SEARCHING.into();
+        let routes = Routes { proxying, available: Vec::new(), down: Vec::new(), why };
         fx.out.push(Output::Route(Arc::new(routes.clone())));
         Self {
             rng: Rng::new(seed, RngStream::Proxy),
@@ -101,7 +97,7 @@ impl Proxy {
         }
     }
 
-    /// Time has passed.
+    /// Does the work that is due at `now`.
     pub(crate) fn wake(&mut self, now: Instant, fx: &mut Effects<'_>) {
         self.source.wake(now, fx);
         let searching = self.endpoints.all_down();
@@ -122,7 +118,7 @@ impl Proxy {
         deadlines.into_iter().flatten().min()
     }
 
-    /// A disk operation has ended.
+    /// Handles the result of a disk operation.
     pub(crate) fn handle_disk(&mut self, now: Instant, done: OpResult, fx: &mut Effects<'_>) {
         let result = match core::mem::replace(&mut self.record, ProxyFile::Absent) {
             ProxyFile::Reading(ticket, seeds) if ticket == done.ticket => {
@@ -138,7 +134,7 @@ impl Proxy {
                     self.record = ProxyFile::Writing(file, content);
                     Ok(())
                 }
-                Err(error) => Err(self.disk_refusal(&error)),
+                Err(error) => Err(refusals::disk(&self.config.data_dir, &error)),
             },
             record => {
                 self.record = record;
@@ -157,35 +153,25 @@ impl Proxy {
         seeds: Vec<Url>,
         fx: &mut Effects<'_>,
     ) -> Result<(), Refusal> {
-        match result {
-            Ok(OpOutput::Bytes(file)) => {
-                let known = record::decode(&file)?;
-                self.record = ProxyFile::Written(known.clone());
-                // The record in the directory is enough. The flags can only help, so errors in them
-                // do not matter.
-                self.source = PeerSource::from_config(&self.config).unwrap_or(PeerSource::Unusable);
-                fx.note(Note::ProxyAgain { data_dir: self.config.data_dir.clone() });
-                self.start_polling(now, known);
-                Ok(())
-            }
-            Err(error) if error.kind != DiskErrorKind::NotFound => Err(self.disk_refusal(&error)),
-            _ => {
-                self.source = PeerSource::from_config(&self.config)?;
-                let rng = Rng::new(self.seed, RngStream::Boot);
-                let known = if seeds.is_empty() {
-                    self.source.start_search(&self.config, now, rng, fx)
-                } else {
-                    Some(seeds)
-                };
-                if let Some(known) = known {
-                    self.add_peers(now, known, fx);
-                }
-                Ok(())
-            }
+        if let Some(file) = optional_file(&self.config, result)? {
+            let known = record::decode(&file)?;
+            self.record = ProxyFile::Written(known.clone());
+            // The saved peers are enough to run, so errors in the bootstrap flags are ignored.
+            self.source = PeerSource::from_config(&self.config).unwrap_or(PeerSource::Unusable);
+            fx.note(Note::ProxyAgain { data_dir: self.config.data_dir.clone() });
+            self.start_polling(now, known);
+            return Ok(());
         }
+        self.source = PeerSource::from_config(&self.config)?;
+        if seeds.is_empty() {
+            self.search(now, fx);
+        } else {
+            self.add_peers(now, seeds, fx);
+        }
+        Ok(())
     }
 
-    /// Takes peer URLs that did not come from a member.
+    /// Adds peer URLs from the flags, a discovery service or DNS.
     fn add_peers(&mut self, now: Instant, peers: Vec<Url>, fx: &mut Effects<'_>) {
         match &mut self.poller {
             Some(poller) => poller.add(peers.clone(), now),
@@ -200,7 +186,7 @@ impl Proxy {
         self.poller = Some(MemberPoller::new(peers, interval, now));
     }
 
-    /// Writes the members that it asks to the data directory, if they have changed.
+    /// Saves the polled peer URLs in the data directory, if they have changed.
     fn save_peers(&mut self, fx: &mut Effects<'_>) {
         let Some(poller) = &self.poller else { return };
         let peers = poller.peers();
@@ -215,7 +201,7 @@ impl Proxy {
         }
     }
 
-    /// A call has ended.
+    /// Handles the result of an HTTP call.
     pub(crate) fn handle_http(
         &mut self,
         now: Instant,
@@ -228,7 +214,7 @@ impl Proxy {
             return self.handle_members(now, polled, fx);
         }
         let mut notes = Vec::new();
-        let search = self.source.handle_response(now, call, result, |note| notes.push(note));
+        let search = self.source.handle_response(now, call, result, &mut notes);
         for note in notes {
             let why = reasons::search_status(&note);
             if let Some(why) = why.clone().filter(|_| self.poller.is_none()) {
@@ -240,7 +226,7 @@ impl Proxy {
         self.handle_peer_search(now, search, fx);
     }
 
-    /// A look-up has ended.
+    /// Handles the result of a DNS lookup.
     pub(crate) fn handle_dns(
         &mut self,
         now: Instant,
@@ -256,7 +242,7 @@ impl Proxy {
         match search {
             PeerSearch::Pending => {}
             PeerSearch::Peers(peers) => self.add_peers(now, peers, fx),
-            // A proxy that has served before goes on asking the members that it knows.
+            // A proxy that already knows members keeps polling them.
             PeerSearch::Refused(_) if self.poller.is_some() => {}
             PeerSearch::Refused(refusal) => self.exit = Some(Exit::Refused(refusal)),
         }
@@ -273,10 +259,7 @@ impl Proxy {
                 self.why = reasons::unusable_members(&members, &self.config.listen_client_urls);
                 self.publish(fx);
                 if self.endpoints.is_empty() {
-                    self.log_cause(fx);
-                    if let Some(poller) = &mut self.poller {
-                        poller.poll_soon(now);
-                    }
+                    self.handle_no_endpoint(now, fx);
                 } else {
                     self.logged.clear();
                 }
@@ -287,31 +270,32 @@ impl Proxy {
                 self.why = format!("no cluster information from {cause}");
                 self.note_once(self.why.clone(), Note::ProxySilence { cause }, fx);
                 self.publish(fx);
-                self.search_again(now, fx);
+                if now >= self.search_at && self.endpoints.all_down() {
+                    self.search_at = now + SEARCH_INTERVAL;
+                    self.search(now, fx);
+                }
             }
         }
     }
 
-    /// Looks for other members through the flags, if no known member answers.
-    fn search_again(&mut self, now: Instant, fx: &mut Effects<'_>) {
-        if now < self.search_at || !self.endpoints.all_down() {
-            return;
-        }
-        self.search_at = now + SEARCH_INTERVAL;
+    fn search(&mut self, now: Instant, fx: &mut Effects<'_>) {
         let rng = Rng::new(self.seed, RngStream::Boot);
         if let Some(peers) = self.source.start_search(&self.config, now, rng, fx) {
             self.add_peers(now, peers, fx);
         }
     }
 
-    /// Logs why requests cannot be forwarded, if the members' answers explain it.
-    fn log_cause(&mut self, fx: &mut Effects<'_>) {
+    /// Logs why no endpoint is usable, if the member list explains it, and polls again soon.
+    fn handle_no_endpoint(&mut self, now: Instant, fx: &mut Effects<'_>) {
         if !self.why.is_empty() {
             self.note_once(self.why.clone(), Note::ProxyMisled { cause: self.why.clone() }, fx);
         }
+        if let Some(poller) = &mut self.poller {
+            poller.poll_soon(now);
+        }
     }
 
-    /// Writes a note, unless one with the same `key` was written since the last success.
+    /// Logs `note`, unless one with the same `key` was logged since the last successful poll.
     fn note_once(&mut self, key: String, note: Note, fx: &mut Effects<'_>) {
         if self.logged.len() < MAX_NOTES && self.logged.insert(key) {
             fx.note(note);
@@ -326,31 +310,24 @@ impl Proxy {
             .collect()
     }
 
-    /// A request could not be forwarded to a member.
+    /// Handles a failure to forward a request to `url`.
     pub(crate) fn handle_failure(&mut self, now: Instant, url: &Url, fx: &mut Effects<'_>) {
         if self.endpoints.mark_down(url, now, self.config.proxying.failure_wait) {
             self.publish(fx);
         }
         if self.endpoints.all_down() {
-            self.log_cause(fx);
-            if let Some(poller) = &mut self.poller {
-                poller.poll_soon(now);
-            }
+            self.handle_no_endpoint(now, fx);
         }
     }
 
     fn publish(&mut self, fx: &mut Effects<'_>) {
         let (available, down) = self.endpoints.split();
-        let (proxying, why) = (self.routes.proxying, self.why.clone());
-        let routes = Routes { proxying, available, down, why };
+        let routes =
+            Routes { proxying: self.routes.proxying, available, down, why: self.why.clone() };
         if routes != self.routes {
             self.routes = routes;
             fx.out.push(Output::Route(Arc::new(self.routes.clone())));
         }
-    }
-
-    fn disk_refusal(&self, error: &DiskError) -> Refusal {
-        crate::node::boot::refusals::disk(&self.config.data_dir, error)
     }
 }
 

@@ -1,4 +1,4 @@
-//! Asks members for the list of members.
+//! Polls the cluster's member list on behalf of a proxy.
 
 use alloc::borrow::ToOwned as _;
 use alloc::collections::BTreeMap;
@@ -14,55 +14,59 @@ use crate::base::tls::TlsRole;
 use crate::base::url::Url;
 use crate::state::cluster::json;
 
-/// How long a member may take to answer, as in etcd.
+/// The timeout of a request, as in etcd.
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// The pause between two requests while there is no endpoint to forward to.
+/// The polling interval while there is no endpoint to forward to.
 const FAST_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The members that can be asked.
+/// Polls the known members for the member list.
 ///
-/// While requests can be forwarded, the member that answered last is asked at each interval, and
-/// the others only if it fails. Otherwise all are asked every second. So a machine that swallows
-/// connections does not delay the answers of others.
+/// While requests can be forwarded, only the last responder is polled at each interval; the other
+/// members are polled if it fails. Otherwise all members are polled every second, so that an
+/// unresponsive host does not delay the others.
 #[derive(Debug)]
 pub(super) struct MemberPoller {
-    /// Peer URLs; the member that answered last comes first.
+    /// The peer URLs, with the last responder first.
     peers: Vec<Url>,
     interval: Duration,
     due: Instant,
-    /// The calls in progress, and the URL that each one asks.
+    /// The requests in flight.
     calls: BTreeMap<CallId, Url>,
-    /// Only the first member was asked in this round.
+    /// Whether this round has polled only the first member.
     first_only: bool,
-    /// The pause while some members have published no client URL.
+    /// The polling interval while some members have published no client URL.
     backoff: Duration,
-    /// Why members gave no list. Cleared once one gives a list.
+    /// The last error of each member. Cleared by any successful poll.
     errors: BTreeMap<Url, String>,
 }
 
-/// The result of a call.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum PollResult {
-    /// Nothing yet.
     Pending,
-    /// These are the members.
     Members(Vec<Member>),
-    /// No member has given a list. This is the reason for each of them.
+    /// Every member has failed, for these reasons.
     AllFailed(Vec<(Url, String)>),
 }
 
 impl MemberPoller {
-    /// Asks these members from now on, and again after each interval.
+    /// Polls `peers` at `now`, and then at each `interval`.
     pub(super) fn new(peers: Vec<Url>, interval: Duration, now: Instant) -> Self {
-        let (calls, errors) = (BTreeMap::new(), BTreeMap::new());
-        Self { peers, interval, due: now, calls, first_only: false, backoff: FAST_INTERVAL, errors }
+        Self {
+            peers,
+            interval,
+            due: now,
+            calls: BTreeMap::new(),
+            first_only: false,
+            backoff: FAST_INTERVAL,
+            errors: BTreeMap::new(),
+        }
     }
 
     pub(super) fn peers(&self) -> &[Url] {
         &self.peers
     }
 
-    /// Adds members, which are asked before the others.
+    /// Adds peer URLs in front of the known ones.
     pub(super) fn add(&mut self, peers: Vec<Url>, now: Instant) {
         let known = core::mem::replace(&mut self.peers, peers);
         let others: Vec<Url> = known.into_iter().filter(|url| !self.peers.contains(url)).collect();
@@ -70,12 +74,12 @@ impl MemberPoller {
         self.poll_soon(now);
     }
 
-    /// Asks again soon, because there is no endpoint to forward to.
+    /// Brings the next poll forward, because there is no endpoint to forward to.
     pub(super) fn poll_soon(&mut self, now: Instant) {
         self.due = self.due.min(now + FAST_INTERVAL);
     }
 
-    /// Whether a call was made here.
+    /// Whether `call` is a request of this poller.
     pub(super) fn owns(&self, call: CallId) -> bool {
         self.calls.contains_key(&call)
     }
@@ -113,7 +117,7 @@ impl MemberPoller {
         calls
     }
 
-    /// A call has ended.
+    /// Handles the result of a request.
     pub(super) fn handle_response(
         &mut self,
         now: Instant,
@@ -142,8 +146,8 @@ impl MemberPoller {
         }
     }
 
-    /// The pause before the next request. New members publish their client URLs one after the
-    /// other, so it is short at first. It grows, because some members may never start.
+    /// The delay before the next poll. New members publish their client URLs one by one, so the
+    /// delay starts short. It grows, because some members may never start.
     fn next_delay(&mut self, members: &[Member]) -> Duration {
         if members.iter().all(|member| !member.client_urls.is_empty()) {
             self.backoff = FAST_INTERVAL;
@@ -153,7 +157,7 @@ impl MemberPoller {
         self.interval.min(core::mem::replace(&mut self.backoff, longer))
     }
 
-    /// From now on asks only the members in this list, beginning with the one that has answered.
+    /// Replaces the peers with those of `members`, and moves the responder to the front.
     fn set_peers(&mut self, members: &[Member], responder: &Url) {
         let urls = || members.iter().flat_map(|member| &member.peer_urls);
         self.peers.retain(|url| urls().any(|member_url| member_url == url));
@@ -168,7 +172,7 @@ impl MemberPoller {
     }
 }
 
-/// Reads a list of members. It must have at least one client URL.
+/// Parses a member list, which must have at least one client URL.
 fn parse_members(response: &CallResponse) -> Result<Vec<Member>, String> {
     if response.status != 200 {
         return Err(format!("it answered with status {}", response.status));
@@ -206,7 +210,7 @@ mod tests {
         Err("connection refused".to_owned())
     }
 
-    /// Moves on to the next calls. Returns their time, and the host and ID of each.
+    /// Advances to the next poll. Returns its time, and the host and ID of each request.
     fn next_poll(
         poller: &mut MemberPoller,
         searching: bool,
@@ -219,7 +223,7 @@ mod tests {
         };
         let host = |url: &str| url["http://".len()..][..1].to_owned();
         let polled = poller.poll(now, searching, next_call);
-        assert!(poller.deadline() > Some(now), "no member is asked without a pause");
+        assert!(poller.deadline() > Some(now), "the next poll is delayed");
         (now, polled.iter().map(|(call, request)| (host(&request.url), *call)).collect())
     }
 
@@ -229,13 +233,14 @@ mod tests {
 
     #[test]
     fn all_peers_are_polled_each_second_without_endpoints() {
-        let (start, mut calls) = (Instant::default(), 0);
+        let start = Instant::default();
+        let mut calls = 0;
         let peers = urls(&["http://a:1", "http://b:1", "http://c:1"]);
         let mut poller = MemberPoller::new(peers.clone(), INTERVAL, start);
         let (_, first) = next_poll(&mut poller, true, &mut calls);
         assert_eq!(hosts(&first), "abc");
         assert_eq!(poller.handle_response(start, first[0].1, refused()), PollResult::Pending);
-        // b does not answer, and c has no cluster yet.
+        // b does not respond, and c has no cluster yet.
         let forming = r#"[{"id":1,"peerURLs":["http://c:1"]},{"id":2,"peerURLs":["http://b:1"]}]"#;
         assert_eq!(
             poller.handle_response(start, first[2].1, Ok(members(forming))),
@@ -256,7 +261,7 @@ mod tests {
         assert_eq!(
             poller.handle_response(again, second[0].1, refused()),
             PollResult::Pending,
-            "it is late"
+            "a stale response is ignored"
         );
         assert_eq!(poller.peers(), urls(&["http://c:1", "http://b:1"]));
         assert_eq!(poller.deadline(), Some(again + INTERVAL));
@@ -266,7 +271,8 @@ mod tests {
 
     #[test]
     fn refresh_polls_last_responder_first() {
-        let (start, mut calls) = (Instant::default(), 0);
+        let start = Instant::default();
+        let mut calls = 0;
         let peers = urls(&["http://a:1", "http://b:1", "http://c:1"]);
         let mut poller = MemberPoller::new(peers, INTERVAL, start);
         let (_, first) = next_poll(&mut poller, false, &mut calls);
@@ -280,7 +286,7 @@ mod tests {
             PollResult::AllFailed(_)
         ));
         assert_eq!(poller.deadline(), Some(at + INTERVAL));
-        // A member that is silent delays the others by a second.
+        // An unresponsive member delays the others by one second.
         let (silent, first) = next_poll(&mut poller, false, &mut calls);
         let (at, others) = next_poll(&mut poller, false, &mut calls);
         assert_eq!((hosts(&first).as_str(), hosts(&others).as_str()), ("a", "bc"));

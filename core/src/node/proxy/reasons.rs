@@ -1,7 +1,7 @@
-//! Why a proxy has no endpoint to forward to, in words for its log and its replies.
+//! Messages that explain why a proxy has no endpoint, for its log and its error responses.
 
 use alloc::format;
-use alloc::string::{String, ToString as _};
+use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::endpoints::is_self;
@@ -9,11 +9,12 @@ use crate::base::member::Member;
 use crate::base::note::Note;
 use crate::base::secret::redact;
 use crate::base::url::Url;
+use crate::node::boot::name_or_id;
 
-/// Before anything is known.
+/// The message until the first search has a result.
 pub(super) const SEARCHING: &str = "this proxy is still looking for the members of its cluster";
 
-/// What the search for members is waiting for, if a note tells that.
+/// Describes what the discovery is waiting for, if `note` is about that.
 pub(super) fn search_status(note: &Note) -> Option<String> {
     match note {
         Note::Discovered { registered, missing } if *missing > 0 => Some(format!(
@@ -27,7 +28,7 @@ pub(super) fn search_status(note: &Note) -> Option<String> {
     }
 }
 
-/// Why the known members have given no list.
+/// Lists why each known member failed to return the member list.
 pub(super) fn describe_failures(causes: &[(Url, String)]) -> String {
     let causes: Vec<_> =
         causes.iter().map(|(url, cause)| format!("{} ({cause})", url.without_userinfo())).collect();
@@ -41,13 +42,12 @@ pub(super) fn unusable_members(members: &[Member], listeners: &[Url]) -> String 
         let causes: Option<Vec<String>> =
             urls.map(|text| url_problem(member, text, listeners)).collect();
         let cause = causes?.into_iter().next()?;
-        let name = if member.name.is_empty() { member.id.to_string() } else { member.name.clone() };
-        Some(format!("member {name:?} advertises {cause}"))
+        Some(format!("member {:?} advertises {cause}", name_or_id(member)))
     };
     members.iter().filter_map(describe).collect::<Vec<_>>().join("; ")
 }
 
-/// What is wrong with a client URL of a member, and the remedy. `None` if it may be right.
+/// The problem with a member's client URL, and the remedy. `None` if the URL looks usable.
 fn url_problem(member: &Member, text: &str, listeners: &[Url]) -> Option<String> {
     let Ok(url) = Url::parse(text) else {
         return Some(format!("{:?}, which is not a valid URL", redact(text)));
@@ -69,6 +69,8 @@ fn url_problem(member: &Member, text: &str, listeners: &[Url]) -> Option<String>
 
 #[cfg(test)]
 mod tests {
+    use alloc::string::ToString as _;
+
     use super::*;
     use crate::base::id::MemberId;
 

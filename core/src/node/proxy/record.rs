@@ -1,7 +1,6 @@
-//! The record in a data directory that makes it a proxy's, with the last known members.
+//! The file that marks a data directory as a proxy's, and holds the last known peer URLs.
 //!
-//! Once it is written, the directory remains a proxy's, whatever the flags say. The members in it
-//! are a hint.
+//! Once the file exists, the process starts as a proxy whatever the flags say. The URLs are a hint.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -32,7 +31,7 @@ pub(super) fn decode(file: &[u8]) -> Result<Vec<Url>, Refusal> {
     urls.collect::<Result<_, _>>().map_err(|_| FILE.damaged())
 }
 
-/// Begins to write the peer URLs of the members.
+/// Starts writing the peer URLs of the members.
 pub(super) fn write(urls: &[Url], ops: &mut DiskOps) -> AtomicWrite {
     let peer_urls = urls.iter().map(|url| url.as_str().into()).collect();
     let content = serde_json::to_vec(&Content { peer_urls }).expect("strings are valid JSON");

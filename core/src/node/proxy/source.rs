@@ -1,4 +1,4 @@
-//! Where a proxy finds its cluster at first, and again when no known member answers.
+//! Finds the cluster of a proxy: at the first start, and whenever no known member responds.
 
 use alloc::boxed::Box;
 use alloc::string::String;
@@ -15,39 +15,31 @@ use crate::base::url::Url;
 use crate::config::{Config, Discovery, MemberSource, SrvDiscovery};
 use crate::discovery::{DiscoveryClient, DiscoveryStatus};
 use crate::interface::Effects;
-use crate::node::boot::StageResult;
-use crate::node::boot::srv::SrvSearch as Search;
+use crate::node::boot::srv::SrvSearch;
 use crate::state::cluster::list::InitialCluster;
 
-/// What the flags say about the cluster.
+/// The source of peer URLs that the flags configure.
 #[derive(Debug)]
 pub(super) enum PeerSource {
-    /// Peer URLs of members.
     List(Vec<Url>),
-    /// A discovery service, and its client while one is asking.
+    /// A discovery service, with its client while a search is running.
     Discovery(Discovery, Option<Box<DiscoveryClient>>),
-    /// DNS records, and their search while one is running.
-    Srv(SrvDiscovery, Option<Search>),
-    /// The flags are unusable. Only the data directory tells the members.
+    /// DNS SRV records, with the search while one is running.
+    Srv(SrvDiscovery, Option<SrvSearch>),
+    /// The flags are invalid, so only the peers saved in the data directory are known.
     Unusable,
 }
 
 /// The result of a search.
 #[derive(Debug)]
 pub(super) enum PeerSearch {
-    /// Nothing yet.
     Pending,
-    /// Peer URLs of members.
     Peers(Vec<Url>),
-    /// There is no such cluster.
     Refused(Refusal),
 }
 
 impl PeerSource {
-    /// Reads the source from the flags.
-    ///
-    /// # Errors
-    /// What is wrong with the flags.
+    /// Reads the source from the flags, or returns why they are invalid.
     pub(super) fn from_config(config: &Config) -> Result<Self, Refusal> {
         match config.bootstrap()?.members {
             MemberSource::New(list) | MemberSource::Existing(list) | MemberSource::Auto(list) => {
@@ -58,7 +50,7 @@ impl PeerSource {
         }
     }
 
-    /// Begins to look for members. Returns their peer URLs at once if the flags list them.
+    /// Starts a search. Returns the peer URLs at once if the flags list them.
     pub(super) fn start_search(
         &mut self,
         config: &Config,
@@ -75,7 +67,8 @@ impl PeerSource {
                 None
             }
             Self::Srv(options, search @ None) => {
-                *search = Some(Search::begin(&config.name, options.clone(), Vec::new(), now, fx));
+                *search =
+                    Some(SrvSearch::begin(&config.name, options.clone(), Vec::new(), now, fx));
                 None
             }
             Self::Discovery(_, Some(_)) | Self::Srv(_, Some(_)) | Self::Unusable => None,
@@ -90,14 +83,12 @@ impl PeerSource {
         }
     }
 
-    /// Time has passed.
     pub(super) fn wake(&mut self, now: Instant, fx: &mut Effects<'_>) {
         if let Self::Srv(_, Some(search)) = self {
             search.wake(now, fx);
         }
     }
 
-    /// A look-up has ended.
     pub(super) fn handle_dns(
         &mut self,
         now: Instant,
@@ -106,15 +97,14 @@ impl PeerSource {
         fx: &mut Effects<'_>,
     ) -> PeerSearch {
         let Self::Srv(_, slot) = self else { return PeerSearch::Pending };
-        let Some(search) = slot.take() else { return PeerSearch::Pending };
-        match search.handle_dns(now, call, answer, fx) {
-            Ok(StageResult::Waiting(search)) => {
-                *slot = Some(*search);
-                PeerSearch::Pending
-            }
-            Ok(StageResult::Done(listed)) => PeerSearch::Peers(peer_urls(&listed.list)),
+        let Some(search) = slot else { return PeerSearch::Pending };
+        let found = match search.handle_dns(now, call, answer, fx) {
+            Ok(None) => return PeerSearch::Pending,
+            Ok(Some(listed)) => PeerSearch::Peers(peer_urls(&listed.list)),
             Err(refusal) => PeerSearch::Refused(refusal),
-        }
+        };
+        *slot = None;
+        found
     }
 
     pub(super) fn poll(
@@ -128,19 +118,19 @@ impl PeerSource {
         }
     }
 
-    /// A call has ended, maybe one of this source.
+    /// Handles the result of an HTTP call, which may not belong to this source.
     pub(super) fn handle_response(
         &mut self,
         now: Instant,
         call: CallId,
         result: Result<CallResponse, String>,
-        note: impl FnMut(Note),
+        notes: &mut Vec<Note>,
     ) -> PeerSearch {
         let Self::Discovery(_, slot) = self else { return PeerSearch::Pending };
         let Some(client) = slot else { return PeerSearch::Pending };
-        let verdict = client.answered(now, call, result);
-        client.take_notes().into_iter().for_each(note);
-        let found = match verdict {
+        let status = client.answered(now, call, result);
+        notes.extend(client.take_notes());
+        let found = match status {
             Ok(DiscoveryStatus::Wait | DiscoveryStatus::Register) => return PeerSearch::Pending,
             Ok(DiscoveryStatus::Complete(list) | DiscoveryStatus::Full(list, _)) => {
                 PeerSearch::Peers(peer_urls(&list))

@@ -1,12 +1,15 @@
+//! Tests `quorate join` against scripted responses of the members API.
+
 use super::*;
 use crate::base::disk::DiskOps;
+use crate::interface::Output;
 
 const MEMBERS: &str = r#"{"members":[{"id":"a","name":"infra0","peerURLs":["http://h0:2380"],
     "clientURLs":["http://h0:2379"]}]}"#;
 
-/// The requests of one start, answered one by one.
+/// An enrollment whose requests the test responds to one by one.
 struct Harness {
-    enroll: Box<Enrollment>,
+    enroll: Enrollment,
     out: Vec<Output>,
     calls: u64,
 }
@@ -17,7 +20,9 @@ impl Harness {
     }
 
     fn begin(endpoints: &str, replaces: bool) -> Self {
-        let (mut ops, mut calls, mut out) = (DiskOps::default(), 0, Vec::new());
+        let mut ops = DiskOps::default();
+        let mut calls = 0;
+        let mut out = Vec::new();
         let mut fx = Effects::new(&mut ops, &mut calls, &mut out);
         let urls = Url::parse_list("http://h1:2380").unwrap();
         let endpoints = Url::parse_list(endpoints).unwrap();
@@ -25,30 +30,34 @@ impl Harness {
         Self { enroll, out, calls }
     }
 
-    /// The last request, in short.
+    /// The method and URL of the last request.
     fn last_request(&mut self) -> String {
-        let Some(Output::Http { request, .. }) = self.out.pop() else { panic!("no question") };
+        let Some(Output::Http { request, .. }) = self.out.pop() else { panic!("no request") };
         format!("{} {}", request.method.name(), request.url)
     }
 
+    /// Responds to the pending request; status 0 is a connection error. The inner `Err` is the
+    /// final member list.
     fn respond(mut self, status: u16, body: &str) -> Result<Result<Self, String>, Refusal> {
-        let (headers, body) = (Vec::new(), Bytes::copy_from_slice(body.as_bytes()));
-        let (mut ops, call) = (DiskOps::default(), self.enroll.call);
+        let headers = Vec::new();
+        let body = Bytes::copy_from_slice(body.as_bytes());
+        let mut ops = DiskOps::default();
+        let call = self.enroll.call;
         let mut fx = Effects::new(&mut ops, &mut self.calls, &mut self.out);
         let result = if status == 0 {
-            Err("nobody listens".into())
+            Err("connection refused".into())
         } else {
             Ok(CallResponse { status, headers, body })
         };
         match self.enroll.handle_response(call, result, &mut fx)? {
-            StageResult::Waiting(enroll) => Ok(Ok(Self { enroll, ..self })),
-            StageResult::Done(list) => Ok(Err(format!("{list}"))),
+            None => Ok(Ok(self)),
+            Some(list) => Ok(Err(format!("{list}"))),
         }
     }
 }
 
 fn expect_pending(outcome: Result<Result<Harness, String>, Refusal>) -> Harness {
-    outcome.unwrap().unwrap_or_else(|list| panic!("it is over: {list}"))
+    outcome.unwrap().unwrap_or_else(|list| panic!("finished early: {list}"))
 }
 
 #[test]
@@ -77,7 +86,7 @@ fn members_are_listed_again_after_lost_response() {
 #[test]
 fn refusals_have_cause_and_hint() {
     let refused = |outcome: Result<Result<Harness, String>, Refusal>| {
-        let refusal = outcome.err().unwrap_or_else(|| panic!("it is not refused"));
+        let refusal = outcome.err().unwrap_or_else(|| panic!("expected a refusal"));
         assert!(!refusal.hints.is_empty(), "{refusal:?}");
         refusal.message
     };
@@ -116,7 +125,7 @@ fn attempts_are_reset_for_next_endpoint() {
     harness =
         expect_pending(expect_pending(harness.respond(500, "no leader")).respond(200, MEMBERS));
     harness = expect_pending(harness.respond(500, "no leader"));
-    assert_eq!(harness.last_request(), "GET http://h9:2379/v2/members", "that was its first try");
+    assert_eq!(harness.last_request(), "GET http://h9:2379/v2/members", "first attempt on h9");
 }
 
 #[test]
@@ -125,7 +134,7 @@ fn replace_removes_old_member_before_adding() {
         MEMBERS.replace("]}]}", r#"]},{"id":"b","name":"infra1","peerURLs":["http://h1:2380"]}]}"#);
     let start = || Harness::begin("http://h0:2379", true).respond(200, &lost);
     let mut harness = expect_pending(start());
-    assert_eq!(harness.last_request(), "GET http://h1:2380/members", "it may run");
+    assert_eq!(harness.last_request(), "GET http://h1:2380/members", "probes the old member");
     let refusal = harness.respond(200, "[]").err().unwrap();
     assert_eq!(refusal.message, "member b is running: it answers at http://h1:2380");
     let refusal = expect_pending(start()).respond(503, "starting").err().unwrap();
@@ -150,7 +159,7 @@ fn replace_fails_if_removal_is_refused_or_keeps_failing() {
     };
     let refusal = removing().respond(403, "not enough started members").err().unwrap();
     assert!(refusal.message.contains("refused to remove member a"), "{refusal:?}");
-    // After a lost answer the members are asked for again, but not for ever.
+    // After a lost response the members are listed again, but not forever.
     let mut harness = removing();
     for _ in 1..MAX_ATTEMPTS {
         harness = expect_pending(

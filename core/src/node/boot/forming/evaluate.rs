@@ -1,4 +1,4 @@
-//! Judges the answers of other members before this one forms a cluster.
+//! Evaluates the response of one peer during cluster formation.
 
 use alloc::collections::BTreeSet;
 use alloc::format;
@@ -13,14 +13,15 @@ use crate::base::member::Member;
 use crate::base::url::Url;
 use crate::node::boot::join::JoinInfo;
 use crate::node::boot::{refusals, srv};
-use crate::peer::members::{MEMBER_HEADER, STATE_FORMING, STATE_HEADER};
+use crate::peer::members::{
+    KNOWN_HEADER, MEMBER_HEADER, STATE_FORMING, STATE_HEADER, find_incarnation,
+};
 use crate::state::cluster::json;
 use crate::state::cluster::list::{describe_members, spelling_mismatch};
 
 impl LocalMember {
-    /// Judges an answer from the URL where `expected` is listed, or returns why it is of no use. A
-    /// process with the data directory of another member speaks for that one, not for the listed
-    /// one.
+    /// Evaluates a response from the URL of the member `expected`, or returns why it is unusable. A
+    /// process that runs on another member's data directory does not count as `expected`.
     pub(super) fn evaluate_from(
         &self,
         expected: MemberId,
@@ -38,7 +39,7 @@ impl LocalMember {
         }
     }
 
-    /// Judges an answer, or returns why it is of no use.
+    /// Evaluates a response, or returns why it is unusable.
     pub(super) fn evaluate(&self, response: &CallResponse) -> Result<ResponseOutcome, String> {
         if response.status != 200 {
             return Err(format!("it answered with {}", response.outline()));
@@ -60,10 +61,13 @@ impl LocalMember {
         })
     }
 
-    /// Judges the answer of another empty member.
+    /// Evaluates the response of a peer that has no data either.
     fn compare_forming(&self, remote: ClusterId, members: &[Member]) -> PeerState {
         let local = self.cluster;
-        if remote == local || planted!(IgnoreOtherList) {
+        if remote == local {
+            return PeerState::Ready;
+        }
+        if planted!(IgnoreOtherList) {
             return PeerState::Ready;
         }
         let spelling = spelling_mismatch(&self.listed_urls, members);
@@ -74,24 +78,26 @@ impl LocalMember {
         ))
     }
 
-    /// Judges the answer of a running cluster.
+    /// Evaluates the response of a running cluster.
     fn compare_formed(&self, remote: ClusterId, members: &[Member]) -> FormDecision {
         if self.may_join
             && let Some(verdict) = self.try_join(remote, members)
         {
             return verdict;
         }
-        if remote == self.cluster || planted!(IgnoreOtherList) {
-            return match members.iter().find(|member| member.id == self.member.id) {
+        let mut same_cluster = remote == self.cluster;
+        if planted!(IgnoreOtherList) {
+            same_cluster = true;
+        }
+        let listed = members.iter().find(|member| member.id == self.member.id);
+        if same_cluster {
+            return match listed {
                 Some(listed) => self.unless_started(listed, remote, FormDecision::Late),
                 None => FormDecision::Refuse(self.removed_refusal(members)),
             };
         }
-        let Some(token) = &self.srv_token else {
-            return FormDecision::Refuse(self.conflict_refusal(remote, members));
-        };
-        let earlier = srv::earlier_list(remote, members, token);
-        match (earlier, members.iter().find(|member| member.id == self.member.id)) {
+        let token = self.srv_token.as_ref();
+        match (token.and_then(|token| srv::earlier_list(remote, members, token)), listed) {
             (Some(list), Some(listed)) => {
                 self.unless_started(listed, remote, FormDecision::Earlier(list))
             }
@@ -107,27 +113,52 @@ impl LocalMember {
         }
     }
 
-    /// Returns `verdict`, unless the cluster lists this member as started. Then its data is lost,
-    /// because its directory is empty.
+    /// Returns `verdict`, unless the cluster lists this member as started. Its data directory is
+    /// empty, so in that case it has lost its data.
     fn unless_started(
         &self,
         listed: &Member,
         cluster: ClusterId,
         verdict: FormDecision,
     ) -> FormDecision {
-        if listed.client_urls.is_empty() || planted!(AcceptWiped) {
+        if listed.client_urls.is_empty() {
             return verdict;
         }
-        let owner = LogOwner { member: listed.id, cluster };
-        FormDecision::Refuse(refusals::already_bootstrapped(
-            owner,
-            &self.member.name,
-            &self.data_dir,
-        ))
+        self.refuse_wiped(LogOwner { member: listed.id, cluster }, verdict)
     }
 
-    /// The verdict if this member was added to a running cluster. The cluster then has its peer
-    /// URLs, but under an ID that does not come from this member's list.
+    /// Returns `verdict`, unless the peer knows this member by another incarnation. A member may
+    /// have taken part before the log recorded its start, and no other directory may replace it.
+    fn check_incarnation(
+        &self,
+        verdict: FormDecision,
+        cluster: ClusterId,
+        response: &CallResponse,
+    ) -> FormDecision {
+        let member = match &verdict {
+            FormDecision::Late | FormDecision::Earlier(_) => self.member.id,
+            FormDecision::Join(joined) => joined.owner.member,
+            FormDecision::Wait | FormDecision::Form | FormDecision::Refuse(_) => return verdict,
+        };
+        let known =
+            response.header(KNOWN_HEADER).and_then(|header| find_incarnation(member, header));
+        if known.is_none_or(|known| known == self.incarnation) {
+            return verdict;
+        }
+        self.refuse_wiped(LogOwner { member, cluster }, verdict)
+    }
+
+    /// Overrides `verdict` with the refusal for a member that has lost its data.
+    fn refuse_wiped(&self, owner: LogOwner, verdict: FormDecision) -> FormDecision {
+        if planted!(AcceptWiped) {
+            return verdict;
+        }
+        let refusal = refusals::already_bootstrapped(owner, &self.member.name, &self.data_dir);
+        FormDecision::Refuse(refusal)
+    }
+
+    /// Decides to join if this member was added to a running cluster. That cluster then lists this
+    /// member's peer URLs, but under an ID that is not derived from the local list.
     fn try_join(&self, remote: ClusterId, members: &[Member]) -> Option<FormDecision> {
         if remote == self.cluster && members.iter().any(|member| member.id == self.member.id) {
             return None;
@@ -157,8 +188,7 @@ impl LocalMember {
     }
 
     fn removed_refusal(&self, members: &[Member]) -> Refusal {
-        let Self { member: own, cluster, .. } = self;
-        Refusal::new(format!("member {} is no longer in cluster {cluster}", own.id))
+        Refusal::new(format!("member {} is no longer in cluster {}", self.member.id, self.cluster))
             .hint(format!("the cluster consists of {}", describe_members(members)))
             .hint("member IDs are never reused: add a new member, and start it with the new list")
     }
@@ -191,7 +221,8 @@ mod tests {
             may_join: false,
             srv_token: None,
         };
-        let (b, c) = (MemberId(0xb), MemberId(0xc));
+        let b = MemberId(0xb);
+        let c = MemberId(0xc);
         for state in [STATE_FORMING, STATE_FORMED] {
             let evaluate = |member: Option<MemberId>| {
                 let header = |name: &str, value: String| (name.to_owned(), value);
@@ -204,16 +235,16 @@ mod tests {
                 local.evaluate_from(b, &CallResponse { status: 200, headers, body }).map(drop)
             };
             assert_eq!(evaluate(Some(b)), Ok(()));
-            assert_eq!(evaluate(None), Ok(()), "etcd does not say who it is");
+            assert_eq!(evaluate(None), Ok(()), "etcd sends no member ID");
             assert_eq!(evaluate(Some(c)), Err("member c answers there instead of b".to_owned()));
         }
     }
 
-    /// The verdict of `name`, which has the present list from DNS, on a cluster that was formed
-    /// from `before` and in which `started` has published itself.
+    /// The decision of the member `name`, which has `CURRENT_LIST`, about a cluster that was formed
+    /// from the list `before`, and in which the member `started` has published its client URLs.
     fn decide(name: &str, from_dns: bool, before: &str, started: &str) -> FormDecision {
-        let (list, before) = (InitialCluster::parse(CURRENT_LIST), InitialCluster::parse(before));
-        let (list, before) = (list.unwrap(), before.unwrap());
+        let list = InitialCluster::parse(CURRENT_LIST).unwrap();
+        let before = InitialCluster::parse(before).unwrap();
         let mut members = before.members("t");
         for member in members.iter_mut().filter(|member| member.name == started) {
             member.name = "infra0".to_owned();
@@ -236,7 +267,7 @@ mod tests {
         let body = Bytes::from(json::encode_members(&members));
         match local.evaluate(&CallResponse { status: 200, headers, body }) {
             Ok(ResponseOutcome::Final(verdict)) => verdict,
-            _ => panic!("a cluster that runs is final"),
+            _ => panic!("expected a final decision"),
         }
     }
 
@@ -257,11 +288,11 @@ mod tests {
 
     #[test]
     fn member_missing_from_earlier_list_gets_join_hint() {
-        let unless_started = expect_refusal(decide("c.x:3", true, EARLIER_LIST, "a.x:1"));
-        assert!(unless_started.message.starts_with("conflicting cluster ID"), "{unless_started:?}");
+        let refusal = expect_refusal(decide("c.x:3", true, EARLIER_LIST, "a.x:1"));
+        assert!(refusal.message.starts_with("conflicting cluster ID"), "{refusal:?}");
         assert!(
-            unless_started.hints.iter().any(|hint| hint.contains("-initial-cluster-state")),
-            "{unless_started:?}"
+            refusal.hints.iter().any(|hint| hint.contains("-initial-cluster-state")),
+            "{refusal:?}"
         );
     }
 
@@ -269,5 +300,33 @@ mod tests {
     fn static_list_is_never_replaced() {
         let other = expect_refusal(decide("b.x:2", false, EARLIER_LIST, "a.x:1"));
         assert!(other.message.starts_with("conflicting cluster ID"), "{other:?}");
+    }
+
+    #[test]
+    fn member_known_by_another_incarnation_is_refused() {
+        let list = InitialCluster::parse("a=http://a:1,b=http://b:1").unwrap();
+        let ours = Incarnation::new(&[1; 32]);
+        let other = Incarnation::new(&[2; 32]);
+        let local = LocalMember {
+            member: Member::listed("a", list.urls("a").unwrap(), "t"),
+            cluster: list.cluster_id("t"),
+            listed_urls: Vec::new(),
+            data_dir: "dir".into(),
+            incarnation: ours,
+            may_join: false,
+            srv_token: None,
+        };
+        let decide = |known: &[(MemberId, Incarnation)]| {
+            let headers = vec![(
+                KNOWN_HEADER.into(),
+                crate::peer::members::encode_known(known.iter().copied()),
+            )];
+            let response = CallResponse { status: 200, headers, body: bytes::Bytes::new() };
+            local.check_incarnation(FormDecision::Late, local.cluster, &response)
+        };
+        assert_eq!(decide(&[]), FormDecision::Late);
+        assert_eq!(decide(&[(local.member.id, ours)]), FormDecision::Late);
+        assert_eq!(decide(&[(MemberId(9), other)]), FormDecision::Late);
+        assert!(matches!(decide(&[(local.member.id, other)]), FormDecision::Refuse(_)));
     }
 }

@@ -1,4 +1,4 @@
-//! How the answers of all members are judged together.
+//! Tests how cluster formation combines the responses of all peers.
 
 use alloc::borrow::ToOwned as _;
 use alloc::string::ToString as _;
@@ -16,7 +16,7 @@ use crate::state::cluster::list::InitialCluster;
 const LIST: &str = "a=http://a:1,b=http://b:1,c=http://c:1";
 const TOKEN: &str = "t";
 
-/// The last member on the list, which asks the others.
+/// Member `c`, which polls `a` and `b`.
 struct Harness {
     forming: ClusterFormation,
     calls: BTreeMap<String, CallId>,
@@ -50,8 +50,7 @@ impl Harness {
         calls.extend(due.into_iter().map(|(call, request)| (request.url, call)));
     }
 
-    /// `name` answers that it is empty and has the same list, and that the members `unlisted` have
-    /// contacted it.
+    /// Responds as the empty peer `name`, which has the same list and was contacted by `unlisted`.
     fn respond_empty(&mut self, name: &str, now: Instant, unlisted: &str) -> FormDecision {
         let header = |name: &str, value: &str| (name.to_owned(), value.to_owned());
         let cluster = self.forming.owner().cluster.to_string();
@@ -66,11 +65,12 @@ impl Harness {
     }
 
     fn respond(&mut self, name: &str, now: Instant, response: CallResponse) -> FormDecision {
-        let call = self.calls.remove(&format!("http://{name}:1/members")).expect("it was asked");
+        let call =
+            self.calls.remove(&format!("http://{name}:1/members")).expect("a pending request");
         self.forming.answered(now, call, Ok(response))
     }
 
-    /// The members that it waits for before it forms.
+    /// The peers that block formation, with the causes.
     fn missing(&mut self) -> Vec<(String, String)> {
         match self.forming.report(after_listen() + REPORT_INTERVAL) {
             Some(Note::WaitingToForm { missing }) => missing,
@@ -78,7 +78,7 @@ impl Harness {
         }
     }
 
-    /// The running member `by` answers at the URL of `name`, and names these members.
+    /// Responds as the running member `by`, at the URL of `name`.
     fn respond_formed(&mut self, name: &str, by: MemberId, members: &[Member]) -> FormDecision {
         let header = |name: &str, value: String| (name.to_owned(), value);
         let headers = vec![
@@ -97,11 +97,12 @@ fn members() -> Vec<Member> {
 
 fn added(name: &str, by: u64, learner: bool) -> Member {
     let peer_urls = Vec::from([Url::parse(&format!("http://{name}:1")).unwrap()]);
-    let (client_urls, name) = (vec!["http://x:2".to_owned()], String::new());
+    let client_urls = vec!["http://x:2".to_owned()];
+    let name = String::new();
     Member { id: MemberId(by), name, peer_urls, client_urls, learner }
 }
 
-/// When a member that asks has listened long enough.
+/// The end of the minimum listen time.
 fn after_listen() -> Instant {
     Instant::default() + MIN_LISTEN_TIME
 }
@@ -125,9 +126,11 @@ fn contact_from_unlisted_member_blocks_forming() {
     assert_eq!(missing.len(), 1, "{missing:?}");
     assert_eq!(missing[0].0, MemberId(0xd).to_string());
     assert!(missing[0].1.contains("-force-new-cluster"), "{missing:?}");
-    (0x100..0x200).for_each(|by| harness.forming.record_contact(MemberId(by)));
-    assert_eq!(harness.forming.unlisted().len(), 16, "what is remembered is bounded");
-    // The answer of a member that has formed the cluster decides.
+    for id in 0x100..0x200 {
+        harness.forming.record_contact(MemberId(id));
+    }
+    assert_eq!(harness.forming.unlisted().len(), 16, "the set is bounded");
+    // A response from the formed cluster overrides the unlisted contacts.
     harness.ask();
     assert_eq!(harness.respond_formed("a", id("a"), &members()), FormDecision::Late);
 }
@@ -143,7 +146,7 @@ fn unlisted_contact_reported_by_peer_blocks_forming() {
     assert_eq!(
         harness.respond_empty("a", after_listen(), ""),
         FormDecision::Form,
-        "it was started again"
+        "a has restarted and forgotten the contact"
     );
 }
 
@@ -175,9 +178,9 @@ fn late_start_waits_for_all_listed_members() {
     assert_eq!(
         harness.forming.report(after_listen() + REPORT_INTERVAL),
         waits,
-        "and for nobody who is on no list"
+        "unlisted members are not reported"
     );
-    assert_eq!(harness.forming.report(after_listen() + REPORT_INTERVAL * 2), None, "that was said");
+    assert_eq!(harness.forming.report(after_listen() + REPORT_INTERVAL * 2), None, "no repeat");
     assert_eq!(harness.respond_formed("b", id("b"), &members()), FormDecision::Late);
 }
 
@@ -188,7 +191,7 @@ fn late_start_waits_for_added_voters() {
     assert_eq!(harness.respond_formed("a", id("a"), &current), FormDecision::Wait);
     assert_eq!(harness.respond_formed("b", id("b"), &current), FormDecision::Wait);
     harness.ask();
-    assert!(!harness.calls.contains_key("http://e:1/members"), "a learner has counted nobody");
+    assert!(!harness.calls.contains_key("http://e:1/members"), "learners are not polled");
     assert_eq!(harness.respond_formed("d", MemberId(0xd), &current), FormDecision::Late);
 }
 

@@ -1,6 +1,7 @@
-//! Which member of the cluster the joining one is.
+//! Finds the joining member in the member list of the running cluster.
 
 use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::format;
 use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 
@@ -9,14 +10,15 @@ use crate::base::error::Refusal;
 use crate::base::id::LogOwner;
 use crate::base::member::Member;
 use crate::base::url::Url;
+use crate::node::boot::name_or_id;
 use crate::state::cluster::list::{InitialCluster, ResolvedHosts, describe_members};
 
-/// How the joining member finds its place in the cluster.
+/// The way in which the joining member is identified.
 #[derive(Debug)]
 pub(super) enum MemberLocator {
-    /// By this name on a list, which must be that of the cluster.
+    /// By its name on the configured list, which must match the cluster's list.
     Listed { list: InitialCluster, name: String },
-    /// By its ID: it was found in a running cluster, which has these members.
+    /// By its ID, which was found among these members of a running cluster.
     Found { owner: LogOwner, name: String, members: Vec<Member> },
 }
 
@@ -27,7 +29,7 @@ impl MemberLocator {
         }
     }
 
-    /// The others, by name or ID, with their peer URLs.
+    /// The peer URLs of the other members, by name or ID.
     pub(super) fn peers(&self) -> BTreeMap<String, Vec<Url>> {
         match self {
             Self::Listed { list, name } => {
@@ -41,7 +43,7 @@ impl MemberLocator {
         }
     }
 
-    /// The host names that must be looked up to compare the list with these members.
+    /// The host names that must be resolved to compare the list with `members`.
     pub(super) fn hosts_to_compare(&self, members: &[Member]) -> BTreeSet<String> {
         match self {
             Self::Listed { list, .. } => list.hosts_to_compare(members),
@@ -49,10 +51,10 @@ impl MemberLocator {
         }
     }
 
-    /// Which member of a running cluster this one is.
+    /// Finds this member in a running cluster.
     ///
     /// # Errors
-    /// The cluster does not have it, or has other members than the list.
+    /// The cluster lacks this member, or its members differ from the list.
     pub(super) fn find_in<'a>(
         &self,
         info: &'a ClusterInfo,
@@ -65,21 +67,13 @@ impl MemberLocator {
                 let mut members = info.members.iter().filter(|_| same);
                 members.find(|member| member.id == owner.member).ok_or_else(|| {
                     let LogOwner { member, cluster } = owner;
-                    let cause = alloc::format!("member {member} is no longer in cluster {cluster}");
-                    Refusal::new(cause)
-                        .hint(alloc::format!("{name} was still a member a moment ago"))
-                        .hint(alloc::format!(
-                            "the cluster consists of {}",
-                            describe_members(&info.members)
-                        ))
+                    let members = describe_members(&info.members);
+                    Refusal::new(format!("member {member} is no longer in cluster {cluster}"))
+                        .hint(format!("{name} was still a member a moment ago"))
+                        .hint(format!("the cluster consists of {members}"))
                         .hint("add the member again, then start it")
                 })
             }
         }
     }
-}
-
-/// The name of a member. One that has not started has none yet, so its ID stands in.
-fn name_or_id(member: &Member) -> String {
-    if member.name.is_empty() { member.id.to_string() } else { member.name.clone() }
 }

@@ -1,18 +1,16 @@
-//! What the others have answered to a joining member, and whether that suffices.
+//! Collects the peers' responses to a joining member, and decides whether they suffice.
 //!
-//! A member that lags may list this one as never started, although it has taken part since and has
-//! lost its data. So one answer that accepts this member is not enough:
-//! * A learner needs an answer that a quorum has confirmed. No learner becomes a voter before the
-//!   log has its start. So a learner whose start no quorum has seen has never counted towards one.
-//! * A member that was added as a voter may have counted towards a quorum before the log had its
-//!   start, and there may be no quorum without it. But every member that has counted it had
-//!   recorded its incarnation before. So all others must accept it, as with a member that starts
-//!   late. Each speaks only for itself, not for the member at whose URL it answers. A member
-//!   without data has counted nobody, so it accepts this one by waiting for the same cluster.
-//!   Learners need not answer if a quorum has confirmed that they are learners: a learner with a
-//!   wrong URL might never answer.
-//! * In a mixed cluster nobody can confirm anything, and etcd's rule holds: the first answer is
-//!   believed.
+//! A lagging peer may list this member as never started, although it has since taken part and lost
+//! its data. So one accepting response is not enough:
+//! * A learner needs a response that a quorum has confirmed. A learner is promoted only after the
+//!   log records its start. If no quorum has seen that start, it has never counted towards one.
+//! * A member added as a voter may have counted towards a quorum before the log recorded its start,
+//!   and there may be no quorum without it. But every peer that counted it had first recorded its
+//!   incarnation. So all peers must accept it, as with a late member. A response counts for the
+//!   responder, not for the member listed at that URL. A peer without data has counted no member,
+//!   so it accepts by waiting for the same cluster. Learners need not respond if a quorum has
+//!   confirmed that they are learners: a learner with a wrong URL might never respond.
+//! * A mixed cluster confirms nothing, so etcd's rule applies: the first response is trusted.
 
 use alloc::collections::BTreeMap;
 use alloc::format;
@@ -25,41 +23,38 @@ use crate::base::id::{ClusterId, MemberId};
 use crate::base::member::Member;
 use crate::base::time::{Duration, Instant};
 
-/// The shortest time between two reports of missing answers.
+/// The minimum time between two reports of missing responses.
 const REPORT_INTERVAL: Duration = Duration::from_secs(5);
 
-/// The answers of one round, in which all others are asked.
+/// The responses of one round, in which all peers are queried.
 #[derive(Debug, Default)]
 pub(super) struct JoinRound {
-    /// The members that accept this one, each with the name under which it was asked.
+    /// The peers that accept this member, each with the name under which it was queried.
     accepted_by: BTreeMap<MemberId, String>,
     /// The members without data, each with the cluster that it waits for.
     empty: BTreeMap<MemberId, ClusterId>,
-    /// Whether an answer accepts this member.
+    /// Whether a response of this round accepts this member.
     accepted: bool,
-    /// Whether one did in an earlier round.
+    /// Whether a response of an earlier round did.
     was_accepted: bool,
-    /// What is missing, by member: its answer, or a confirmation of it.
+    /// For each peer, why its response is missing or unconfirmed.
     missing: BTreeMap<String, String>,
-    /// What is wrong with the flags of this member, by one of the answers.
+    /// The mismatch between the flags and one of the responses.
     mismatch: Option<Refusal>,
     report_due: Instant,
     reported: Vec<(String, String)>,
 }
 
-/// What to do once all have answered.
+/// The next step after all peers have responded.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum RoundResult {
-    /// Ask again.
     Wait,
-    /// Do not join.
     Refuse(Refusal),
-    /// Nobody gave an answer of use; the causes.
+    /// No peer gave a usable response, for these reasons.
     AllFailed(Vec<String>),
 }
 
 impl JoinRound {
-    /// All are asked again.
     pub(super) fn begin_round(&mut self) {
         self.accepted_by.clear();
         self.empty.clear();
@@ -68,31 +63,33 @@ impl JoinRound {
         self.mismatch = None;
     }
 
-    /// A member gave no answer of use.
+    /// Records that a peer gave no usable response.
     pub(super) fn record_failure(&mut self, peer: &str, url: &str, cause: &str) {
         self.missing.insert(peer.into(), format!("{url}: {cause}"));
     }
 
-    /// A member has no data, and waits for its cluster as this one does.
+    /// Records that a peer has no data, and is also waiting for its cluster.
     pub(super) fn record_empty(&mut self, peer: &str, member: MemberId, cluster: ClusterId) {
         self.empty.insert(member, cluster);
         self.missing.insert(peer.into(), format!("member {member} has no cluster yet"));
     }
 
-    /// By one of the answers, the flags of this member are wrong.
+    /// Records that a response contradicts the flags of this member.
     pub(super) fn record_mismatch(&mut self, refusal: Refusal) {
         self.mismatch = Some(refusal);
     }
 
-    /// The answer from the URL of `peer` accepts this member, and lists it as `local`. Returns true
-    /// once the answers suffice.
+    /// Records that the response from the URL of `peer` accepts this member, and lists it as
+    /// `local`. Returns true once the responses suffice.
     pub(super) fn record_match(&mut self, peer: &str, local: &Member, info: &ClusterInfo) -> bool {
         self.accepted = true;
         match &info.confirmed_by {
             ConfirmedBy::Mixed => true,
             ConfirmedBy::Quorum if local.learner => true,
-            ConfirmedBy::Responder(_) if local.learner && planted!(JoinUnconfirmed) => true,
             ConfirmedBy::Responder(cause) if local.learner => {
+                if planted!(JoinUnconfirmed) {
+                    return true;
+                }
                 self.missing
                     .insert(peer.into(), format!("no quorum has confirmed its answer: {cause}"));
                 false
@@ -110,7 +107,7 @@ impl JoinRound {
         }
     }
 
-    /// Counts an answer for the member that gave it, whatever URL it came from.
+    /// Counts a response for the responding member, whichever URL it came from.
     fn record_responder(&mut self, peer: &str, responder: Option<MemberId>) -> Result<(), String> {
         let responder = responder.ok_or("its answer has no member ID")?;
         let first_peer = self.accepted_by.entry(responder).or_insert_with(|| peer.into());
@@ -120,7 +117,7 @@ impl JoinRound {
         Err(format!("member {responder} answers there and at the URL of {first_peer}"))
     }
 
-    /// All have answered, and the answers did not suffice.
+    /// Ends a round whose responses did not suffice.
     pub(super) fn outcome(&mut self) -> RoundResult {
         if self.accepted {
             return RoundResult::Wait;
@@ -132,9 +129,9 @@ impl JoinRound {
         }
     }
 
-    /// What is missing and why, if a report is due and says something new.
+    /// The missing peers and the causes, if a report is due and has changed.
     pub(super) fn report(&mut self, now: Instant) -> Option<Vec<(String, String)>> {
-        let missing: Vec<_> = self.missing.iter().map(|(o, c)| (o.clone(), c.clone())).collect();
+        let missing = Vec::from_iter(self.missing.clone());
         if now < self.report_due || missing == self.reported {
             return None;
         }
@@ -157,10 +154,11 @@ mod tests {
         member(1, learner)
     }
 
-    /// The answer of member `responder`, in a cluster of 2, 3 and this one.
+    /// The response of `responder`, in a cluster of members 1 (local), 2 and 3.
     fn response(responder: u64, confirmed_by: ConfirmedBy) -> ClusterInfo {
         let members = Vec::from([local(false), member(2, false), member(3, false)]);
-        let (responder, cluster) = (Some(MemberId(responder)), ClusterId(1));
+        let responder = Some(MemberId(responder));
+        let cluster = ClusterId(1);
         ClusterInfo { responder, cluster, members, confirmed_by, known: String::new() }
     }
 
@@ -178,7 +176,7 @@ mod tests {
             );
         }
         assert_eq!(round.outcome(), RoundResult::Wait);
-        let missing = round.report(Instant::default()).expect("it says for what it waits");
+        let missing = round.report(Instant::default()).expect("a report is due");
         assert_eq!(missing.len(), 2);
         assert!(missing[0].1.contains("request timed out"), "{missing:?}");
         round.begin_round();
@@ -195,7 +193,7 @@ mod tests {
         assert_eq!(missing, [("b".into(), "http://b:1/members: connection refused".into())]);
         round.begin_round();
         assert!(!round.record_match("b", &local(false), &unconfirmed(3)));
-        assert!(!round.record_match("b", &local(false), &unconfirmed(3)), "it was heard already");
+        assert!(!round.record_match("b", &local(false), &unconfirmed(3)), "b counts only once");
         assert!(round.record_match("a", &local(false), &unconfirmed(2)));
     }
 
@@ -203,7 +201,7 @@ mod tests {
     fn response_counts_for_responder_not_for_url() {
         let mut round = JoinRound::default();
         assert!(!round.record_match("a", &local(false), &unconfirmed(2)));
-        assert!(!round.record_match("b", &local(false), &unconfirmed(2)), "that was a once more");
+        assert!(!round.record_match("b", &local(false), &unconfirmed(2)), "a responded again");
         assert_eq!(round.outcome(), RoundResult::Wait);
         let missing = round.report(Instant::default()).unwrap();
         let cause = "member 2 answers there and at the URL of a";
@@ -249,7 +247,7 @@ mod tests {
             round.begin_round();
             assert!(
                 !round.record_match("a", &local(false), &unconfirmed(2)),
-                "that was a moment ago"
+                "the previous round does not count"
             );
         }
     }

@@ -1,16 +1,17 @@
-//! A member that was ended right after its first start.
+//! Tests loading a member that exited right after its first start.
 
 use alloc::string::String;
 use alloc::vec;
 
 use super::*;
+use crate::base::disk::Op;
 use crate::base::disk::mock::MockDisk;
 use crate::base::id::{ClusterId, MemberId};
 use crate::base::url::Url;
 use crate::config::Settings;
 use crate::interface::Effects;
 
-/// Carries out what waits, until nothing follows from the results.
+/// Executes disk operations until their results cause no further ones.
 fn run_to_idle(
     disk: &mut MockDisk,
     ops: &mut DiskOps,
@@ -21,7 +22,9 @@ fn run_to_idle(
         if !disk.is_busy() {
             return;
         }
-        disk.run_all().iter().for_each(|done| handle(done, ops));
+        for done in disk.run_all() {
+            handle(&done, ops);
+        }
     }
 }
 
@@ -33,13 +36,14 @@ fn load(config: &Config, disk: &MockDisk) -> LoadResult {
             let (ticket, found) = match op {
                 Op::List { path, ticket } => (ticket, OpOutput::Entries(disk.list(&path))),
                 Op::Read { path, ticket } => (ticket, OpOutput::Bytes(disk.read(&path))),
-                op => panic!("nothing is changed yet: {op:?}"),
+                op => panic!("loading must not write: {op:?}"),
             };
             let done = OpResult { ticket, result: Ok(found) };
-            let (mut calls, mut out) = (0, Vec::new());
+            let mut calls = 0;
+            let mut out = Vec::new();
             let mut fx = Effects::new(&mut ops, &mut calls, &mut out);
             let handled = restore.handle(Completion::Disk(&done), &mut fx);
-            if let Some(loaded) = handled.expect("all files are sound") {
+            if let Some(loaded) = handled.expect("all files are intact") {
                 return loaded;
             }
         }
@@ -58,20 +62,22 @@ fn joined_member_with_empty_log_restores_member_list() {
         learner,
     };
     let members = vec![member(1, true), member(2, false)];
-    let (mut disk, mut ops) = (MockDisk::default(), DiskOps::default());
+    let mut disk = MockDisk::default();
+    let mut ops = DiskOps::default();
     let mut file = join_members::write(&members, &mut ops);
     run_to_idle(&mut disk, &mut ops, |done, ops| {
         file.done(done.ticket, ops);
     });
     let owner = LogOwner { member: MemberId(1), cluster: ClusterId(9) };
-    let (start, base) = (HardState::default(), LogId::default());
+    let start = HardState::default();
+    let base = LogId::default();
     let mut log = Wal::create(owner, 1, wal::MIN_SEGMENT_BYTES, start, base, &mut ops);
-    // It has heard of a term, but of no entry.
+    // The member has seen a term, but no entry.
     let hard_state = Some(HardState { term: 3, ..start });
     log.append(&wal::WalBatch { hard_state, ..wal::WalBatch::default() }, &mut ops);
     run_to_idle(&mut disk, &mut ops, |done, ops| {
         log.handle(done, ops);
     });
-    let LoadResult::Member(found) = load(&config, &disk) else { panic!("it has taken part") };
+    let LoadResult::Member(found) = load(&config, &disk) else { panic!("the log is not blank") };
     assert_eq!((found.hard.term, found.join_members), (3, members));
 }

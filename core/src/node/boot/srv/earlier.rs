@@ -1,9 +1,8 @@
-//! Recognizes clusters that were formed from an earlier list in DNS.
+//! Recognizes a cluster that was formed from an earlier version of the SRV records.
 //!
-//! A member may confirm its list to another, find a longer one in DNS a moment later, and then find
-//! the cluster formed from the first list. It is a member of that cluster, which may not even have
-//! a quorum without it. So it accepts the cluster if the cluster's ID proves that it was formed
-//! from records, whatever DNS has now.
+//! A member may confirm its list to a peer, then see a longer list in DNS, and then find the
+//! cluster formed from the first list. The member belongs to that cluster, which may have no quorum
+//! without it. So the member accepts any cluster whose ID proves that it was formed from records.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -12,7 +11,7 @@ use crate::base::id::ClusterId;
 use crate::base::member::Member;
 use crate::state::cluster::list::InitialCluster;
 
-/// The list from DNS from which the cluster of these members was formed, if its ID proves that.
+/// Reconstructs the SRV list of `members`, if the cluster ID proves that it was formed from one.
 pub(in crate::node::boot) fn earlier_list(
     cluster: ClusterId,
     members: &[Member],
@@ -23,7 +22,7 @@ pub(in crate::node::boot) fn earlier_list(
     (list.cluster_id(token) == cluster).then_some(list)
 }
 
-/// The member under its provisional name. One that has started shows its own name instead.
+/// The list entry with the member's provisional name, which a started member no longer reports.
 fn list_entry(member: &Member) -> Option<String> {
     let [url] = &member.peer_urls[..] else { return None };
     let (_, authority) = url.as_str().split_once("://")?;
@@ -50,7 +49,8 @@ mod tests {
     #[test]
     fn earlier_list_needs_same_members_and_token() {
         let list = InitialCluster::parse(LIST).unwrap();
-        let (cluster, members) = (list.cluster_id("t"), list.members("t"));
+        let cluster = list.cluster_id("t");
+        let members = list.members("t");
         assert_eq!(earlier_list(cluster, &members[1..], "t"), None);
         assert_eq!(earlier_list(cluster, &members, "u"), None);
     }

@@ -1,4 +1,4 @@
-//! Finds this member among the records.
+//! Finds this member among the SRV records, and explains any mismatch.
 
 use alloc::collections::BTreeSet;
 use alloc::format;
@@ -11,18 +11,18 @@ use crate::base::error::Refusal;
 use crate::base::url::{Scheme, Url};
 use crate::state::cluster::list::InitialCluster;
 
-/// What the records amount to.
+/// The result of matching this member against the records.
 #[derive(Debug)]
 pub(super) enum RecordMatch {
     /// A complete list, and the name of this member on it.
     Complete(InitialCluster, String),
-    /// Something is missing that may still come; the table of what was found.
+    /// A record or an address is missing, but may still appear. Holds a table of what was found.
     Incomplete(Vec<String>),
     /// This member and the records contradict each other.
     Conflict(Refusal),
 }
 
-/// One record.
+/// An SRV record with its resolved addresses.
 struct RecordRow<'a> {
     host: &'a str,
     port: u16,
@@ -35,13 +35,16 @@ impl ResolvedRecords {
     /// Looks for the member `name` that advertises `urls`.
     pub(super) fn find(&self, name: &str, urls: &[Url]) -> RecordMatch {
         let rows: Vec<RecordRow<'_>> =
-            self.targets.iter().map(|target| self.row(target, urls)).collect();
+            self.targets.iter().map(|(host, port)| self.row(host, *port, urls)).collect();
         let table = || {
             let lines = rows.iter().map(|row| self.line(row, urls));
             lines.chain(self.unresolved(urls)).collect::<Vec<_>>()
         };
-        let resolved = |row: &RecordRow<'_>| row.addresses.is_ok();
-        if !rows.iter().all(resolved) && !planted!(SkipUnresolvable) {
+        let mut resolved = rows.iter().all(|row| row.addresses.is_ok());
+        if planted!(SkipUnresolvable) {
+            resolved = true;
+        }
+        if !resolved {
             return RecordMatch::Incomplete(table());
         }
         if urls.is_empty() {
@@ -67,7 +70,7 @@ impl ResolvedRecords {
         let pairs: Vec<String> = rows
             .iter()
             .filter(|row| row.addresses.is_ok())
-            .map(|row| format!("{row}={}", self.url(row)))
+            .map(|row| format!("{row}={}://{row}", self.scheme.as_str()))
             .collect();
         match InitialCluster::parse(&pairs.join(",")) {
             Ok(list) => RecordMatch::Complete(list, local_name),
@@ -75,15 +78,14 @@ impl ResolvedRecords {
         }
     }
 
-    fn row<'a>(&'a self, (host, port): &'a (String, u16), urls: &'a [Url]) -> RecordRow<'a> {
+    fn row<'a>(&'a self, host: &'a str, port: u16, urls: &'a [Url]) -> RecordRow<'a> {
         let addresses = &self.hosts[&host.to_ascii_lowercase()];
-        let same = |url: &&Url| {
-            url.port() == *port
-                && addresses
-                    .as_ref()
-                    .is_ok_and(|remote| !remote.is_disjoint(&self.addresses_of(url)))
-        };
-        RecordRow { host, port: *port, addresses, local_urls: urls.iter().filter(same).collect() }
+        let same = |url: &&Url| url.port() == port && self.resolves_to_any(url, addresses);
+        RecordRow { host, port, addresses, local_urls: urls.iter().filter(same).collect() }
+    }
+
+    fn resolves_to_any(&self, url: &Url, addresses: &Result<BTreeSet<IpAddr>, String>) -> bool {
+        addresses.as_ref().is_ok_and(|remote| !remote.is_disjoint(&self.addresses_of(url)))
     }
 
     /// The addresses of one of this member's URLs.
@@ -97,11 +99,7 @@ impl ResolvedRecords {
         }
     }
 
-    fn url(&self, row: &RecordRow<'_>) -> String {
-        format!("{}://{row}", self.scheme.as_str())
-    }
-
-    /// A line of the table: record → addresses: is it this member? why not?
+    /// A line of the table: the record, its addresses, and whether it is this member or why not.
     fn line(&self, row: &RecordRow<'_>, urls: &[Url]) -> String {
         let addresses = match row.addresses {
             Ok(addresses) => join(addresses.iter()),
@@ -122,10 +120,7 @@ impl ResolvedRecords {
     }
 
     fn mismatch_reason(&self, row: &RecordRow<'_>, urls: &[Url]) -> String {
-        let remote = row.addresses.as_ref().ok();
-        let same_host =
-            |url: &&Url| remote.is_some_and(|remote| !remote.is_disjoint(&self.addresses_of(url)));
-        match urls.iter().find(same_host) {
+        match urls.iter().find(|url| self.resolves_to_any(url, row.addresses)) {
             Some(url) => format!("not this member: the host of {url}, but another port"),
             None if urls.is_empty() => "found".into(),
             None => {
@@ -140,11 +135,10 @@ impl ResolvedRecords {
 
     /// The URLs of this member whose host names do not resolve, with the causes.
     fn unresolved(&self, urls: &[Url]) -> impl Iterator<Item = String> {
-        let failed = urls.iter().filter_map(|url| {
+        urls.iter().filter_map(|url| {
             let cause = self.hosts.get(&url.canonical_host())?.as_ref().err()?;
             Some(format!("{url} in -initial-advertise-peer-urls → not resolved: {cause}"))
-        });
-        failed.collect::<Vec<_>>().into_iter()
+        })
     }
 }
 
@@ -160,7 +154,7 @@ fn join<T: core::fmt::Display>(parts: impl Iterator<Item = T>) -> String {
 }
 
 fn with_table(refusal: Refusal, table: &[String]) -> Refusal {
-    table.iter().fold(refusal, |refusal, line| refusal.hint(line.clone()))
+    table.iter().fold(refusal, Refusal::hint)
 }
 
 fn duplicate_records(name: &str, table: &[String]) -> Refusal {

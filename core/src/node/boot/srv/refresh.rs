@@ -1,9 +1,8 @@
-//! Asks DNS again if the members have different lists before they form.
+//! Repeats the SRV lookup while the forming members disagree on the list.
 //!
-//! Records do not reach all resolvers at the same moment. A member that hears of another list from
-//! another member asks DNS again, and uses what it finds. So late records reach all members before
-//! anything is formed. If the lists keep differing, one of the resolvers is wrong, and waiting does
-//! not help.
+//! Records do not reach all resolvers at once. A member whose peer reports a different list queries
+//! DNS again, and adopts the result. So late records reach all members before the cluster forms. If
+//! the lists keep differing, a resolver is wrong and waiting does not help.
 
 use alloc::format;
 use alloc::string::String;
@@ -15,31 +14,29 @@ use crate::base::error::Refusal;
 use crate::base::id::CallId;
 use crate::base::time::{Duration, Instant};
 use crate::base::url::Url;
-use crate::config::SrvDiscovery as Asked;
+use crate::config::SrvDiscovery;
 use crate::interface::Effects;
-use crate::node::boot::StageResult;
 use crate::state::cluster::list::InitialCluster;
 
-/// Between the end of one search and the next.
+/// The delay between the end of one search and the next.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(2);
 
-/// What a member with a list from DNS does about differences while it waits to form.
+/// The state of the repeated lookups during cluster formation.
 #[derive(Debug)]
 pub(in crate::node::boot) struct SrvRefresh {
-    config: Asked,
+    config: SrvDiscovery,
     name: String,
     urls: Vec<Url>,
-    /// When the lists were first and last seen to differ; absent once they have agreed for long
-    /// enough.
+    /// When the lists were first and last seen to differ. `None` once they have agreed long enough.
     conflict_span: Option<(Instant, Instant)>,
-    /// Whether they differ now.
+    /// Whether the lists differ now.
     differs: bool,
     search: Option<SrvSearch>,
     due: Instant,
 }
 
 impl SrvRefresh {
-    pub(in crate::node::boot) fn new(config: &Asked, name: &str, urls: &[Url]) -> Self {
+    pub(in crate::node::boot) fn new(config: &SrvDiscovery, name: &str, urls: &[Url]) -> Self {
         Self {
             config: config.clone(),
             name: name.into(),
@@ -51,7 +48,7 @@ impl SrvRefresh {
         }
     }
 
-    /// Time has passed. `differences` says in words how the others' lists differ from `list`.
+    /// Does the lookups that are due. `differences` describes how the peers' lists differ.
     ///
     /// # Errors
     /// The lists have differed for too long.
@@ -79,7 +76,8 @@ impl SrvRefresh {
         match &mut self.search {
             Some(search) => search.wake(now, fx),
             None if self.due <= now => {
-                let (config, urls) = (self.config.clone(), self.urls.clone());
+                let config = self.config.clone();
+                let urls = self.urls.clone();
                 self.search = Some(SrvSearch::begin(&self.name, config, urls, now, fx));
             }
             None => {}
@@ -87,7 +85,7 @@ impl SrvRefresh {
         Ok(())
     }
 
-    /// A DNS lookup has ended. Returns the list that DNS has now, once it is complete.
+    /// Handles the result of a DNS lookup. Returns the current list once it is complete.
     pub(in crate::node::boot) fn handle_dns(
         &mut self,
         now: Instant,
@@ -95,21 +93,11 @@ impl SrvRefresh {
         answer: DnsResult,
         fx: &mut Effects<'_>,
     ) -> Option<SrvList> {
-        match self.search.take()?.handle_dns(now, call, answer, fx) {
-            Ok(StageResult::Waiting(search)) => {
-                self.search = Some(*search);
-                None
-            }
-            Ok(StageResult::Done(listed)) => {
-                self.due = now + REFRESH_INTERVAL;
-                Some(listed)
-            }
-            // DNS has no better list, so this member keeps its own.
-            Err(_) => {
-                self.due = now + REFRESH_INTERVAL;
-                None
-            }
-        }
+        let result = self.search.as_mut()?.handle_dns(now, call, answer, fx).transpose()?;
+        self.search = None;
+        self.due = now + REFRESH_INTERVAL;
+        // After an error, DNS has no better list, so this member keeps the one it has.
+        result.ok()
     }
 
     /// When to call `wake` next; there is nothing to do while the lists agree.
@@ -130,13 +118,13 @@ impl SrvRefresh {
     }
 
     fn timeout_refusal(&self, list: &InitialCluster, differences: &[String]) -> Refusal {
-        let Asked { domain, patience: timeout, .. } = &self.config;
+        let SrvDiscovery { domain, patience: timeout, .. } = &self.config;
         let refusal = Refusal::new(format!(
             "error setting up initial cluster: members have different lists from DNS under {domain} \
              after {timeout:?}"
         ));
         let refusal = refusal.hint(format!("{} (this member) has {list}", self.name));
-        let refusal = differences.iter().fold(refusal, |refusal, line| refusal.hint(line.clone()));
+        let refusal = differences.iter().fold(refusal, Refusal::hint);
         refusal.hint(
             "compare the answers of these members' resolvers, and their -initial-cluster-token; no \
              cluster was formed",

@@ -1,4 +1,4 @@
-//! One round of DNS queries: the records, then their targets.
+//! One round of DNS queries: first the SRV records, then the addresses of their targets.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
@@ -10,14 +10,14 @@ use core::net::IpAddr;
 use crate::base::dns::{DnsError, DnsQuery, DnsRecords, DnsResult, SrvRecord};
 use crate::base::id::CallId;
 use crate::base::url::{Scheme, Url};
-use crate::config::SrvDiscovery as Asked;
-use crate::interface::{Effects, Output};
+use crate::config::SrvDiscovery;
+use crate::interface::Effects;
 
 /// A round in progress.
 #[derive(Debug)]
 pub(super) struct SrvRound {
     domain: String,
-    /// The name of the cluster in the domain; empty for the only one.
+    /// `-discovery-srv-name`: selects one of several clusters in the domain. Usually empty.
     cluster: String,
     /// The host names in the URLs of this member.
     local_hosts: BTreeSet<String>,
@@ -26,49 +26,47 @@ pub(super) struct SrvRound {
 
 #[derive(Debug)]
 enum LookupStep {
-    /// Asks for the records for this scheme.
+    /// Queries the SRV records for this scheme.
     Services(CallId, Scheme),
-    /// Looks up host names.
+    /// Resolves the host names.
     Hosts(BTreeMap<CallId, String>, ResolvedRecords),
 }
 
-/// What a round has found.
+/// The result of a round.
 #[derive(Debug)]
 pub(super) enum SrvRecords {
-    /// No record; the causes.
+    /// No record was found, for these reasons.
     Missing(Vec<String>),
-    /// Records.
     Services(ResolvedRecords),
 }
 
-/// The records that count, and what names resolved to.
+/// The SRV records, with the addresses of their targets.
 #[derive(Clone, Debug)]
 pub(super) struct ResolvedRecords {
     /// The scheme of all members.
     pub(super) scheme: Scheme,
-    /// Hosts and ports, each once.
+    /// The host and port of each record.
     pub(super) targets: BTreeSet<(String, u16)>,
     /// The result of each lookup, by host name in lower case.
     pub(super) hosts: BTreeMap<String, Result<BTreeSet<IpAddr>, String>>,
 }
 
 impl SrvRound {
-    /// Asks for the records for TLS first. If there are some, only they count.
-    pub(super) fn begin(config: &Asked, urls: &[Url], fx: &mut Effects<'_>) -> Self {
-        let Asked { domain, service: cluster, .. } = config;
+    /// Starts with the TLS records, which take precedence.
+    pub(super) fn begin(config: &SrvDiscovery, urls: &[Url], fx: &mut Effects<'_>) -> Self {
+        let SrvDiscovery { domain, service: cluster, .. } = config;
         let named = urls.iter().filter(|url| url.ip().is_none() && !url.host().is_empty());
         let local_hosts = named.map(Url::canonical_host).collect();
-        let call = send_query(DnsQuery::Services(service(Scheme::Https, cluster, domain)), fx);
-        let cluster = cluster.clone();
+        let call = fx.dns(DnsQuery::Services(service(Scheme::Https, cluster, domain)));
         Self {
             domain: domain.into(),
-            cluster,
+            cluster: cluster.clone(),
             local_hosts,
             step: LookupStep::Services(call, Scheme::Https),
         }
     }
 
-    /// A DNS lookup has ended. Returns what was found once the round is over.
+    /// Handles the result of a DNS lookup. Returns the records once the round is over.
     pub(super) fn handle_dns(
         &mut self,
         call: CallId,
@@ -104,11 +102,11 @@ impl SrvRound {
             Err(failure) => failure,
         };
         match (failure, scheme) {
-            // Only a definite answer leads on to the records without TLS. A resolver that cannot be
-            // reached must not cost this member its TLS.
+            // Fall back to the plaintext records only after a definite "no such name". An
+            // unreachable resolver must not downgrade this member from TLS.
             (DnsError::Absent, Scheme::Https) => {
-                let call = send_query(DnsQuery::Services(self.service(Scheme::Http)), fx);
-                self.step = LookupStep::Services(call, Scheme::Http);
+                let name = service(Scheme::Http, &self.cluster, &self.domain);
+                self.step = LookupStep::Services(fx.dns(DnsQuery::Services(name)), Scheme::Http);
                 None
             }
             (DnsError::Absent, Scheme::Http) => {
@@ -122,13 +120,7 @@ impl SrvRound {
         }
     }
 
-    /// The name of the records. A dot at the end of the domain tells the resolver that it is
-    /// complete.
-    fn service(&self, scheme: Scheme) -> Arc<str> {
-        service(scheme, &self.cluster, &self.domain)
-    }
-
-    /// The same for messages, without that dot.
+    /// The SRV name for messages, without the trailing dot of a fully qualified domain.
     fn display_name(&self, scheme: Scheme) -> Arc<str> {
         service(scheme, &self.cluster, self.domain.strip_suffix('.').unwrap_or(&self.domain))
     }
@@ -141,18 +133,15 @@ impl SrvRound {
     ) -> Option<SrvRecords> {
         let mut hosts = self.local_hosts.clone();
         hosts.extend(targets.iter().map(|(host, _)| host.to_ascii_lowercase()));
-        let lookups = hosts.into_iter().map(|host| {
-            let query = DnsQuery::Addresses(host.as_str().into());
-            (send_query(query, fx), host)
-        });
-        let waiting = lookups.collect();
+        let lookup = |host: String| (fx.dns(DnsQuery::Addresses(host.as_str().into())), host);
+        let waiting = hosts.into_iter().map(lookup).collect();
         self.step =
             LookupStep::Hosts(waiting, ResolvedRecords { scheme, targets, hosts: BTreeMap::new() });
         None
     }
 }
 
-/// The name of the records for a scheme.
+/// The SRV name for a scheme.
 fn service(scheme: Scheme, cluster: &str, domain: &str) -> Arc<str> {
     let service = match scheme {
         Scheme::Https => "_etcd-server-ssl",
@@ -160,12 +149,6 @@ fn service(scheme: Scheme, cluster: &str, domain: &str) -> Arc<str> {
     };
     let dash = if cluster.is_empty() { "" } else { "-" };
     format!("{service}{dash}{cluster}._tcp.{domain}").into()
-}
-
-fn send_query(query: DnsQuery, fx: &mut Effects<'_>) -> CallId {
-    let call = fx.next_call();
-    fx.out.push(Output::Dns { call, query });
-    call
 }
 
 fn targets(records: Vec<SrvRecord>) -> BTreeSet<(String, u16)> {

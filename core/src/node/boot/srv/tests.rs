@@ -1,3 +1,5 @@
+//! Tests SRV discovery against an in-memory DNS zone.
+
 use alloc::collections::BTreeMap;
 use alloc::string::ToString as _;
 
@@ -18,7 +20,7 @@ const PLAIN: &str = "_etcd-server._tcp.example.com";
 struct Zone(BTreeMap<DnsQuery, DnsResult>);
 
 impl Zone {
-    /// The guide's records.
+    /// The records in the example of etcd's clustering guide.
     fn guide() -> Self {
         let hosts = ["infra0", "infra1", "infra2"].map(|host| format!("{host}.example.com"));
         let mut zone =
@@ -57,8 +59,7 @@ impl Zone {
         self
     }
 
-    /// Answers a query. A dot at the end of the domain means that the name is complete, and is sent
-    /// to the resolver.
+    /// Answers a query. The trailing dot of a fully qualified name is ignored.
     fn answer(&self, query: &DnsQuery) -> DnsResult {
         let query = match query {
             DnsQuery::Services(name) => {
@@ -70,9 +71,9 @@ impl Zone {
     }
 }
 
-/// A member that looks for the list.
+/// A member that searches DNS for the list.
 struct Harness {
-    srv: Option<SrvSearch>,
+    srv: SrvSearch,
     now: Instant,
     ops: DiskOps,
     calls: u64,
@@ -87,8 +88,10 @@ impl Harness {
 
     /// A member of one of several clusters in the domain.
     fn of_cluster(service: &str, name: &str, urls: &str) -> (Self, Vec<Output>) {
-        let (mut ops, mut calls, mut out) = (DiskOps::default(), 0, Vec::new());
-        let config = Asked {
+        let mut ops = DiskOps::default();
+        let mut calls = 0;
+        let mut out = Vec::new();
+        let config = SrvDiscovery {
             domain: "example.com.".into(),
             service: service.into(),
             state: ClusterState::New,
@@ -97,11 +100,10 @@ impl Harness {
         let now = Instant::from_nanos(1);
         let mut fx = Effects::new(&mut ops, &mut calls, &mut out);
         let srv = SrvSearch::begin(name, config, Url::parse_list(urls).unwrap(), now, &mut fx);
-        let (queries, notes) = (Vec::new(), Vec::new());
-        (Self { srv: Some(srv), now, ops, calls, queries, notes }, out)
+        (Self { srv, now, ops, calls, queries: Vec::new(), notes: Vec::new() }, out)
     }
 
-    /// Answers all queries, until the member pauses or has ended.
+    /// Answers all queries, until the search backs off or finishes.
     fn respond(&mut self, zone: &Zone, mut out: Vec<Output>) -> Option<Result<SrvList, Refusal>> {
         while let Some(output) = out.pop() {
             let (call, query) = match output {
@@ -115,19 +117,17 @@ impl Harness {
             let answer = zone.answer(&query);
             self.queries.push(query);
             let mut fx = Effects::new(&mut self.ops, &mut self.calls, &mut out);
-            match self.srv.take().unwrap().handle_dns(self.now, call, answer, &mut fx) {
-                Ok(StageResult::Waiting(srv)) => self.srv = Some(*srv),
-                Ok(StageResult::Done(listed)) => return Some(Ok(listed)),
-                Err(refusal) => return Some(Err(refusal)),
+            if let Some(result) = self.srv.handle_dns(self.now, call, answer, &mut fx).transpose() {
+                return Some(result);
             }
         }
         None
     }
 
-    /// Lets the pause pass.
+    /// Skips the backoff and runs the next round.
     fn retry(&mut self, zone: &Zone) -> Option<Result<SrvList, Refusal>> {
-        let srv = self.srv.as_mut().unwrap();
-        self.now = srv.deadline().expect("it pauses");
+        let srv = &mut self.srv;
+        self.now = srv.deadline().expect("the search is backing off");
         let mut out = Vec::new();
         srv.wake(self.now, &mut Effects::new(&mut self.ops, &mut self.calls, &mut out));
         self.respond(zone, out)
@@ -138,7 +138,7 @@ impl Harness {
 fn first_round(zone: &Zone, urls: &str) -> Result<Result<SrvList, Refusal>, Vec<String>> {
     let (mut member, out) = Harness::new("infra0", urls);
     let result = member.respond(zone, out);
-    result.ok_or_else(|| member.notes.pop().expect("it says what it waits for"))
+    result.ok_or_else(|| member.notes.pop().expect("the missing records are logged"))
 }
 
 fn listed(zone: &Zone, urls: &str) -> (String, String) {
@@ -185,7 +185,7 @@ fn failed_tls_lookup_does_not_fall_back_to_http() {
     let zone = Zone::guide().failing(DnsQuery::Services(SSL.into()));
     let (mut member, out) = Harness::new("infra0", "http://10.0.1.10:2380");
     assert!(member.respond(&zone, out).is_none());
-    assert_eq!(member.queries, [DnsQuery::Services([SSL, "."].concat().into())], "no fall to http");
+    assert_eq!(member.queries, [DnsQuery::Services([SSL, "."].concat().into())], "no fallback");
     assert_eq!(member.notes, [[format!("{SSL}: lookup failed: timed out")]]);
 }
 
@@ -206,7 +206,7 @@ fn unresolved_target_is_retried_not_skipped() {
         assert!(member.retry(&partial).is_none());
     }
     let line = "infra2.example.com:2380 → not resolved: no such name";
-    assert_eq!(member.notes.len(), 1, "the same is said once");
+    assert_eq!(member.notes.len(), 1, "the note is not repeated");
     assert_eq!(member.notes[0][2], line);
     let listed = member.retry(&Zone::guide()).unwrap().unwrap();
     assert_eq!(listed.list.len(), 3);
@@ -262,7 +262,7 @@ fn search_times_out_without_records() {
     while result.is_none() {
         result = member.retry(&Zone::default());
         rounds += 1;
-        assert!(rounds < 100, "it never ends");
+        assert!(rounds < 100, "the search never times out");
     }
     assert_eq!(member.now.since(Instant::from_nanos(1)), Duration::from_secs(60));
     let refusal = result.unwrap().unwrap_err();
@@ -270,14 +270,16 @@ fn search_times_out_without_records() {
     assert_eq!(refusal.hints[1], format!("{PLAIN}: no SRV record"));
 }
 
-/// Answers all queries of a renewal at once. Returns the list that it finds.
+/// Wakes `refresh` and answers all of its queries. Returns the list that it finds.
 fn run_refresh(
     refresh: &mut SrvRefresh,
     now: Instant,
     zone: &Zone,
     differences: &[String],
 ) -> Result<Option<SrvList>, Refusal> {
-    let (mut ops, mut calls, mut out) = (DiskOps::default(), 0, Vec::new());
+    let mut ops = DiskOps::default();
+    let mut calls = 0;
+    let mut out = Vec::new();
     let list = InitialCluster::parse("infra0=http://10.0.1.10:2380").unwrap();
     let mut fx = Effects::new(&mut ops, &mut calls, &mut out);
     refresh.wake(now, &list, differences, &mut fx)?;
@@ -305,7 +307,7 @@ fn service_name_selects_records_of_its_cluster() {
 
 #[test]
 fn list_is_refreshed_while_peers_differ_until_timeout() {
-    let config = Asked {
+    let config = SrvDiscovery {
         domain: "example.com".into(),
         service: "".into(),
         state: ClusterState::New,
@@ -321,7 +323,7 @@ fn list_is_refreshed_while_peers_differ_until_timeout() {
     assert_eq!(poll(0, &[]), Ok(None));
     let listed = poll(10, &differs).unwrap().expect("DNS has a list");
     assert_eq!(listed.list.len(), 3);
-    assert_eq!(poll(11, &differs), Ok(None), "there is a pause");
+    assert_eq!(poll(11, &differs), Ok(None), "the next refresh is not due");
     assert_eq!(poll(20, &[]), Ok(None));
     assert_eq!(refresh.deadline(), None, "there is nothing to do");
     let mut poll = |seconds, differences: &[String]| {
@@ -338,7 +340,7 @@ fn list_is_refreshed_while_peers_differ_until_timeout() {
         run_refresh(&mut refresh, at(seconds), &Zone::guide(), differences)
     };
     assert!(poll(10, &differs).unwrap().is_some());
-    assert_eq!(poll(70, &[]), Ok(None), "that is over");
+    assert_eq!(poll(70, &[]), Ok(None), "the conflict is forgotten");
     assert!(poll(80, &differs).is_ok());
 }
 

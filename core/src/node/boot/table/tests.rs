@@ -1,3 +1,5 @@
+//! Tests that `decide` follows the boot table in every cell.
+
 use alloc::string::String;
 use alloc::vec;
 
@@ -37,7 +39,7 @@ fn config(row: DirKind, mut settings: Settings) -> Config {
     Config::validate(settings, [0; 32]).unwrap()
 }
 
-/// How the text of the outcome begins, for each cell.
+/// The start of the outcome's text, for each cell.
 fn expected_prefix(cell: BootAction, column: StartMode) -> &'static str {
     match (cell, column) {
         (BootAction::Form, _) => "New(",
@@ -81,7 +83,7 @@ fn each_cell_yields_its_outcome() {
     }
 }
 
-/// Each row and column is at its own index, so the names find their cells.
+/// `cell` indexes the table by the discriminants.
 #[test]
 fn rows_and_columns_match_their_indexes() {
     assert!(ROWS.iter().enumerate().all(|(i, row)| *row as usize == i));

@@ -1,0 +1,54 @@
+//! The result of the boot sequence, from which a replica or a proxy is built.
+
+use alloc::boxed::Box;
+use alloc::vec::Vec;
+
+use crate::base::id::{LogId, LogOwner};
+use crate::base::member::Member;
+use crate::raft::{ConfState, HardState, Log};
+use crate::state::cluster::identity::Identity;
+use crate::state::cluster::list::InitialCluster;
+use crate::state::entry::command::ClockUpdate;
+use crate::storage::checkpoint::{self, SegmentFiles};
+use crate::storage::snap::SnapshotDir;
+use crate::storage::wal::Wal;
+
+/// The state with which a member starts running.
+#[derive(Debug)]
+pub(crate) struct BootOutcome {
+    pub(crate) owner: LogOwner,
+    pub(crate) identity: Identity,
+    /// Whether this start created the log, so no data can have been lost.
+    pub(crate) fresh: bool,
+    pub(crate) wal: Wal,
+    pub(crate) snap_dir: SnapshotDir,
+    pub(crate) segments: SegmentFiles,
+    pub(crate) hard: HardState,
+    pub(crate) log: Log,
+    pub(crate) snapshot: Option<RestoredSnapshot>,
+    /// Whether this member campaigns at once: it has the lowest ID in a new cluster, or is the only
+    /// member after `-force-new-cluster`.
+    pub(crate) campaign: bool,
+    /// The members that the cluster reported when this member joined; otherwise empty. Only the log
+    /// defines the membership, but the log has to come from one of these members.
+    pub(crate) join_members: Vec<Member>,
+}
+
+/// A snapshot that was read from disk.
+#[derive(Debug)]
+pub(crate) struct RestoredSnapshot {
+    pub(crate) last: LogId,
+    pub(crate) conf: ConfState,
+    pub(crate) content: checkpoint::LoadedSnapshot,
+    /// The last update of each kind to the leader's clock, from the log up to `last`. Needed only
+    /// for snapshots of the first release, which lack the leader's clock.
+    pub(crate) clock: Vec<ClockUpdate>,
+}
+
+/// The role in which the node continues after it has booted.
+#[derive(Debug)]
+pub(crate) enum BootResult {
+    Member(Box<BootOutcome>),
+    /// A proxy of these members or, if the list is empty, of the cluster in the flags.
+    Proxy(InitialCluster),
+}
