@@ -1,4 +1,4 @@
-//! Parses flags in Go's syntax.
+//! Parses the command line with the syntax of Go's `flag` package, as etcd does.
 
 use alloc::borrow::ToOwned as _;
 use alloc::format;
@@ -9,17 +9,17 @@ use super::{Flag, closest, sanitize};
 use crate::base::error::Refusal;
 use crate::base::secret::redact;
 
-/// What a command line requests.
+/// A parsed command line.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Arguments {
-    /// The help.
+    /// `-h` or `-help` was given.
     Help,
     /// The names of the flags, without dashes, and their values. If a flag is repeated, the last
     /// one wins.
     Flags(Vec<(&'static str, String)>),
 }
 
-/// Parses the arguments, without the program's name. As in Go, `-name value`, `--name value` and
+/// Parses the arguments, without the binary's name. As in Go, `-name value`, `--name value` and
 /// `-name=value` are the same. The argument after `-name` is its value, whatever it looks like. A
 /// boolean flag takes a value only after `=`. Values are not checked here.
 ///
@@ -77,8 +77,8 @@ pub fn read(
     Ok(Arguments::Flags(given))
 }
 
-/// The flag that was meant, if it was copied from a page that turned its hyphens into dashes, or
-/// from a file whose lines end in carriage returns.
+/// Recovers a known flag whose hyphens a web page turned into dashes, or which ends in a carriage
+/// return.
 fn sanitize_flag(arg: &str, flags: &[&Flag]) -> Option<String> {
     let (name, value) = arg.split_at(arg.find('=').unwrap_or(arg.len()));
     let plain = sanitize::clean_name(name);

@@ -1,35 +1,34 @@
-//! Bounds on the memory of a member, and on its work in one turn. No flag sets them.
+//! Internal limits on a member's memory, and on its work per loop iteration. No flag sets them.
 
 use serde::{Deserialize, Serialize};
 
 use crate::base::time::Duration;
 use crate::raft;
 
-/// The bounds of a member. The simulator lowers them, so that short runs reach them.
+/// The internal limits of a member. The simulator lowers them, so that short runs reach them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Bounds {
-    /// Bytes of entries that are applied at once, before other work gets a turn. Their clients get
-    /// their answers then, and send the next requests while more is applied.
+    /// The bytes of entries applied in one iteration. Their clients then get their responses, and
+    /// can send new requests while more entries are applied.
     pub apply_bytes: usize,
-    /// Bytes of applied entries after which a new snapshot is made, however few entries they are.
-    /// If the last snapshot was larger, its size is the limit, so that snapshots cost no more than
-    /// the writes between them. The segments of a checkpoint have a quarter of this size.
+    /// The bytes of applied entries that trigger a snapshot, regardless of the entry count. If the
+    /// last snapshot was larger, its size is the threshold, so that snapshots cost no more than the
+    /// writes between them. A checkpoint segment has a quarter of this size.
     pub log_bytes: u64,
-    /// Bytes of a snapshot that costs next to nothing. If the last one was larger, the number of
-    /// entries is no reason for a new one. Above four times this size, v3 keys go into segments, and
-    /// followers fetch a snapshot in chunks.
+    /// The size in bytes up to which a snapshot is cheap. If the last one was larger, the entry
+    /// count does not trigger a new one. Above four times this size, v3 keys go into segments, and
+    /// followers fetch snapshots in chunks.
     pub small_snapshot: u64,
-    /// The most bytes of applied entries that stay in memory, for followers that lag a little.
+    /// The maximum bytes of applied entries retained in memory for slightly lagging followers.
     pub catch_up_bytes: usize,
-    /// Client requests that may wait at the same time; more are refused.
+    /// The maximum number of pending client requests. More are refused.
     pub requests: usize,
-    /// Bytes of client requests that may wait for a leader; more are refused.
+    /// The maximum bytes of client requests that wait for a leader. More are refused.
     pub request_bytes: usize,
-    /// Messages that may wait until their senders are known. Any more are lost, as any message may
-    /// be.
+    /// The maximum number of peer messages held until their senders are known. More are dropped.
     pub held_messages: usize,
-    /// The leader logs the remaining TTL of a lease that was not renewed for this long. A leader change
-    /// can delay the expiry by as much. Renewals that come more often need no log entry.
+    /// The leader logs the remaining TTL of a lease that was not renewed for this long. A leader
+    /// change can delay the expiry by as much. More frequent renewals need no log entry.
     pub lease_checkpoint: Duration,
     /// The limits of Raft.
     pub raft: raft::RaftLimits,
@@ -52,8 +51,8 @@ impl Default for Bounds {
 }
 
 impl Bounds {
-    /// The bounds of a process that may use `memory` bytes. The recent log, the values since the last
-    /// checkpoint and the segment in the making are all on the heap, so a small machine keeps less of them.
+    /// The bounds of a process that may use `memory` bytes. The recent log, the values since the
+    /// last checkpoint and the segment being built are all on the heap, so they scale with memory.
     pub(super) fn for_memory(memory: Option<u64>) -> Self {
         let default = Self::default();
         let share = memory.map_or(u64::MAX, |memory| (memory / 16).max(1 << 20));
@@ -65,18 +64,18 @@ impl Bounds {
         }
     }
 
-    /// Bytes of a snapshot that are encoded and synced at a time. A write to the log may have to wait
-    /// for one such piece.
+    /// The bytes of a snapshot that are encoded and synced at a time. A WAL write may have to wait
+    /// for one such chunk.
     pub(crate) const fn snapshot_chunk(&self) -> u64 {
         self.small_snapshot.saturating_mul(4)
     }
 
-    /// Bytes of a segment of a checkpoint.
+    /// The size of a checkpoint segment, in bytes.
     pub(crate) const fn segment_bytes(&self) -> u64 {
         self.log_bytes.div_ceil(4)
     }
 
-    /// Bytes of a segment that are synced at a time, and of the smallest chunk of a transfer.
+    /// The bytes of a segment that are synced at a time; also the smallest chunk of a transfer.
     pub(crate) const fn segment_chunk(&self) -> u64 {
         self.segment_bytes().div_ceil(32)
     }
@@ -85,7 +84,7 @@ impl Bounds {
 /// The bounds that a member has reached since its start.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BoundsReached {
-    /// [`Bounds::apply_bytes`] has left entries for another turn.
+    /// [`Bounds::apply_bytes`] has deferred entries to a later iteration.
     pub apply_bytes: bool,
     /// A snapshot was made because of [`Bounds::log_bytes`].
     pub log_bytes: bool,
@@ -93,7 +92,7 @@ pub struct BoundsReached {
     pub catch_up_bytes: bool,
     /// A client was refused because of [`Bounds::requests`] or [`Bounds::request_bytes`].
     pub requests: bool,
-    /// A message was lost because of [`Bounds::held_messages`].
+    /// A message was dropped because of [`Bounds::held_messages`].
     pub held_messages: bool,
     /// The limits of Raft.
     pub raft: raft::LimitsReached,

@@ -1,7 +1,6 @@
-//! The effective value of each flag, and where it comes from.
+//! Computes the effective value of each flag, for validation and for `-print-config`.
 //!
-//! A value was given, stands for a given flag of 0.4, follows from another flag, or is the default.
-//! The checks and `-print-config` find it in the same way.
+//! A value is given, translated from a flag of etcd 0.4, derived from another flag, or the default.
 
 use alloc::borrow::ToOwned as _;
 use alloc::format;
@@ -9,6 +8,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::{Settings, ValueSource, flags, grammar};
+use crate::base::time::Duration;
 
 /// Where a value comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,13 +24,12 @@ pub enum Origin {
     },
     /// The default.
     Default,
-    /// It follows from the value of this flag.
+    /// The value is derived from that of this flag.
     Derived(&'static str),
 }
 
-/// The flags of 2.0, each with the flag of 0.4 that stands for it. The second flag of 0.4, if there
-/// is one, gives only the port: as in 2.0, a member also listens on an address that is only
-/// advertised, unless a flag says where to listen.
+/// The flags of etcd 2.0, each with its equivalent in 0.4. The optional second 0.4 flag supplies
+/// only the port: as in 2.0, a member listens on its advertised port unless a flag says otherwise.
 pub(super) const LEGACY_FLAGS: [(&str, &str, Option<&str>); 4] = [
     ("initial-advertise-peer-urls", "peer-addr", None),
     ("advertise-client-urls", "addr", None),
@@ -54,14 +53,26 @@ impl Settings {
         }
     }
 
-    /// The effective value.
     pub(super) fn value(&self, flag: &str) -> String {
         self.effective(flag).0
     }
 
-    /// Whether a boolean flag is on.
+    /// The effective value of a boolean flag.
     pub(super) fn is_on(&self, flag: &str) -> bool {
         grammar::boolean(&self.value(flag)).unwrap_or_default()
+    }
+
+    /// The effective value of a numeric flag; 0 if it is empty or invalid.
+    pub(super) fn number(&self, flag: &str) -> u64 {
+        grammar::number(&self.value(flag)).unwrap_or_default()
+    }
+
+    pub(super) fn count(&self, flag: &str) -> usize {
+        usize::try_from(self.number(flag)).unwrap_or(usize::MAX)
+    }
+
+    pub(super) fn millis(&self, flag: &str) -> Duration {
+        Duration::from_millis(self.number(flag))
     }
 
     /// The value of a flag that was not given.
@@ -69,42 +80,39 @@ impl Settings {
         if let Some(from_legacy) = self.legacy(flag) {
             return from_legacy;
         }
+        let is_given = |flag| self.given(flag).is_some();
         match flag {
             "data-dir" => (format!("{}.quorate", self.value("name")), Origin::Derived("name")),
             "log-format" if self.text("logger") == Some("zap") => {
                 ("json".to_owned(), Origin::Derived("logger"))
             }
-            "log-outputs" if self.given("log-output").is_some() => {
+            "log-outputs" if is_given("log-output") => {
                 (self.value("log-output"), Origin::Derived("log-output"))
             }
-            "max-body-bytes" => self.body_bytes(),
-            "initial-cluster" if self.uses_discovery() => (String::new(), Origin::Default),
+            // In etcd, `-max-request-bytes` limits only v3 requests. So it may raise this limit,
+            // but not lower it: requests that etcd accepts by default must be accepted here.
+            "max-body-bytes"
+                if self.number("max-request-bytes")
+                    > grammar::number(flags::default_of(flag)).unwrap_or_default() =>
+            {
+                (self.value("max-request-bytes"), Origin::Derived("max-request-bytes"))
+            }
+            "initial-cluster" if is_given("discovery") || is_given("discovery-srv") => {
+                (String::new(), Origin::Default)
+            }
             "initial-cluster" => {
                 (self.single_member_list(), Origin::Derived("initial-advertise-peer-urls"))
             }
-            _ => {
-                let default = flags::find(flag).map_or("", |flag| flag.default);
-                (default.to_owned(), Origin::Default)
-            }
+            _ => (flags::default_of(flag).to_owned(), Origin::Default),
         }
     }
 
-    /// In etcd, `-max-request-bytes` limits only the v3 API. So it may raise the limit here, but
-    /// not lower it: requests that etcd accepts by default must be accepted here.
-    fn body_bytes(&self) -> (String, Origin) {
-        let default = flags::find("max-body-bytes").map_or("", |flag| flag.default);
-        let number = |text: &str| grammar::number(text).unwrap_or_default();
-        match self.text("max-request-bytes") {
-            Some(raised) if number(raised) > number(default) => {
-                (raised.to_owned(), Origin::Derived("max-request-bytes"))
-            }
-            _ => (default.to_owned(), Origin::Default),
-        }
-    }
-
+    /// The value that a given flag of etcd 0.4 implies for `flag`.
     fn legacy(&self, flag: &str) -> Option<(String, Origin)> {
         let (_, whole, port) = LEGACY_FLAGS.into_iter().find(|(new, ..)| *new == flag)?;
-        let scheme = self.legacy_scheme(flag);
+        // An address of 0.4 has no scheme. It uses TLS if its port has a certificate.
+        let certificate = if flag.contains("peer") { "peer-cert-file" } else { "cert-file" };
+        let scheme = if self.non_empty(certificate).is_some() { "https" } else { "http" };
         if let Some(address) = self.text(whole) {
             return Some((format!("{scheme}://{address}"), Origin::Derived(whole)));
         }
@@ -113,21 +121,10 @@ impl Settings {
         Some((format!("{scheme}://:{}", url.port()), Origin::Derived(advertised)))
     }
 
-    /// The scheme for an address of 0.4, which has none: https if that side has a certificate.
-    fn legacy_scheme(&self, flag: &str) -> &'static str {
-        let certificate = if flag.contains("peer") { "peer-cert-file" } else { "cert-file" };
-        let given = self.text(certificate).is_some_and(|file| !file.is_empty());
-        if given { "https" } else { "http" }
-    }
-
-    /// Whether the list of members comes from somewhere else.
-    fn uses_discovery(&self) -> bool {
-        ["discovery", "discovery-srv"].iter().any(|flag| self.given(flag).is_some())
-    }
-
-    /// The list of a cluster that consists of this member alone.
+    /// The member list of a single-member cluster.
     fn single_member_list(&self) -> String {
-        let (name, urls) = (self.value("name"), self.value("initial-advertise-peer-urls"));
+        let name = self.value("name");
+        let urls = self.value("initial-advertise-peer-urls");
         let mut urls: Vec<&str> = urls.split(',').map(str::trim).collect();
         urls.sort_unstable();
         let pairs: Vec<String> = urls.iter().map(|url| format!("{name}={url}")).collect();

@@ -1,4 +1,4 @@
-//! The environment variables of the flags.
+//! Reads flag values from `ETCD_…` environment variables.
 
 use alloc::format;
 use alloc::string::String;
@@ -9,30 +9,28 @@ use super::{
 };
 pub use crate::compat::config::environment::*;
 
-/// The one variable of etcd that stands for no flag. etcd starts on some processors only if it is
-/// set.
+/// The only etcd variable without a flag. etcd needs it to start on some CPU architectures.
 const ARCH_VARIABLE: &str = "ETCD_UNSUPPORTED_ARCH";
 
 /// The variables that were not used.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct UnusedVariables {
-    /// The flags that were given, and so override their variables.
+    /// The flags on the command line that override their variables.
     pub shadowed: Vec<&'static str>,
-    /// The variables `ETCD_…` that stand for no flag, each with the one that may be meant.
+    /// The `ETCD_…` variables that match no flag, each with a suggestion if there is one.
     pub unknown: Vec<String>,
 }
 
 impl Settings {
-    /// Takes the values of flags that were not given from environment variables. `accepts` selects
-    /// the flags of this command; the variables of others are ignored without a notice. An empty
-    /// variable is ignored too.
+    /// Fills in flags that were not given from environment variables. `accepts` selects the flags
+    /// of this command. Variables of other flags, and empty variables, are silently ignored.
     pub fn take_environment(
         &mut self,
         variables: impl IntoIterator<Item = (String, String)>,
         accepts: impl Fn(&str) -> bool,
     ) -> UnusedVariables {
-        let named =
-            variables.into_iter().filter(|(name, _)| name.contains("ETCD_")).map(clean_assignment);
+        let named = variables.into_iter().filter(|(name, _)| name.contains("ETCD_"));
+        let named = named.map(|(name, text)| clean_assignment(&name, text));
         let relevant = named.filter(|(name, _)| name.starts_with("ETCD_") && name != ARCH_VARIABLE);
         let mut variables: Vec<(String, String)> = relevant.collect();
         variables.sort();
@@ -46,7 +44,7 @@ impl Settings {
                 Some(flag) if !accepts(flag.name) || text.is_empty() => {}
                 Some(flag) if self.given(flag.name).is_some() => unused.shadowed.push(flag.name),
                 Some(flag) => {
-                    self.set(flag.name, GivenValue { text, source: ValueSource::Environment })
+                    self.set(flag.name, GivenValue { text, source: ValueSource::Environment });
                 }
             }
         }
@@ -58,10 +56,9 @@ fn flag_of(name: &str) -> Option<&'static Flag> {
     flags::all().find(|flag| flag.scope != Scope::Program && variable_name(flag.name) == name)
 }
 
-/// Removes what a file had around the whole assignment or before it: `export `, a byte-order mark,
-/// quotation marks.
-fn clean_assignment((name, text): (String, String)) -> (String, String) {
-    let plain = sanitize::clean_name(&name);
+/// Strips `export `, a byte-order mark, and quotation marks around the whole assignment.
+fn clean_assignment(name: &str, text: String) -> (String, String) {
+    let plain = sanitize::clean_name(name);
     let quote = name.trim_start_matches('\u{feff}').chars().next().filter(|c| "\"'".contains(*c));
     let text = match quote.and_then(|quote| text.trim_end().strip_suffix(quote)) {
         Some(inner) => inner.into(),
@@ -70,7 +67,6 @@ fn clean_assignment((name, text): (String, String)) -> (String, String) {
     (plain, text)
 }
 
-/// The variable that was probably meant.
 fn suggest_variable(name: &str) -> Option<String> {
     let names = flags::all().filter(|flag| flag.scope != Scope::Program).map(|flag| flag.name);
     closest(name.strip_prefix("ETCD_")?, names).map(variable_name)

@@ -1,8 +1,8 @@
-//! The HTTP proxy in the environment, which members do not use.
+//! Detects an HTTP proxy in the environment that etcd would use, but Quorate does not.
 //!
-//! Like every program in Go, etcd obeys `HTTP_PROXY`, `HTTPS_PROXY` and `NO_PROXY`, even between
-//! members. Members of Quorate connect to each other directly. If that makes a difference, the log
-//! says so, because somebody may have relied on the proxy.
+//! Like any Go program, etcd obeys `HTTP_PROXY`, `HTTPS_PROXY` and `NO_PROXY`, even between
+//! members. Quorate members connect to each other directly. If that makes a difference, it is
+//! logged, because the operator may have relied on the proxy.
 
 use alloc::string::{String, ToString as _};
 use core::net::IpAddr;
@@ -32,7 +32,7 @@ impl EnvironmentProxy {
         })
     }
 
-    /// The variable with the proxy that etcd would use for a URL, if there is one.
+    /// The variable that names the proxy which etcd would use for `url`, if any.
     fn variable_for(&self, url: &Url) -> Option<&'static str> {
         let (value, variable) = match url.scheme() {
             Scheme::Http => (&self.http, "HTTP_PROXY"),
@@ -87,7 +87,8 @@ mod tests {
     #[test]
     fn proxy_applies_where_go_would_use_it() {
         let is_proxied = |except: &str, url: &str| {
-            let (http, https) = ("http://p:3128".to_string(), String::new());
+            let http = "http://p:3128".to_string();
+            let https = String::new();
             let proxy = EnvironmentProxy { http, https, except: except.to_string() };
             proxy.variable_for(&Url::parse(url).unwrap()).is_some()
         };

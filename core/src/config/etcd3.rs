@@ -1,4 +1,4 @@
-//! Tells whether a member was set up for etcd 3 or for etcd 2, where the two read a flag differently.
+//! Detects whether a member was configured for etcd 3 or etcd 2, which read some flags differently.
 
 use super::{Settings, ValueSource, flags};
 use crate::storage::provenance::Provenance;
@@ -45,8 +45,8 @@ pub(super) fn is_new_in_etcd_3(name: &str) -> bool {
 }
 
 impl Settings {
-    /// Whether etcd 3's reading applies: the data is from etcd 3, or etcd 2 could not have started with
-    /// these settings. A data directory of an earlier release keeps the reading that it ran with.
+    /// Whether etcd 3's semantics apply: the data is from etcd 3, or etcd 2 could not have started
+    /// with these settings. A data directory of an earlier Quorate release keeps etcd 2's.
     pub(super) fn follows_etcd_3(&self) -> bool {
         match self.provenance() {
             Some(Provenance::EarlierRelease) => false,

@@ -1,4 +1,4 @@
-//! The settings that say what the client port serves, and to whom.
+//! The settings that control which APIs the client port serves, and to which clients.
 
 use alloc::format;
 use alloc::vec::Vec;
@@ -12,12 +12,12 @@ use crate::base::error::Refusal;
 pub(super) const FLAGS: [&str; 5] =
     ["ca-file", "client-cert-auth", "enable-grpc-gateway", "enable-v2", "v2-deprecation"];
 
-/// What the client port serves, and to whom. [`api::exposure`](crate::api::exposure) applies it.
+/// The APIs that the client port serves, and to which clients.
+/// [`api::exposure`](crate::api::exposure) enforces it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Exposure {
     pub(crate) v2_keys: V2Keys,
     pub(crate) gateway: bool,
-    /// The prefixes of the flags of each port that has a trusted CA, but demands no certificate.
     pub(crate) optional_certificates: Vec<&'static str>,
     certificates_name_users: bool,
 }
@@ -26,20 +26,20 @@ pub struct Exposure {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum V2Keys {
     Off,
-    /// No flag says: they are served unless that would open a cluster that only has v3 users.
+    /// No flag is set. The keys are served unless that would expose a cluster with only v3 users.
     Default,
     On,
 }
 
 impl Exposure {
-    /// Whether the common name of a client's certificate is the name of a user. As in etcd, that takes
-    /// `-client-cert-auth`: the other flags that demand a certificate grant no rights with it.
+    /// Whether a client certificate's common name identifies a user. As in etcd, this needs
+    /// `-client-cert-auth`. The other flags that require a certificate grant no permissions by it.
     pub const fn certificates_name_users(&self) -> bool {
         self.certificates_name_users
     }
 
-    /// The prefixes (`peer-` or none) of the flags of each port that has a trusted CA, but demands no
-    /// certificate.
+    /// The flag prefix (`peer-` or empty) of each port that has a trusted CA, but does not require
+    /// a certificate.
     pub fn optional_certificates(&self) -> &[&'static str] {
         &self.optional_certificates
     }
@@ -67,7 +67,7 @@ impl Default for Exposure {
 }
 
 impl Config {
-    /// What the client port serves, and to whom.
+    /// The APIs that the client port serves, and to which clients.
     pub fn exposure(&self) -> Exposure {
         let ports = [(&self.security.client, ""), (&self.security.peer, "peer-")];
         let optional = ports.into_iter().filter_map(|(tls, prefix)| {
@@ -82,7 +82,7 @@ fn is_v2_deprecated(settings: &Settings) -> bool {
     settings.value("v2-deprecation") != "not-yet"
 }
 
-/// Refuses settings that turn the v2 keys both on and off, in etcd's words.
+/// Refuses settings that both enable and disable the v2 keys, with etcd's message.
 pub(super) fn check(settings: &Settings) -> Result<(), Refusal> {
     let is_requested = settings.given("enable-v2").is_some() && settings.is_on("enable-v2");
     if !(is_requested && is_v2_deprecated(settings)) {

@@ -1,15 +1,15 @@
-//! The configuration file (`-config-file`), in YAML as in etcd.
+//! Parses the configuration file (`-config-file`), which is YAML as in etcd.
 //!
-//! Its keys are the names of the flags. The flags for TLS are below `client-transport-security` and
-//! `peer-transport-security`, without their `peer-`. As in etcd, a file counts alone: flags and
-//! variables are ignored.
+//! The keys are the flag names. The TLS flags are nested under `client-transport-security` and
+//! `peer-transport-security`, without their `peer-` prefix. As in etcd, a file replaces all flags
+//! and environment variables.
 
 use alloc::borrow::{Cow, ToOwned as _};
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use saphyr_parser::{Event, Marker, Parser, ScalarStyle, ScanError};
+use saphyr_parser::{Event, Marker, Parser, ScalarStyle};
 
 use super::grammar::Grammar;
 use super::settings::display_name;
@@ -17,11 +17,10 @@ use super::{Flag, GivenValue, Scope, Settings, ValueSource, closest, flags};
 use crate::base::error::Refusal;
 use crate::base::secret::redact;
 
-/// The sections of a file, and the prefix that their flags have outside it.
+/// The sections of a file, each with the prefix of its flags on the command line.
 const SECTIONS: [(&str, &str); 2] =
     [("client-transport-security", "client-"), ("peer-transport-security", "peer-")];
 
-/// A key with its value.
 #[derive(Debug)]
 struct YamlEntry<'a> {
     key: Cow<'a, str>,
@@ -31,13 +30,12 @@ struct YamlEntry<'a> {
 
 #[derive(Debug)]
 enum YamlValue<'a> {
-    /// Text, and whether it has no quotation marks.
-    Text(Cow<'a, str>, bool),
+    /// A scalar. `ScalarStyle::Plain` means that it is not quoted.
+    Text(Cow<'a, str>, ScalarStyle),
     List(Vec<Cow<'a, str>>),
     Section(Vec<YamlEntry<'a>>),
 }
 
-/// Why a file cannot be read, and where.
 #[derive(Debug)]
 struct ParseError {
     cause: String,
@@ -48,7 +46,7 @@ impl ParseError {
     fn into_refusal(self, path: &str, text: &str) -> Refusal {
         let Self { cause, line } = self;
         let mut lines = (1..).zip(text.lines()).skip(line.saturating_sub(1));
-        // A parser reports a tab at the end of the value before it.
+        // The parser reports a tab at the end of the preceding value.
         if let Some((line, _)) = lines.clone().take(2).find(|(_, text)| text.starts_with('\t')) {
             return read_error(path, &format!("line {line}: it begins with a tab"))
                 .hint("indent the line with spaces: YAML does not allow tabs there");
@@ -59,13 +57,13 @@ impl ParseError {
 }
 
 impl Settings {
-    /// The configuration file that replaces these settings, if one is named.
+    /// The path of the configuration file that replaces these settings, if any.
     pub fn config_file(&self) -> Option<&str> {
-        self.text("config-file").filter(|path| !path.is_empty())
+        self.non_empty("config-file")
     }
 
-    /// The settings in a configuration file, and lines for the log. The lines name the present
-    /// settings that the file replaces, and its unknown keys.
+    /// Parses a configuration file. Also returns log lines that name the settings in `self` which
+    /// the file replaces, and the file's unknown keys.
     ///
     /// # Errors
     /// The file is not YAML, or a value is invalid for its key. The refusal names the line.
@@ -95,7 +93,6 @@ impl Settings {
     }
 }
 
-/// The content of a file.
 #[derive(Debug, Default)]
 struct ConfigFile {
     settings: Settings,
@@ -113,7 +110,7 @@ impl ConfigFile {
                         contents.add(entry, flag_in_section(prefix, &entry.key))?;
                     }
                 }
-                (Some(_), YamlValue::Text(text, true)) if is_null(text) => {}
+                (Some(_), YamlValue::Text(text, ScalarStyle::Plain)) if is_null(text) => {}
                 (Some((name, _)), _) => {
                     let cause = format!("{name} must have keys of its own below it");
                     return Err(ParseError { cause, line: entry.line });
@@ -125,7 +122,7 @@ impl ConfigFile {
     }
 
     fn add(&mut self, entry: &YamlEntry<'_>, flag: Option<&Flag>) -> Result<(), ParseError> {
-        let (key, line) = (&entry.key, entry.line);
+        let YamlEntry { key, line, .. } = entry;
         let Some(flag) = flag else {
             let names = flags::all().filter(|flag| is_key(flag)).map(|flag| flag.name);
             let names = names.chain(SECTIONS.iter().map(|(name, _)| *name));
@@ -134,7 +131,8 @@ impl ConfigFile {
             return Ok(());
         };
         let text = match &entry.value {
-            YamlValue::Text(text, plain) => scalar(flag, text, *plain),
+            YamlValue::Text(text, ScalarStyle::Plain) => plain_scalar(flag, text),
+            YamlValue::Text(text, _) => Ok(Some(String::from(&**text))),
             // The flag would split the name, and accept each part.
             YamlValue::List(items)
                 if flag.name.ends_with("-allowed-cn")
@@ -147,8 +145,9 @@ impl ConfigFile {
                 Err(format!("{key} takes a single value, and no keys below it"))
             }
         };
-        // A key without a value, or with an empty one, is ignored.
+        let line = *line;
         let text = text.map_err(|cause| ParseError { cause, line })?;
+        // A key without a value, or with an empty one, is ignored.
         if let Some(text) = text.filter(|text| !text.is_empty()) {
             self.settings.set(flag.name, GivenValue { text, source: ValueSource::File { line } });
         }
@@ -156,7 +155,7 @@ impl ConfigFile {
     }
 }
 
-/// The flag that a key stands for. As in etcd, the key may be in any case.
+/// The flag for a key. As in etcd, keys are case-insensitive.
 fn flag(key: &str) -> Option<&'static Flag> {
     flags::all().filter(|flag| is_key(flag)).find(|flag| flag.name.eq_ignore_ascii_case(key))
 }
@@ -167,8 +166,7 @@ fn flag_in_section(prefix: &str, key: &str) -> Option<&'static Flag> {
     let prefixed = flag(&format!("{prefix}{key}")).or_else(|| {
         flag(&format!("{prefix}cert-{key}")).filter(|flag| flag.name.contains("-allowed-"))
     });
-    // Most flags for clients have no prefix. Flags that begin with `peer-` belong to the other
-    // section.
+    // Most client flags have no prefix. Flags that begin with `peer-` belong to the peer section.
     prefixed.or_else(|| flag(key).filter(|flag| flag.name.starts_with("peer-") == peer))
 }
 
@@ -176,12 +174,8 @@ const fn is_key(flag: &Flag) -> bool {
     !matches!(flag.scope, Scope::Program | Scope::Ignored | Scope::Gone)
 }
 
-/// Reads a single value for its flag. YAML has more ways to write booleans and numbers than flags
-/// have.
-fn scalar(flag: &Flag, text: &str, plain: bool) -> Result<Option<String>, String> {
-    if !plain {
-        return Ok(Some(text.into()));
-    }
+/// Converts an unquoted scalar to a flag value. YAML has more spellings of booleans and numbers.
+fn plain_scalar(flag: &Flag, text: &str) -> Result<Option<String>, String> {
     if is_null(text) {
         return Ok(None);
     }
@@ -214,8 +208,8 @@ fn decode(bytes: &[u8]) -> Option<Cow<'_, str>> {
             let text = core::str::from_utf8(bytes).ok()?;
             let text = text.strip_prefix('\u{feff}').unwrap_or(text);
             // JSON may be indented with tabs, and has none in its strings.
-            let json = text.trim_start().starts_with('{');
-            return Some(if json { text.replace('\t', " ").into() } else { text.into() });
+            let is_json = text.trim_start().starts_with('{');
+            return Some(if is_json { text.replace('\t', " ").into() } else { text.into() });
         }
     };
     let units = bytes[2..].chunks_exact(2).map(|pair| unit([pair[0], pair[1]]));
@@ -226,7 +220,7 @@ fn read_error(path: &str, cause: &str) -> Refusal {
     Refusal::new(format!("cannot read the configuration file {path}: {cause}"))
 }
 
-/// The keys of the first document, which is all that etcd reads.
+/// Parses the first YAML document. As in etcd, later ones are ignored.
 fn entries(text: &str) -> Result<Vec<YamlEntry<'_>>, ParseError> {
     let mut parser = Parser::new_from_str(text);
     loop {
@@ -235,7 +229,7 @@ fn entries(text: &str) -> Result<Vec<YamlEntry<'_>>, ParseError> {
             Event::StreamStart | Event::DocumentStart(_) | Event::Nothing => {}
             Event::StreamEnd | Event::DocumentEnd => return Ok(Vec::new()),
             Event::Scalar(text, ScalarStyle::Plain, ..) if is_null(&text) => return Ok(Vec::new()),
-            Event::MappingStart(..) => return mapping(&mut parser, true),
+            Event::MappingStart(..) => return mapping(&mut parser, 0),
             _ => return Err(error_at("it must consist of lines of the form KEY: VALUE", at)),
         }
     }
@@ -246,13 +240,13 @@ type Events<'a> = Parser<'a, saphyr_parser::StrInput<'a>>;
 fn next<'a>(parser: &mut Events<'a>) -> Result<(Event<'a>, Marker), ParseError> {
     match parser.next_event() {
         Some(Ok((event, span))) => Ok((event, span.start)),
-        Some(Err(error)) => Err(error.into()),
+        Some(Err(error)) => Err(error_at(error.info(), *error.marker())),
         None => Ok((Event::StreamEnd, Marker::new(0, 1, 0))),
     }
 }
 
-/// Reads a mapping to its end. Only the top one may contain others.
-fn mapping<'a>(parser: &mut Events<'a>, top: bool) -> Result<Vec<YamlEntry<'a>>, ParseError> {
+/// Parses a mapping to its end. Only the mapping at `depth` 0 may contain other mappings.
+fn mapping<'a>(parser: &mut Events<'a>, depth: u8) -> Result<Vec<YamlEntry<'a>>, ParseError> {
     let mut entries = Vec::new();
     loop {
         let (key, line) = match next(parser)? {
@@ -261,16 +255,12 @@ fn mapping<'a>(parser: &mut Events<'a>, top: bool) -> Result<Vec<YamlEntry<'a>>,
             (_, at) => return Err(error_at("a key must be a single word", at)),
         };
         let value = match next(parser)? {
-            (Event::Scalar(text, style, ..), _) => {
-                YamlValue::Text(text, style == ScalarStyle::Plain)
-            }
+            (Event::Scalar(text, style, ..), _) => YamlValue::Text(text, style),
             (Event::SequenceStart(..), _) => YamlValue::List(sequence(parser)?),
-            (Event::MappingStart(..), _) if top => YamlValue::Section(mapping(parser, false)?),
+            (Event::MappingStart(..), _) if depth == 0 => YamlValue::Section(mapping(parser, 1)?),
             (Event::Alias(_), at) => {
-                return Err(error_at(
-                    "references (*) are not supported: write the value itself",
-                    at,
-                ));
+                let cause = "references (*) are not supported: write the value itself";
+                return Err(error_at(cause, at));
             }
             (_, at) => return Err(error_at("there are too many levels", at)),
         };
@@ -291,12 +281,6 @@ fn sequence<'a>(parser: &mut Events<'a>) -> Result<Vec<Cow<'a, str>>, ParseError
 
 fn error_at(cause: &str, at: Marker) -> ParseError {
     ParseError { cause: cause.to_owned(), line: at.line() }
-}
-
-impl From<ScanError> for ParseError {
-    fn from(error: ScanError) -> Self {
-        error_at(error.info(), *error.marker())
-    }
 }
 
 #[cfg(test)]

@@ -1,13 +1,13 @@
-//! The flags for the first start of a member.
+//! The bootstrap flags, which apply only to the first start of a member.
 //!
-//! They are kept as they were given, and read only if the data directory is empty. A member with
-//! data ignores them, even if they have become malformed.
+//! They are stored as given, and parsed only if the data directory is empty. A member with data
+//! ignores them, even if they have become malformed.
 
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::refusals::{advertised_twice, check_value, flag_error};
+use super::refusals::{check_conflict, check_value, flag_error};
 use super::settings::display_name;
 use super::{Config, GivenValue, ProxyMode, Scope, Settings, flags, grammar};
 use crate::base::error::Refusal;
@@ -19,7 +19,7 @@ use crate::base::url::{Scheme, Url};
 pub use crate::compat::config::first_start::*;
 use crate::discovery::DiscoveryToken;
 
-/// How a new member gets into a cluster.
+/// The parsed bootstrap flags: how a new member forms or joins a cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Bootstrap {
     /// Where the list of members comes from.
@@ -32,7 +32,7 @@ pub struct Bootstrap {
     pub form: FormPolicy,
 }
 
-/// Where the member list comes from, and whether its members form a cluster or have one.
+/// The source of the member list, and whether to form or join a cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum MemberSource {
     /// Form a cluster with the members of this list, which is not parsed yet.
@@ -41,20 +41,20 @@ pub enum MemberSource {
     Auto(String),
     /// Join the cluster of these members.
     Existing(String),
-    /// Ask a discovery service.
+    /// Get the list from a discovery service.
     Discovery(Discovery),
     /// Look up SRV records.
     Srv(SrvDiscovery),
 }
 
-/// What to look up in DNS, and what to do with the members found.
+/// The options of discovery through DNS SRV records.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SrvDiscovery {
     /// `-discovery-srv`
     pub domain: String,
     /// `-discovery-srv-name`: which cluster of the domain to look for, if it has several.
     pub service: String,
-    /// Whether the members found form a cluster or have one.
+    /// Whether to form a cluster of the members found, or to join theirs.
     pub state: ClusterState,
     /// `-discovery-srv-timeout`: how long to wait for an incomplete list to become complete.
     pub patience: Duration,
@@ -63,9 +63,9 @@ pub struct SrvDiscovery {
 /// `-initial-cluster-state`
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ClusterState {
-    /// The members form a cluster.
+    /// Form a new cluster.
     New,
-    /// The members have a cluster. Join it.
+    /// Join an existing cluster.
     Existing,
     /// Join the cluster of the members if they have one, or form one.
     Auto,
@@ -85,9 +85,9 @@ pub struct Discovery {
 /// `-discovery-fallback`: what a member does if the cluster is full.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fallback {
-    /// It becomes a proxy of the cluster.
+    /// Become a proxy of the cluster.
     Proxy,
-    /// It refuses to start.
+    /// Refuse to start.
     Exit,
 }
 
@@ -96,18 +96,18 @@ pub enum Fallback {
 pub enum FormPolicy {
     /// Every listed member.
     Unanimous,
-    /// None: elections need a majority anyway. etcd's rule.
+    /// None, as in etcd: an election needs a majority anyway.
     Majority,
 }
 
-/// The flags that say where the member list comes from. At most one may be given.
+/// The flags that select the source of the member list. At most one may be given.
 const SOURCE_FLAGS: [&str; 3] = ["initial-cluster", "discovery", "discovery-srv"];
 
 impl Config {
-    /// Reads the flags for the first start. The member list itself is not parsed here.
+    /// Parses the bootstrap flags, except for the member list itself.
     ///
     /// # Errors
-    /// An invalid value, or flags that exclude each other. The refusal has the words of etcd.
+    /// A value is invalid, or flags are mutually exclusive. The message is etcd's.
     pub fn bootstrap(&self) -> Result<Bootstrap, Refusal> {
         let settings = &self.first_start;
         for (flag, given) in settings.iter() {
@@ -115,9 +115,7 @@ impl Config {
             check_value(settings, known, given)?;
         }
         check_single_source(settings)?;
-        if let Some(refusal) = advertised_twice(settings) {
-            return Err(refusal);
-        }
+        check_conflict(settings, "initial-advertise-peer-urls", "peer-addr")?;
         let state = match settings.value("initial-cluster-state").as_str() {
             "existing" => ClusterState::Existing,
             "auto" => ClusterState::Auto,
@@ -125,8 +123,6 @@ impl Config {
         };
         let given = |flag: &str| settings.text(flag).map(String::from);
         let list = settings.expose("initial-cluster");
-        let timeout = grammar::number(&settings.value("discovery-srv-timeout"));
-        let timeout = Duration::from_millis(timeout.unwrap_or_default());
         let members = match (given("discovery"), given("discovery-srv")) {
             (Some(url), _) if state == ClusterState::Existing => {
                 return Err(discovery_conflict(&url));
@@ -134,7 +130,8 @@ impl Config {
             (Some(_), _) => MemberSource::Discovery(discovery(settings)?),
             (None, Some(domain)) => {
                 let service = settings.value("discovery-srv-name");
-                MemberSource::Srv(SrvDiscovery { domain, service, state, patience: timeout })
+                let patience = settings.millis("discovery-srv-timeout");
+                MemberSource::Srv(SrvDiscovery { domain, service, state, patience })
             }
             (None, None) => match state {
                 ClusterState::New => MemberSource::New(list),
@@ -151,17 +148,13 @@ impl Config {
             "majority" => FormPolicy::Majority,
             _ => FormPolicy::Unanimous,
         };
-        Ok(Bootstrap {
-            members,
-            advertise_peer_urls,
-            token: settings.value("initial-cluster-token"),
-            form,
-        })
+        let token = settings.value("initial-cluster-token");
+        Ok(Bootstrap { members, advertise_peer_urls, token, form })
     }
 
-    /// The same configuration, for a member that adds itself to a running cluster. `endpoints` has
-    /// client URLs of that cluster, separated by commas. A member with data continues from it. With
-    /// `replaces`, a member without data replaces the listed member that has lost its data.
+    /// Configures a member that adds itself to a running cluster (`quorate join`). `endpoints` is a
+    /// comma-separated list of that cluster's client URLs. With `replaces`, the member replaces a
+    /// listed member that has lost its data. A member that already has data simply restarts.
     ///
     /// # Errors
     /// There is no endpoint, or one is not a URL.
@@ -190,7 +183,6 @@ impl Config {
 }
 
 fn discovery(settings: &Settings) -> Result<Discovery, Refusal> {
-    // Like every value, it was checked before.
     let token = DiscoveryToken::parse(&settings.expose("discovery"))
         .map_err(|cause| flag_error(&format!("-discovery: {cause}")))?;
     let proxy = settings.expose("discovery-proxy");

@@ -1,7 +1,5 @@
-//! The definition of a flag.
-//!
-//! The command line, the environment, the checks, the help, the completions, the manual page and
-//! `-print-config` all read the same definition.
+//! The definition of a flag, shared by the command line, the environment, validation, the help, the
+//! completions, the manual page and `-print-config`.
 
 use super::grammar::{self, Grammar};
 pub use crate::compat::config::flag::*;
@@ -11,79 +9,75 @@ pub use crate::compat::config::flag::*;
 pub struct Flag {
     /// The name without dashes.
     pub name: &'static str,
-    /// The name of its value in the help. Empty for a boolean flag, whose value follows `=` or is
-    /// omitted.
+    /// The placeholder for the value in the help. Empty for a boolean flag.
     pub value: &'static str,
     /// The format of a value.
     pub grammar: Grammar,
-    /// The default value. Empty if there is none, or if it follows from other flags; then the help
-    /// says how.
+    /// The default value. Empty if there is none, or if it is derived as the help describes.
     pub default: &'static str,
-    /// One sentence without the default.
+    /// The help text, without the default.
     pub help: &'static str,
-    /// When the flag counts.
+    /// When the flag applies.
     pub scope: Scope,
 }
 
-/// When a flag counts.
+/// When a flag applies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Scope {
     /// At every start.
     Always,
     /// Only while the data directory holds no member. Afterwards the flag is ignored, even if it is
-    /// malformed. [`Flag::is_ignored_with_data`] knows an exception.
+    /// malformed. [`Flag::is_ignored_with_data`] has one exception.
     FirstStart,
-    /// It belongs to a feature that this version does not have, and is refused. Only its `inert`
-    /// values are accepted: they request nothing.
+    /// The flag belongs to an unsupported feature, and is refused unless its value is `inert`.
     Missing {
         /// The feature.
         feature: &'static str,
-        /// The values that request nothing.
+        /// The values that leave the feature off.
         inert: &'static [&'static str],
     },
-    /// It requests something that does not exist here, and that neither data nor access depends on.
-    /// The value is checked. The log says once that it has no effect, unless it is the default,
-    /// which is true anyway.
+    /// The flag has no effect here, and neither data safety nor access control depends on it. Its
+    /// value is checked. Any value but the default is logged once as ineffective.
     NoEffect {
-        /// The reason, as it follows "have no effect: ".
+        /// The reason, worded to follow "have no effect: ".
         why: &'static str,
     },
-    /// A flag of 0.4 that means nothing since 2.0.
+    /// A flag of etcd 0.4 that is ignored since 2.0.
     Ignored,
-    /// A flag of 0.4 that users must replace by a different one since 2.0.
+    /// A flag of etcd 0.4 that is refused since 2.0, with a hint at its successor.
     Gone,
-    /// It requests something other than a start, and has no environment variable.
+    /// The flag selects an action other than starting, and has no environment variable.
     Program,
 }
 
-/// The one flag for the first start that a member with data also uses, if its value is valid:
-/// perhaps only that resolver knows the names of the other members.
+/// The only bootstrap flag that a member with data also uses, if its value is valid. That resolver
+/// may be the only one that knows the peers' host names.
 const USED_WITH_DATA: &str = "discovery-srv-resolver";
 
 /// The headings of the flags in the help, as in etcd.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FlagGroup {
-    /// About this member.
+    /// The member itself.
     Member,
-    /// About the data directory.
+    /// The data directory.
     Storage,
-    /// About the cluster and how it is formed.
+    /// The cluster and its bootstrap.
     Clustering,
-    /// About running as a proxy.
+    /// Proxy mode.
     Proxy,
-    /// About TLS.
+    /// TLS.
     Security,
-    /// About limits for clients.
+    /// Limits for clients.
     Limits,
-    /// About the log.
+    /// Logging and recordings.
     Logging,
-    /// About what can destroy a cluster.
+    /// Flags that can destroy a cluster.
     Unsafe,
-    /// About the v3 API of etcd.
+    /// etcd's v3 API.
     V3,
-    /// The flags of 0.4.
+    /// The flags of etcd 0.4.
     Deprecated,
-    /// About the program itself.
+    /// Actions other than starting a member.
     Program,
 }
 
@@ -107,7 +101,7 @@ impl FlagGroup {
 }
 
 impl Flag {
-    /// A flag that counts at every start.
+    /// A flag that applies at every start.
     pub const fn new(
         name: &'static str,
         value: &'static str,
@@ -118,8 +112,36 @@ impl Flag {
         Self { name, value, grammar, default, help, scope: Scope::Always }
     }
 
+    /// A flag whose value is free text, without a default.
+    pub(super) const fn text(name: &'static str, value: &'static str, help: &'static str) -> Self {
+        Self::new(name, value, Grammar::Text, "", help)
+    }
+
+    /// A flag whose value is a count or a number of bytes.
+    pub(super) const fn count(
+        name: &'static str,
+        default: &'static str,
+        help: &'static str,
+    ) -> Self {
+        Self::new(name, "N", Grammar::Number, default, help)
+    }
+
+    pub(super) const fn millis(
+        name: &'static str,
+        default: &'static str,
+        help: &'static str,
+    ) -> Self {
+        Self::new(name, "MS", Grammar::Number, default, help)
+    }
+
+    /// A boolean flag that is off by default.
     pub(super) const fn switch(name: &'static str, help: &'static str) -> Self {
         Self::new(name, "", Grammar::Bool, "false", help)
+    }
+
+    /// A boolean flag that is on by default.
+    pub(super) const fn switch_on(name: &'static str, help: &'static str) -> Self {
+        Self::new(name, "", Grammar::Bool, "true", help)
     }
 
     pub(super) const fn with_scope(mut self, scope: Scope) -> Self {
@@ -127,7 +149,7 @@ impl Flag {
         self
     }
 
-    /// Whether its value follows `=` or is omitted, and is never the next argument.
+    /// Whether the value follows `=` or is omitted, and so is never the next argument.
     pub const fn is_switch(&self) -> bool {
         self.value.is_empty()
     }
@@ -137,7 +159,7 @@ impl Flag {
         self.scope == Scope::FirstStart && self.name != USED_WITH_DATA
     }
 
-    /// Whether its value has URLs or other addresses, which may have passwords.
+    /// Whether the value holds URLs or other addresses, which may contain passwords.
     pub(super) fn takes_addresses(&self) -> bool {
         self.value.contains("URL") || self.value.contains("HOST:PORT")
     }
@@ -150,7 +172,7 @@ impl Flag {
         }
     }
 
-    /// The value that `-name` alone stands for, if any: `true` for a boolean flag.
+    /// The value that `-name` without a value implies, if any: `true` for a boolean flag.
     pub fn bare_value(&self) -> Option<&'static str> {
         match self.grammar {
             _ if !self.is_switch() => None,

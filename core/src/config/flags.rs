@@ -1,4 +1,4 @@
-//! The flags, one entry each: those of etcd 2.0 to 3.4, and a few of our own.
+//! The table of all server flags: those of etcd 2.0 to 3.4, and a few that Quorate adds.
 
 mod clustering;
 mod deprecated;
@@ -44,7 +44,11 @@ pub fn all() -> impl Iterator<Item = &'static Flag> {
     FLAGS.iter().flat_map(|(_, flags)| flags.iter())
 }
 
-/// The flag of this name.
+/// Finds a flag by its name.
 pub fn find(name: &str) -> Option<&'static Flag> {
     all().find(|flag| flag.name == name)
+}
+
+pub(super) fn default_of(name: &str) -> &'static str {
+    find(name).map_or("", |flag| flag.default)
 }

@@ -1,59 +1,58 @@
 //! The formats of flag values.
 
+pub(super) mod signed_tokens;
+
 use alloc::borrow::ToOwned as _;
 use alloc::format;
 use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 use core::net::SocketAddr;
 
-use super::signed_tokens::JwtConfig;
 use crate::base::time::Duration;
 use crate::base::url::Url;
 use crate::discovery::DiscoveryToken;
+use signed_tokens::JwtConfig;
 
 /// The format of a value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Grammar {
-    /// Anything.
+    /// Free text.
     Text,
     /// `http://HOST:PORT`, several separated by commas.
     Urls,
     /// `NAME=http://HOST:PORT`, several separated by commas. The list is checked only when it is
     /// needed.
     Members,
-    /// A whole decimal number from 0.
+    /// A non-negative decimal integer.
     Number,
-    /// A whole decimal number, which may be negative.
+    /// A decimal integer, which may be negative.
     Integer,
-    /// Go's durations, `1h30m` or `100ms`; or a number, as the configuration file has them.
+    /// A Go duration such as `1h30m` or `100ms`, or nanoseconds as in the configuration file.
     Duration,
     /// A boolean, as Go accepts it.
     Bool,
     /// One of these words. The first is the value of a switch that is given without one.
     OneOf(&'static [&'static str]),
-    /// `HOST:PORT`, as the flags of 0.4 take it.
+    /// `HOST:PORT`, as in the flags of etcd 0.4.
     Address,
-    /// A URL with a path: where a discovery service keeps a token.
+    /// The URL of a discovery token.
     Service,
     /// A DNS name.
     Domain,
-    /// `IP:PORT`, with brackets around an address of IPv6.
+    /// `IP:PORT`, with brackets around an IPv6 address.
     Socket,
-    /// The kind of tokens of the v3 API, with the options of signed ones.
+    /// The type of v3 auth tokens, with the JWT options.
     Tokens,
     /// Origins of web pages, `SCHEME://HOST` or `SCHEME://HOST:PORT`, or `*`; several separated by
     /// commas, or none.
     Origins,
 }
 
-const TRUE: [&str; 6] = ["1", "t", "T", "true", "TRUE", "True"];
-const FALSE: [&str; 6] = ["0", "f", "F", "false", "FALSE", "False"];
-
 impl Grammar {
     /// Checks that `value` has this format.
     ///
     /// # Errors
-    /// The cause in etcd's words, as it follows `invalid value "…" for flag -…: `.
+    /// The cause, worded as in etcd to follow `invalid value "…" for flag -…: `.
     pub fn check(self, value: &str) -> Result<(), String> {
         match self {
             Self::Text | Self::Members => Ok(()),
@@ -73,7 +72,7 @@ impl Grammar {
         }
     }
 
-    /// The expected format, as a remedy.
+    /// Describes the expected format, as a hint.
     pub(super) fn remedy(self, flag: &str) -> String {
         match self {
             Self::Text => format!("-{flag} takes text"),
@@ -171,16 +170,16 @@ pub(super) fn duration(value: &str) -> Result<Duration, String> {
     Ok(if positive.len() == value.len() { Duration::from_nanos(nanos) } else { Duration::ZERO })
 }
 
-/// A boolean, as Go accepts it.
+/// Parses a boolean as Go's `strconv.ParseBool` does.
 pub(super) fn boolean(value: &str) -> Option<bool> {
     match value {
-        value if TRUE.contains(&value) => Some(true),
-        value if FALSE.contains(&value) => Some(false),
+        "1" | "t" | "T" | "true" | "TRUE" | "True" => Some(true),
+        "0" | "f" | "F" | "false" | "FALSE" | "False" => Some(false),
         _ => None,
     }
 }
 
-/// The URL for an address of 0.4. etcd accepted only IP addresses; here, a host name works too.
+/// Converts an address of etcd 0.4 to a URL. etcd accepted only IP addresses; host names work too.
 pub(super) fn address(value: &str) -> Result<Url, String> {
     let error = |cause: &str| format!("address {value}: {cause}");
     if value.contains(',') {
@@ -200,7 +199,7 @@ pub(super) fn address(value: &str) -> Result<Url, String> {
     }
 }
 
-/// The pieces of a comma-separated list.
+/// The non-empty items of a comma-separated list.
 pub(super) fn list(value: &str) -> impl Iterator<Item = &str> {
     value.split(',').map(str::trim).filter(|item| !item.is_empty())
 }
@@ -225,8 +224,8 @@ fn socket(value: &str) -> Result<(), String> {
     parsed.map(drop).map_err(|_| format!("address {value}: it is not IP:PORT"))
 }
 
-/// Labels of up to 63 letters, digits, hyphens and underscores. The name has at most 253
-/// characters, and may end in a dot.
+/// Checks a domain name: labels of up to 63 letters, digits, hyphens and underscores, at most 253
+/// characters in total, and an optional trailing dot.
 fn domain(value: &str) -> Result<(), String> {
     let label = |label: &str| {
         (1..=63).contains(&label.len())

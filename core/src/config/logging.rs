@@ -1,4 +1,4 @@
-//! What is logged, how, and where to.
+//! The logging settings: level, format and outputs.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -6,18 +6,18 @@ use alloc::vec::Vec;
 use super::{Settings, grammar};
 pub use crate::compat::config::logging::*;
 
-/// The flags about the log.
+/// The logging settings.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogConfig {
-    /// One JSON object a line, in place of text.
+    /// Whether to log one JSON object per line instead of text.
     pub json: bool,
-    /// How much is logged.
+    /// The most verbose level that is logged.
     pub level: Level,
-    /// Where lines go. Each line goes to all of these.
+    /// The outputs. Each line goes to all of them.
     pub outputs: Vec<LogOutput>,
 }
 
-/// Where log lines go.
+/// A destination of log lines.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum LogOutput {
     /// Standard error.
@@ -26,17 +26,15 @@ pub enum LogOutput {
     Stdout,
     /// The journal of systemd.
     Journal,
-    /// The end of this file.
+    /// A file, to which lines are appended.
     File(String),
 }
 
 impl Settings {
-    /// The settings of the log. Invalid values count as the default: a command that refuses them
-    /// does so later.
+    /// The logging settings. Invalid values read as the default; validation refuses them later.
     pub fn logging(&self) -> LogConfig {
-        let debug = grammar::boolean(&self.value("debug")).unwrap_or_default();
         let level = match self.value("log-level").as_str() {
-            _ if debug => Level::Debug,
+            _ if self.is_on("debug") => Level::Debug,
             "debug" => Level::Debug,
             "warn" => Level::Warning,
             "error" | "dpanic" | "panic" | "fatal" => Level::Error,
@@ -56,7 +54,7 @@ impl Settings {
 }
 
 impl LogOutput {
-    /// Reads etcd's words. Everything else is a file, which may be written as a URL.
+    /// Parses etcd's keywords. Any other value is a path or a `file://` URL.
     fn parse(text: &str) -> Self {
         match text {
             "default" | "stderr" | "/dev/stderr" => Self::Stderr,
@@ -67,7 +65,7 @@ impl LogOutput {
     }
 }
 
-/// How much is logged: this level and those before it.
+/// A log level, from least to most verbose.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Level {
     /// An operator must act. Includes etcd's CRITICAL.

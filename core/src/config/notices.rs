@@ -1,4 +1,4 @@
-//! Lines for the log about flags that need attention but do not prevent a start.
+//! Warnings about flags that need attention but do not prevent a start.
 
 use alloc::collections::BTreeMap;
 use alloc::format;
@@ -9,8 +9,8 @@ use super::settings::display_name;
 use super::{Scope, Settings, ValueSource, flags};
 
 impl Settings {
-    /// Lines for the log: one for each reason why given values have no effect, and one for what the
-    /// configuration file leaves open.
+    /// The warnings to log: one for each reason why given flags have no effect, and one if the
+    /// configuration file omits the advertised client URLs.
     pub fn notices(&self) -> Vec<String> {
         let mut lines = Vec::new();
         let mut without_effect: BTreeMap<&str, Vec<String>> = BTreeMap::new();
@@ -34,7 +34,7 @@ impl Settings {
         lines
     }
 
-    /// As in etcd, a configuration file may say where to listen without saying what to advertise.
+    /// As in etcd, a configuration file may set the listen URLs without the advertised ones.
     fn default_advertise_notice(&self) -> Option<String> {
         let listen = self.given("listen-client-urls")?;
         let is_given =
@@ -92,7 +92,8 @@ mod tests {
     #[test]
     fn file_without_advertise_urls_gets_a_notice() {
         let mut settings = Settings::new();
-        let (text, source) = ("http://127.0.0.1:2389".into(), ValueSource::File { line: 2 });
+        let text = "http://127.0.0.1:2389".into();
+        let source = ValueSource::File { line: 2 };
         settings.set("listen-client-urls", GivenValue { text, source });
         let lines = settings.notices();
         assert!(lines[0].ends_with("clients are sent to http://localhost:2379"), "{lines:?}");

@@ -1,6 +1,6 @@
-//! The flags about running as a proxy.
+//! The settings of proxy mode.
 
-use super::{Settings, grammar};
+use super::Settings;
 use crate::base::time::Duration;
 
 /// `-proxy` and the flags that begin with it.
@@ -20,33 +20,30 @@ pub struct ProxyConfig {
     pub read_timeout: Option<Duration>,
 }
 
-/// The minimum for waits and intervals, so that nothing is repeated without a pause.
+/// The minimum for waits and intervals, which prevents busy loops.
 const MIN_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The values of `-proxy`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ProxyMode {
-    /// It is a member.
+    /// Run as a member.
     Off,
-    /// It forwards only reads.
+    /// Forward only reads.
     Readonly,
-    /// It forwards everything.
+    /// Forward all requests.
     On,
 }
 
 impl Default for ProxyConfig {
-    /// The defaults of the flags.
     fn default() -> Self {
         Self::read(&Settings::new())
     }
 }
 
 impl ProxyConfig {
-    /// Reads the flags. Each value must have been checked before.
+    /// Reads the flags, whose syntax must already have been checked.
     pub(super) fn read(settings: &Settings) -> Self {
-        let time = |flag: &str| {
-            Duration::from_millis(grammar::number(&settings.value(flag)).unwrap_or_default())
-        };
+        let time = |flag| settings.millis(flag);
         let mode = match settings.value("proxy").as_str() {
             "on" => ProxyMode::On,
             "readonly" => ProxyMode::Readonly,

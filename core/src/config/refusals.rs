@@ -1,24 +1,24 @@
-//! Refusals of flags, in the words of etcd.
+//! The errors for invalid flags. Where etcd has the same error, the message is etcd's.
 
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::effective::LEGACY_FLAGS;
-use super::grammar::Grammar;
+use super::grammar::{self, Grammar};
 use super::settings::display_name;
-use super::{Flag, GivenValue, Settings, ValueSource, sanitize};
+use super::{Flag, GivenValue, Scope, Settings, ValueSource, flags, sanitize};
 use crate::base::error::Refusal;
 
-/// The refusal of values that do not go together.
+/// An error with etcd's prefix for conflicting or missing flags.
 pub(super) fn flag_error(cause: &str) -> Refusal {
     Refusal::new(format!("error verifying flags, {cause}"))
 }
 
-/// The refusal of an invalid value. On the command line it is a syntax error.
-pub(super) fn invalid(flag: &Flag, given: &GivenValue, cause: &str) -> Refusal {
-    let (name, text) = (flag.name, &given.text);
-    let refusal = match (given.source, flag.grammar) {
+/// The error for an invalid value, without hints. On the command line it is a syntax error.
+fn invalid(flag: &Flag, given: &GivenValue, cause: &str) -> Refusal {
+    let name = flag.name;
+    let text = &given.text;
+    match (given.source, flag.grammar) {
         (ValueSource::Environment | ValueSource::File { .. }, _) => {
             let location = display_name(name, given.source);
             Refusal::new(format!("invalid value {text:?} for {location}: {cause}"))
@@ -29,58 +29,56 @@ pub(super) fn invalid(flag: &Flag, given: &GivenValue, cause: &str) -> Refusal {
         (ValueSource::Flag, _) => {
             Refusal::new(format!("invalid value {text:?} for flag -{name}: {cause}")).of_syntax()
         }
-    };
-    let suspicious: Vec<String> =
-        sanitize::suspicious_chars(text).into_iter().map(sanitize::describe_char).collect();
-    let refusal = if suspicious.is_empty() {
-        refusal
-    } else {
-        refusal.hint(format!("the value contains {}", suspicious.join(", ")))
-    };
-    refusal.hint(flag.grammar.remedy(name))
+    }
 }
 
-/// The refusal of a value that can be read in two ways.
+/// The error for a value that can be read in two ways.
 fn ambiguous_value(flag: &Flag, given: &GivenValue, ambiguous: char) -> Refusal {
     let cause =
         format!("it is unclear whether the value includes {}", sanitize::describe_char(ambiguous));
-    let mut refusal = invalid(flag, given, &cause);
-    refusal.hints.clear();
     let location = display_name(flag.name, given.source);
-    refusal
+    invalid(flag, given, &cause)
         .hint(format!("if it was copied by mistake, remove it from {location}"))
         .hint("if it belongs to the value, put the whole value in quotation marks of another kind")
 }
 
-/// Checks a value by itself.
+/// Checks the syntax of a single value.
 pub(super) fn check_value(
     settings: &Settings,
     flag: &Flag,
     given: &GivenValue,
 ) -> Result<(), Refusal> {
-    if let Some(ambiguous) = settings.ambiguous_char(flag.name) {
+    if let Some(&ambiguous) = settings.ambiguities.get(flag.name) {
         return Err(ambiguous_value(flag, given, ambiguous));
     }
-    // The parsers of URLs quote no password in their errors.
+    // The URL parsers need the password, and never quote it in their errors.
     let text = match flag.grammar {
         Grammar::Urls | Grammar::Service => settings.expose(flag.name),
         _ => given.text.clone(),
     };
-    flag.grammar.check(&text).map_err(|cause| invalid(flag, given, &cause))
+    let Err(cause) = flag.grammar.check(&text) else { return Ok(()) };
+    let mut refusal = invalid(flag, given, &cause);
+    let suspicious = describe_suspicious(&given.text);
+    if !suspicious.is_empty() {
+        refusal = refusal.hint(format!("the value contains {suspicious}"));
+    }
+    Err(refusal.hint(flag.grammar.remedy(flag.name)))
 }
 
-/// The refusal if a data directory exists under the name as it was written, but the name that is
-/// meant is another.
+fn describe_suspicious(text: &str) -> String {
+    let characters = sanitize::suspicious_chars(text).into_iter();
+    characters.map(sanitize::describe_char).collect::<Vec<_>>().join(", ")
+}
+
+/// The error if a data directory exists under the unsanitized name.
 pub(super) fn ambiguous_data_dir(literal: &str, cleaned: &str) -> Refusal {
-    let suspicious: Vec<String> =
-        sanitize::suspicious_chars(literal).into_iter().map(sanitize::describe_char).collect();
     Refusal::new(format!(
         "the data directory is {cleaned:?}, but there is also a directory {literal:?}"
     ))
     .hint(format!(
         "earlier releases treated {} as part of the name, and may have stored this member's data \
          there",
-        suspicious.join(", ")
+        describe_suspicious(literal)
     ))
     .hint(format!(
         "to keep that data, rename {literal:?} to {cleaned:?}; to start without it, rename it to \
@@ -88,42 +86,53 @@ pub(super) fn ambiguous_data_dir(literal: &str, cleaned: &str) -> Refusal {
     ))
 }
 
-/// The refusal of a flag of 0.4 that users must replace by a different one.
+/// The error for a flag of etcd 0.4 that must be replaced.
 pub(super) fn removed_flag(flag: &Flag, given: &GivenValue) -> Refusal {
     let name = flag.name;
     let cause = format!("flag \"-{name}\" is no longer supported.");
-    let mut refusal = invalid(flag, given, &cause);
-    refusal.hints.clear();
-    refusal.hint(format!(
+    invalid(flag, given, &cause).hint(format!(
         "use -initial-cluster instead: it lists all initial members with their names and peer \
          URLs, as in -initial-cluster a=http://{},…",
         given.text.split(',').next().filter(|first| first.contains(':')).unwrap_or("HOST:2380")
     ))
 }
 
-/// The refusal if the peer URLs are advertised by both a flag of 0.4 and its successor.
-pub(super) fn advertised_twice(settings: &Settings) -> Option<Refusal> {
-    conflict(settings, "initial-advertise-peer-urls", "peer-addr")
+/// Refuses settings with both the flag `old` of etcd 0.4 and its successor `new`.
+pub(super) fn check_conflict(settings: &Settings, new: &str, old: &str) -> Result<(), Refusal> {
+    let Some((new_given, old_given)) = settings.given(new).zip(settings.given(old)) else {
+        return Ok(());
+    };
+    Err(flag_error(&format!("Set only one of flags -{new} and -{old}."))
+        .hint(format!(
+            "{} is {}; {} is {}",
+            display_name(new, new_given.source),
+            new_given.text,
+            display_name(old, old_given.source),
+            old_given.text
+        ))
+        .hint(format!("-{old} is the old name from etcd 0.4: remove it")))
 }
 
-/// The refusal if both a flag of 0.4 and its successor are given. Only for flags that count at
-/// every start.
-pub(super) fn set_twice(settings: &Settings) -> Option<Refusal> {
-    let rows = LEGACY_FLAGS.iter().filter(|(new, ..)| *new != "initial-advertise-peer-urls");
-    rows.map(|(new, old, _)| (*new, *old)).find_map(|(new, old)| conflict(settings, new, old))
+/// Refuses flags that request an unsupported feature, so that no operator relies on it.
+pub(super) fn check_supported(settings: &Settings) -> Result<(), Refusal> {
+    for flag in flags::all() {
+        let Scope::Missing { feature, inert } = flag.scope else { continue };
+        let Some(given) = settings.given(flag.name) else { continue };
+        let is_requested = match flag.grammar {
+            Grammar::Bool => grammar::boolean(&given.text) != Some(false),
+            _ => !inert.contains(&given.text.as_str()),
+        };
+        if is_requested {
+            let location = display_name(flag.name, given.source);
+            return Err(not_supported(feature)
+                .hint(format!("{location} is {}", given.text))
+                .hint(format!("remove {location}; nothing was changed")));
+        }
+    }
+    Ok(())
 }
 
-fn conflict(settings: &Settings, new: &str, old: &str) -> Option<Refusal> {
-    let (new_given, old_given) = (settings.given(new)?, settings.given(old)?);
-    Some(
-        flag_error(&format!("Set only one of flags -{new} and -{old}."))
-            .hint(format!(
-                "{} is {}; {} is {}",
-                display_name(new, new_given.source),
-                new_given.text,
-                display_name(old, old_given.source),
-                old_given.text
-            ))
-            .hint(format!("-{old} is the old name from etcd 0.4: remove it")),
-    )
+/// The error for a feature that this version does not support.
+pub fn not_supported(feature: &str) -> Refusal {
+    Refusal::new(format!("{feature} is not supported by this version"))
 }

@@ -1,4 +1,4 @@
-//! What clients may cost a member: memory, streams and time.
+//! The limits on the memory, streams and time that clients may consume.
 
 use super::{Config, Settings, grammar};
 use crate::base::time::Duration;
@@ -15,10 +15,10 @@ pub(super) const FLAGS: [&str; 8] = [
     "max-body-bytes",
 ];
 
-/// By default, clients may use the memory divided by this. The store takes up to 40 %.
+/// By default, clients get the usable memory divided by this. The store takes up to 40 %.
 const MEMORY_DIVISOR: u64 = 4;
 
-/// The memory of a machine that does not report it, in bytes.
+/// The memory assumed if the system does not report it, in bytes.
 const ASSUMED_MEMORY_BYTES: u64 = 4 << 30;
 
 /// The smallest budget, in bytes. A lower one would refuse ordinary requests.
@@ -42,7 +42,7 @@ pub struct Resources {
     pub v3_watches: Option<usize>,
     /// `-send-timeout`: how long a client may leave a response unread.
     pub send_timeout: Option<Duration>,
-    /// When idle HTTP/2 clients are pinged. `None` for never.
+    /// The pings sent to idle HTTP/2 clients. `None` disables them.
     pub keepalive: Option<Keepalive>,
 }
 
@@ -50,22 +50,21 @@ pub struct Resources {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Keepalive {
-    /// `-grpc-keepalive-interval`: the silence after which a client is pinged.
+    /// `-grpc-keepalive-interval`: the idle time after which a client is pinged.
     pub interval: Duration,
-    /// `-grpc-keepalive-timeout`: how long it may then stay silent.
+    /// `-grpc-keepalive-timeout`: how long the client may take to respond.
     pub timeout: Duration,
 }
 
 impl Resources {
-    /// The resources that go with a configuration.
+    /// The resource limits of a configuration.
     pub fn of(config: &Config) -> Self {
         Self::read(&config.first_start)
     }
 
-    /// Reads the flags. Each value must have been checked before.
+    /// Reads the flags, whose syntax must already have been checked.
     fn read(settings: &Settings) -> Self {
-        let number = |flag| grammar::number(&settings.value(flag)).unwrap_or_default();
-        let count = |flag| usize::try_from(number(flag)).unwrap_or(usize::MAX);
+        let count = |flag| settings.count(flag);
         let enabled = |time: Duration| Some(time).filter(|time| !time.is_zero());
         let duration = |flag| grammar::duration(&settings.value(flag)).ok().and_then(enabled);
         let memory_bytes = match count("max-client-memory-bytes") {
@@ -80,12 +79,12 @@ impl Resources {
         let pings = duration("grpc-keepalive-interval").zip(duration("grpc-keepalive-timeout"));
         Self {
             memory_bytes: memory_bytes.max(MIN_BUDGET_BYTES),
-            streams: match number("max-concurrent-streams") {
+            streams: match settings.number("max-concurrent-streams") {
                 0 => u32::MAX,
                 streams => u32::try_from(streams).unwrap_or(u32::MAX),
             },
             v3_watches: settings.given("max-watchers").map(|_| count("max-watchers")),
-            send_timeout: enabled(Duration::from_millis(number("send-timeout"))),
+            send_timeout: enabled(settings.millis("send-timeout")),
             keepalive: pings.map(|(interval, timeout)| Keepalive {
                 interval: interval.max(MIN_PING_INTERVAL),
                 timeout,
@@ -93,7 +92,7 @@ impl Resources {
         }
     }
 
-    /// The most bytes that one connection may hold, for its requests or for its responses.
+    /// The maximum bytes that one connection may hold, for its requests or for its responses.
     pub const fn connection_bytes(&self) -> usize {
         self.memory_bytes / 2
     }

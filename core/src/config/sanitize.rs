@@ -1,9 +1,9 @@
-//! Cleans values of characters that were copied with them.
+//! Removes stray characters that were pasted along with a flag value.
 //!
-//! systemd removes the quotation marks in a file of variables, but Docker passes them on. Files
-//! from elsewhere have carriage returns and byte-order marks. Web pages and chats turn hyphens and
-//! quotation marks into typographic ones. If only one value can be meant, it is used, and the log
-//! says so. If such a character may belong to the value, the value is refused, and the refusal
+//! systemd strips the quotation marks in an environment file, but Docker passes them on. Files from
+//! other systems have carriage returns and byte-order marks. Web pages and chats turn hyphens and
+//! quotation marks into typographic ones. If the intended value is clear, it is used, and the
+//! change is logged. If a character might belong to the value, the value is refused, and the error
 //! names the character.
 
 use alloc::borrow::ToOwned as _;
@@ -12,7 +12,8 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::grammar::Grammar;
-use super::{Flag, ValueSource};
+use super::settings::{display_name, redacted};
+use super::{Flag, Settings, ValueSource, flags};
 
 /// Each opening quotation mark, with the marks that can close it.
 const QUOTES: [(char, &str); 9] = [
@@ -27,19 +28,66 @@ const QUOTES: [(char, &str); 9] = [
     ('\u{ab}', "\u{bb}"),
 ];
 
-/// How to read a value.
+/// The result of sanitizing a value.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Sanitized {
-    /// As it is.
+enum Sanitized {
     Unchanged,
-    /// As this: the value without the characters that do not belong to it.
+    /// The value without its stray characters.
     Cleaned(String),
-    /// In two ways: this character may belong to it or not.
+    /// This character may or may not belong to the value.
     Ambiguous(char),
 }
 
-/// Decides how to read a value.
-pub(super) fn clean(grammar: Grammar, text: &str, source: ValueSource) -> Sanitized {
+impl Settings {
+    /// Strips pasted quotation marks, carriage returns and the like from every value, and
+    /// normalizes the case of keywords. An empty value is dropped, unless it is on the command line
+    /// and the flag has a default or lists members. Returns a log line if characters were removed.
+    pub fn sanitize(&mut self) -> Option<String> {
+        let mut locations = Vec::new();
+        let mut characters = Vec::new();
+        self.restore_secrets();
+        for (name, given) in &mut self.given {
+            let Some(flag) = flags::find(name) else { continue };
+            match clean(flag.grammar, &given.text, given.source) {
+                Sanitized::Unchanged => {}
+                Sanitized::Ambiguous(ambiguous) => {
+                    self.ambiguities.insert(name.clone(), ambiguous);
+                }
+                Sanitized::Cleaned(cleaned) => {
+                    let text = core::mem::replace(&mut given.text, cleaned);
+                    let retained = suspicious_chars(&given.text);
+                    let removed: Vec<char> = suspicious_chars(&text)
+                        .into_iter()
+                        .filter(|c| !retained.contains(c))
+                        .collect();
+                    if !removed.is_empty() {
+                        locations.push(display_name(name, given.source));
+                    }
+                    characters.extend(removed);
+                    self.originals.insert(name.clone(), redacted(name, &text));
+                }
+            }
+        }
+        for (name, given) in core::mem::take(&mut self.given) {
+            self.set(&name, given);
+        }
+        // An empty member list on the command line is probably an unset shell variable. It must not
+        // turn this member into a single-member cluster.
+        let by_default = |flag: &Flag| flag.default.is_empty() && flag.grammar != Grammar::Members;
+        self.given.retain(|name, given| {
+            let means_unset =
+                given.source != ValueSource::Flag || flags::find(name).is_some_and(by_default);
+            !(given.text.is_empty() && means_unset)
+        });
+        characters.sort_unstable();
+        characters.dedup();
+        let names: Vec<String> = characters.into_iter().map(describe_char).collect();
+        (!locations.is_empty())
+            .then(|| format!("{} read without {}", locations.join(", "), names.join(", ")))
+    }
+}
+
+fn clean(grammar: Grammar, text: &str, source: ValueSource) -> Sanitized {
     let cleaned = match grammar {
         Grammar::Text => {
             let (bare, quoted) = strip(text);
@@ -62,7 +110,7 @@ pub(super) fn clean(grammar: Grammar, text: &str, source: ValueSource) -> Saniti
     if cleaned == text { Sanitized::Unchanged } else { Sanitized::Cleaned(cleaned) }
 }
 
-/// The value of a flag as it was meant, or as it was written if that is not clear.
+/// Returns the sanitized value of a flag, or the original text if it is ambiguous.
 pub fn sanitize_value(flag: &Flag, text: &str) -> String {
     match clean(flag.grammar, text, ValueSource::Flag) {
         Sanitized::Cleaned(cleaned) => cleaned,
@@ -70,20 +118,18 @@ pub fn sanitize_value(flag: &Flag, text: &str) -> String {
     }
 }
 
-/// The name of a variable or flag, without what a file had around it.
+/// Strips quotation marks, invisible characters and `export ` from a variable or flag name.
 pub(super) fn clean_name(text: &str) -> String {
     let name = text.trim_matches(|c| is_invisible(c) || is_quote(c));
     let name = name.strip_prefix("export ").unwrap_or(name).trim_start();
     with_hyphens(name)
 }
 
-/// The characters of `text` that are invisible or look like others, each once.
+/// The distinct characters of `text` that are invisible or easily mistaken for others.
 pub(super) fn suspicious_chars(text: &str) -> Vec<char> {
     let mut found = Vec::new();
-    for c in
-        text.chars().filter(|c| *c != ' ' && (is_invisible(*c) || is_quote(*c) || is_hyphen(*c)))
-    {
-        if !found.contains(&c) {
+    for c in text.chars() {
+        if c != ' ' && (is_invisible(c) || is_quote(c) || is_hyphen(c)) && !found.contains(&c) {
             found.push(c);
         }
     }
@@ -110,12 +156,13 @@ pub(super) fn is_blank(text: &str) -> bool {
     !text.is_empty() && text.chars().all(is_invisible)
 }
 
-/// The text without blanks and quotation marks around it, and whether there were quotation marks.
+/// Strips surrounding whitespace and quotation marks. Also returns whether the text was quoted.
 fn strip(text: &str) -> (&str, bool) {
     let mut bare = text.trim_matches(is_invisible);
     let mut quoted = false;
     while let Some(inner) = unquoted(bare) {
-        (bare, quoted) = (inner.trim_matches(is_invisible), true);
+        bare = inner.trim_matches(is_invisible);
+        quoted = true;
     }
     (bare, quoted)
 }
@@ -144,7 +191,7 @@ fn ambiguous_char(text: &str, quoted: bool, source: ValueSource) -> Option<char>
     unmatched.or_else(|| comment.then_some('#'))
 }
 
-/// A value that is not free text, as it would be typed.
+/// Normalizes a value that is not free text.
 fn normalize(grammar: Grammar, text: &str) -> String {
     let (bare, _) = strip(text);
     match grammar {
@@ -164,8 +211,8 @@ fn normalize(grammar: Grammar, text: &str) -> String {
     }
 }
 
-/// The pairs of a member list, which may be on separate lines. A URL has no blanks, so the next
-/// pair follows the first blank.
+/// Normalizes a member list, whose pairs may be on separate lines. A URL has no whitespace, so the
+/// next pair starts after the first whitespace.
 fn normalize_members(text: &str) -> String {
     let mut pairs = Vec::new();
     for item in strip(text).0.split([',', '\n', '\r']) {
@@ -183,7 +230,7 @@ fn normalize_members(text: &str) -> String {
     pairs.join(",")
 }
 
-/// A piece without quotation marks around it, invisible characters and typographic hyphens.
+/// Strips quotation marks and invisible characters from a list item, and restores its hyphens.
 fn normalize_item(text: &str) -> String {
     with_hyphens(strip(text).0)
 }
@@ -204,7 +251,7 @@ fn is_quote(c: char) -> bool {
     QUOTES.iter().any(|(begin, ends)| *begin == c || ends.contains(c))
 }
 
-/// Whether a character is one that nobody types, though a name may have it.
+/// Whether a character is unlikely to be typed on purpose, although a name may contain it.
 fn is_suspicious(c: char) -> bool {
     is_hyphen(c) || is_quote(c) || (is_invisible(c) && !c.is_whitespace())
 }
@@ -272,7 +319,7 @@ mod tests {
             );
         }
         let from_flag = clean(Grammar::Text, "infra0 # 1", ValueSource::Flag);
-        assert_eq!(from_flag, Sanitized::Unchanged, "the shell knows comments");
+        assert_eq!(from_flag, Sanitized::Unchanged, "the shell has already removed comments");
     }
 
     #[test]
@@ -311,7 +358,7 @@ mod tests {
             let texts: Vec<&str> = urls.iter().map(crate::base::url::Url::as_str).collect();
             assert_eq!(texts, ["http://a-b:1", "http://c:2"], "{text:?}");
         }
-        // An empty piece stays.
+        // An empty item is preserved.
         assert_eq!(clean(Grammar::Urls, "http://a:1,", ValueSource::Flag), Sanitized::Unchanged);
         for text in [
             "a=http://h:1,b=http://h-i:2",

@@ -1,71 +1,67 @@
-//! The TLS settings: which certificates are used, and who must present one.
+//! The TLS settings: which certificates are used, and whether clients and peers must present one.
 //!
-//! `-ca-file` of 2.0 requires certificates by itself. In 2.1 to 2.3 that takes `-trusted-ca-file` and
-//! `-client-cert-auth`; in etcd 3 the first is enough. The flags that exclude some certificates also
-//! require one by themselves. A requirement that nobody could meet, or that would let everybody in, is
-//! refused.
+//! In etcd 2.0, `-ca-file` alone requires client certificates. In 2.1 to 2.3 that takes
+//! `-trusted-ca-file` and `-client-cert-auth`; in etcd 3 the former is enough. The flags that
+//! exclude some certificates also require one. A requirement that no client could meet, or that
+//! would admit any client, is refused.
 
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::refusals::flag_error;
-use super::settings::display_name;
 use super::{Settings, grammar};
 use crate::base::error::Refusal;
 use crate::base::tls::{AllowedCerts, CipherSuites, TlsRole, TlsVersion};
 use crate::base::url::{Scheme, Url};
 pub use crate::compat::config::security::*;
 
-/// TLS of both ports, and of the connections to other members.
+/// The TLS settings of both ports and of outgoing connections.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Security {
     /// Between clients and this member.
     pub client: TlsConfig,
     /// Between members.
     pub peer: TlsConfig,
-    /// Between this member and discovery services. Only the trusted authorities can be set:
-    /// `-discovery-ca-file`.
+    /// Between this member and discovery services. Only the CAs can be set: `-discovery-ca-file`.
     pub public: TlsConfig,
     /// The versions and cipher suites of both ports, and of the connections to other members.
     pub suites: CipherSuites,
 }
 
-/// TLS in one role.
+/// The TLS settings of one role.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TlsConfig {
     /// The certificate that this member presents.
     pub own: CertSource,
-    /// File with the trusted authorities, in PEM. Without it, those of the system are trusted.
+    /// The PEM file with the trusted CAs. Without it, the system's CAs are trusted.
     pub authorities: Option<String>,
-    /// Whether a client or peer that connects must present a certificate of one of these
-    /// authorities.
+    /// Whether a connecting client or peer must present a certificate from one of these CAs.
     pub demand: bool,
-    /// File with the certificates that these authorities have revoked.
+    /// The file with the certificate revocation lists (CRLs) of these CAs.
     pub revoked: Option<String>,
-    /// Which certificates are accepted, both from incoming connections and from the members that
-    /// this one connects to.
+    /// The certificates that are accepted, on incoming connections and outgoing peer connections.
     pub allowed: AllowedCerts,
 }
 
 /// The certificate that a member presents.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum CertSource {
-    /// None.
+    /// No certificate.
     #[default]
     Nothing,
-    /// The chain and its key in these files, in PEM.
+    /// A certificate chain and its key, in PEM files.
     Files {
         /// `-cert-file`
         certificate: String,
         /// `-key-file`
         key: String,
     },
-    /// One that the member makes for itself at each start, and that nobody can verify.
+    /// A self-signed certificate, generated at each start. It cannot be verified.
     SelfSigned,
 }
 
-/// The flags of one role.
+/// The flag names of one role.
 #[derive(Debug)]
 struct TlsFlags {
     certificate: &'static str,
@@ -107,11 +103,10 @@ const PEER: TlsFlags = TlsFlags {
 };
 
 impl Security {
-    /// Reads the flags. Each value must have been checked before.
+    /// Reads the flags, whose syntax must already have been checked.
     pub(super) fn read(settings: &Settings) -> Result<Self, Refusal> {
-        let authorities = settings.text("discovery-ca-file").filter(|file| !file.is_empty());
-        let public =
-            TlsConfig { authorities: authorities.map(String::from), ..TlsConfig::default() };
+        let authorities = settings.non_empty("discovery-ca-file").map(String::from);
+        let public = TlsConfig { authorities, ..TlsConfig::default() };
         let suites = suites(settings)?;
         Ok(Self { client: CLIENT.read(settings)?, peer: PEER.read(settings)?, public, suites })
     }
@@ -128,13 +123,13 @@ impl Security {
     /// Checks that all URLs can be listened on.
     ///
     /// # Errors
-    /// An https URL without a certificate; in the words of etcd 2.0.13.
+    /// An https URL has no certificate. The message is that of etcd 2.0.13.
     pub fn check_listeners(&self, peer: &[Url], client: &[Url]) -> Result<(), Refusal> {
         self.peer.check_listeners(&PEER, peer)?;
         self.client.check_listeners(&CLIENT, client)
     }
 
-    /// The URLs without TLS that this member listens on although it has a certificate for them.
+    /// The plaintext listen URLs whose port has a certificate, each with that certificate's flag.
     pub fn unused<'a>(
         &'a self,
         peer: &'a [Url],
@@ -172,9 +167,7 @@ fn suites(settings: &Settings) -> Result<CipherSuites, Refusal> {
     let flag = "cipher-suites";
     let names = settings.value(flag);
     let suites = CipherSuites::parse(grammar::list(&names)).map_err(|cause| {
-        let given = settings
-            .given(flag)
-            .map_or_else(|| flag.into(), |given| display_name(flag, given.source));
+        let given = settings.location(flag);
         let choices: Vec<&str> = CipherSuites::choices().collect();
         flag_error(&cause)
             .hint(format!("{given} is {names}"))
@@ -202,39 +195,36 @@ fn suites(settings: &Settings) -> Result<CipherSuites, Refusal> {
 
 impl TlsFlags {
     fn read(&self, settings: &Settings) -> Result<TlsConfig, Refusal> {
-        let file = |flag: &str| settings.text(flag).filter(|file| !file.is_empty());
+        let file = |flag: &str| settings.non_empty(flag);
         let own = match (file(self.certificate), file(self.key)) {
             (Some(certificate), Some(key)) => {
                 CertSource::Files { certificate: certificate.into(), key: key.into() }
             }
             (None, None) if settings.is_on(self.auto) => CertSource::SelfSigned,
             (None, None) => CertSource::Nothing,
-            (Some(_), None) => {
-                return Err(self.incomplete_pair(settings, self.certificate, self.key));
-            }
-            (None, Some(_)) => {
-                return Err(self.incomplete_pair(settings, self.key, self.certificate));
-            }
+            (Some(_), None) => return Err(incomplete_pair(settings, self.certificate, self.key)),
+            (None, Some(_)) => return Err(incomplete_pair(settings, self.key, self.certificate)),
         };
-        let (new, old) = (file(self.ca), file(self.legacy_ca));
+        let new = file(self.ca);
+        let old = file(self.legacy_ca);
         if let (Some(new), Some(old)) = (new, old)
             && new != old
         {
-            let (flag, other) = (self.ca, self.legacy_ca);
-            return Err(flag_error(&format!("Set only one of flags -{flag} and -{other}."))
-                .hint(format!("-{flag} is {new}; -{other} is {old}"))
-                .hint(format!("-{other} is the old name from etcd 2.0: remove it")));
+            let Self { ca, legacy_ca, .. } = self;
+            return Err(flag_error(&format!("Set only one of flags -{ca} and -{legacy_ca}."))
+                .hint(format!("-{ca} is {new}; -{legacy_ca} is {old}"))
+                .hint(format!("-{legacy_ca} is the old name from etcd 2.0: remove it")));
         }
         let revoked = file(self.crl);
         let allowed = self.allowed(settings)?;
-        // As in 3.4, each of these requires a certificate by itself.
+        // As in etcd 3.4, each of these flags alone requires a certificate.
         let restriction = revoked.map(|_| self.crl).or(match allowed {
             AllowedCerts::All => None,
             AllowedCerts::CommonName(_) => Some(self.allowed_name),
             AllowedCerts::Host(_) => Some(self.allowed_host),
         });
         let required_by = settings.is_on(self.cert_auth).then_some(self.cert_auth).or(restriction);
-        // etcd drops the CA if it makes its own certificate.
+        // With a self-signed certificate, etcd ignores the CA.
         let is_implied =
             new.is_some() && matches!(own, CertSource::Files { .. }) && settings.follows_etcd_3();
         let demand = required_by.is_some() || old.is_some() || is_implied;
@@ -253,32 +243,29 @@ impl TlsFlags {
         Ok(TlsConfig { own, authorities, demand, revoked: revoked.map(String::from), allowed })
     }
 
-    /// Which certificates of the right authorities are accepted.
+    /// Reads which certificates from the trusted CAs are accepted.
     fn allowed(&self, settings: &Settings) -> Result<AllowedCerts, Refusal> {
-        let given = |flag: &str| settings.text(flag).filter(|text| !text.is_empty());
-        match (given(self.allowed_name), given(self.allowed_host)) {
+        match (settings.non_empty(self.allowed_name), settings.non_empty(self.allowed_host)) {
             (None, None) => Ok(AllowedCerts::All),
             (Some(name), None) => Ok(AllowedCerts::CommonName(name.into())),
             (None, Some(host)) => Ok(AllowedCerts::Host(host.into())),
             (Some(name), Some(host)) => {
-                let (by_name, by_host) = (self.allowed_name, self.allowed_host);
+                let Self { allowed_name: by_name, allowed_host: by_host, .. } = self;
                 Err(flag_error(&format!("Set only one of flags -{by_name} and -{by_host}."))
                     .hint(format!("-{by_name} is {name}; -{by_host} is {host}"))
                     .hint("keep one: both restrict which certificates are accepted"))
             }
         }
     }
+}
 
-    /// The refusal if only one of two files is given that belong together.
-    fn incomplete_pair(&self, settings: &Settings, present: &str, missing: &str) -> Refusal {
-        let given = settings.given(present);
-        let location =
-            given.map_or_else(|| present.into(), |given| display_name(present, given.source));
-        let file = given.map_or("", |given| given.text.as_str());
-        flag_error(&format!("-{present} and -{missing} must be set together"))
-            .hint(format!("{location} is {file}; -{missing} is not set"))
-            .hint(format!("set -{missing} too, or remove both for plain HTTP"))
-    }
+/// The error if only one of a certificate and its key is given.
+fn incomplete_pair(settings: &Settings, present: &str, missing: &str) -> Refusal {
+    let location = settings.location(present);
+    let file = settings.value(present);
+    flag_error(&format!("-{present} and -{missing} must be set together"))
+        .hint(format!("{location} is {file}; -{missing} is not set"))
+        .hint(format!("set -{missing} too, or remove both for plain HTTP"))
 }
 
 #[cfg(test)]
@@ -397,7 +384,8 @@ mod tests {
 
     #[test]
     fn https_needs_a_certificate() {
-        let (plain, tls) = (urls("http://a:1"), urls("http://a:1,https://b:2"));
+        let plain = urls("http://a:1");
+        let tls = urls("http://a:1,https://b:2");
         let none = read(&[]).unwrap();
         assert_eq!(none.check_listeners(&plain, &plain), Ok(()));
         let refusal = none.check_listeners(&plain, &tls).unwrap_err();
@@ -413,7 +401,8 @@ mod tests {
     #[test]
     fn unused_certificate_is_reported() {
         let security = read(&[("cert-file", "c"), ("key-file", "k")]).unwrap();
-        let (peer, client) = (urls("http://a:1"), urls("http://a:2,https://a:3"));
+        let peer = urls("http://a:1");
+        let client = urls("http://a:2,https://a:3");
         let unused: alloc::vec::Vec<_> = security.unused(&peer, &client).collect();
         assert_eq!(unused, [("cert-file", &client[0])]);
     }
@@ -436,12 +425,13 @@ mod tests {
             assert_eq!(security.client.demand, demands, "{provenance:?} {other}");
         }
         let own = read(&[("peer-auto-tls", "true"), ("peer-trusted-ca-file", "a")]).unwrap();
-        assert!(!own.peer.demand, "no peer could meet it");
+        assert!(!own.peer.demand, "no peer could meet the requirement");
     }
 
     #[test]
     fn tls_versions_are_limited_or_refused() {
-        let (min, max) = ("tls-min-version", "tls-max-version");
+        let min = "tls-min-version";
+        let max = "tls-max-version";
         let allowed = |flags: &[(&str, &str)]| {
             let suites = read(flags).ok()?.suites;
             Some([TlsVersion::Tls12, TlsVersion::Tls13].map(|version| suites.allows(version)))

@@ -1,39 +1,35 @@
-//! The flags as they were given.
+//! The raw flag values, with their sources, before validation.
 
 use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::string::String;
-use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
-use super::grammar::Grammar;
-use super::sanitize::{self, Sanitized};
 use super::{Flag, flags};
 use crate::base::secret::{Secret, redact};
 use crate::state::entry::redactor::Redactor;
 use crate::storage::provenance::Provenance;
 
-/// The given values of the flags as text, and where each was given. It matters whether a value was
-/// given at all: an explicit `-listen-client-urls` requires an explicit `-advertise-client-urls`,
-/// even if it repeats the default.
+/// The flag values as text, and where each was given. It matters whether a value was given at all:
+/// an explicit `-listen-client-urls` requires an explicit `-advertise-client-urls`, even if it
+/// repeats the default.
 ///
-/// The passwords in addresses are kept apart. All values are redacted, except those of
-/// [`Settings::expose`].
+/// Passwords in URLs are stored separately. Only [`Settings::expose`] returns unredacted values.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Settings {
-    given: BTreeMap<String, GivenValue>,
-    /// The whole text of the values that are redacted in `given`.
+    pub(super) given: BTreeMap<String, GivenValue>,
+    /// The full text of the values that are redacted in `given`.
     #[serde(skip)]
     secrets: BTreeMap<String, Secret>,
-    /// The original text of the values from which characters were removed.
-    originals: BTreeMap<String, String>,
-    /// For each value that can be read in two ways, the character that is in doubt.
-    ambiguities: BTreeMap<String, char>,
-    etcd_dir: Option<String>,
+    /// The original text of the values that were sanitized.
+    pub(super) originals: BTreeMap<String, String>,
+    /// For each value that can be read in two ways, the ambiguous character.
+    pub(super) ambiguities: BTreeMap<String, char>,
+    pub(super) etcd_dir: Option<String>,
     memory: Option<u64>,
-    disk: Option<u64>,
-    literal_dir: Option<String>,
+    pub(super) disk: Option<u64>,
+    pub(super) literal_dir: Option<String>,
     #[serde(skip)]
     provenance: Option<Provenance>,
 }
@@ -41,9 +37,9 @@ pub struct Settings {
 /// A value that was given.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GivenValue {
-    /// As it was written, or as it was meant after [`Settings::sanitize`].
+    /// The value as written, or as cleaned by [`Settings::sanitize`].
     pub text: String,
-    /// Where it was written.
+    /// Where the value was given.
     pub source: ValueSource,
 }
 
@@ -77,8 +73,7 @@ impl Settings {
         }
     }
 
-    /// The same settings with `value` for `flag` (without dashes), as if it were on the command
-    /// line.
+    /// Sets `flag` (without dashes) to `value`, as if it were on the command line.
     #[must_use]
     pub fn flag(mut self, flag: &str, value: impl Into<String>) -> Self {
         self.set(flag, GivenValue { text: value.into(), source: ValueSource::Flag });
@@ -96,20 +91,20 @@ impl Settings {
         self.given.insert(flag.into(), given);
     }
 
-    /// The effective value with its passwords, for a parser. It must not get into a message.
+    /// The effective value including passwords, for a parser. It must never appear in a message.
     pub fn expose(&self, flag: &str) -> String {
         let mut whole = self.clone();
         whole.restore_secrets();
         whole.value(flag)
     }
 
-    fn restore_secrets(&mut self) {
+    pub(super) fn restore_secrets(&mut self) {
         for (flag, secret) in core::mem::take(&mut self.secrets) {
             self.given.entry(flag).and_modify(|given| given.text = secret.expose().into());
         }
     }
 
-    /// What was given for a flag.
+    /// The value that was given for a flag, with its source.
     pub fn given(&self, flag: &str) -> Option<&GivenValue> {
         self.given.get(flag)
     }
@@ -119,7 +114,16 @@ impl Settings {
         self.given(flag).map(|given| given.text.as_str())
     }
 
-    /// Replaces the token in the URL of a discovery service by letters.
+    pub(super) fn non_empty(&self, flag: &str) -> Option<&str> {
+        self.text(flag).filter(|text| !text.is_empty())
+    }
+
+    /// The name under which a flag was given, for messages.
+    pub(super) fn location(&self, flag: &str) -> String {
+        self.given(flag).map_or_else(|| flag.into(), |given| display_name(flag, given.source))
+    }
+
+    /// Drops all passwords, and redacts the token in the discovery URL.
     pub(crate) fn redact(&mut self, redactor: &Redactor) {
         self.secrets.clear();
         for given in [
@@ -139,12 +143,10 @@ impl Settings {
         self.given.iter().map(|(flag, given)| (flag.as_str(), given))
     }
 
-    /// The directory that etcd would use for this name; `None` if a data directory is given. A user
-    /// who moves from etcd to Quorate without giving one may mean this directory. The shell checks
-    /// whether it exists.
+    /// etcd's default data directory for this member name; `None` if `-data-dir` is given. A user
+    /// who migrates from etcd may expect it to be used. The shell checks whether it exists.
     pub fn etcd_dir(&self) -> Option<String> {
-        let given = self.text("data-dir").is_some_and(|dir| !dir.is_empty());
-        (!given).then(|| format!("{}.etcd", self.value("name")))
+        self.non_empty("data-dir").is_none().then(|| format!("{}.etcd", self.value("name")))
     }
 
     /// Records that the directory of [`Settings::etcd_dir`] exists.
@@ -152,7 +154,7 @@ impl Settings {
         self.etcd_dir = Some(dir);
     }
 
-    /// Records how many bytes of memory this process may use, if the system tells.
+    /// Records how many bytes of memory this process may use, as reported by the system.
     pub fn memory_found(&mut self, bytes: u64) {
         self.memory = Some(bytes);
     }
@@ -172,11 +174,7 @@ impl Settings {
         self.disk = Some(bytes);
     }
 
-    pub(super) fn disk(&self) -> Option<u64> {
-        self.disk
-    }
-
-    /// Records what created the data directory. A first start then writes that down.
+    /// Records which software created the data directory. A first start persists this.
     pub const fn provenance_found(&mut self, provenance: Provenance) {
         self.provenance = Some(provenance);
     }
@@ -185,69 +183,12 @@ impl Settings {
         self.provenance
     }
 
-    pub(super) fn take_etcd_dir(&mut self) -> Option<String> {
-        self.etcd_dir.take()
-    }
-
-    /// Reads every value as it was meant: without the quotation marks, carriage returns and the
-    /// like that were copied with it, and with known words in their usual case. An empty value is
-    /// ignored, unless it is on the command line and the flag has a default or lists members.
-    /// Returns a line for the log if characters were removed.
-    pub fn sanitize(&mut self) -> Option<String> {
-        let mut locations = Vec::new();
-        let mut characters = Vec::new();
-        self.restore_secrets();
-        for (name, given) in &mut self.given {
-            let Some(flag) = flags::find(name) else { continue };
-            match sanitize::clean(flag.grammar, &given.text, given.source) {
-                Sanitized::Unchanged => {}
-                Sanitized::Ambiguous(ambiguous) => {
-                    self.ambiguities.insert(name.clone(), ambiguous);
-                }
-                Sanitized::Cleaned(cleaned) => {
-                    let text = core::mem::replace(&mut given.text, cleaned);
-                    let retained = sanitize::suspicious_chars(&given.text);
-                    let removed: Vec<char> = sanitize::suspicious_chars(&text)
-                        .into_iter()
-                        .filter(|c| !retained.contains(c))
-                        .collect();
-                    if !removed.is_empty() {
-                        locations.push(display_name(name, given.source));
-                    }
-                    characters.extend(removed);
-                    self.originals.insert(name.clone(), redacted(name, &text));
-                }
-            }
-        }
-        for (name, given) in core::mem::take(&mut self.given) {
-            self.set(&name, given);
-        }
-        // On a command line, an empty member list is a script's variable that was not set. It must
-        // not make this member a cluster of its own.
-        let by_default = |flag: &Flag| flag.default.is_empty() && flag.grammar != Grammar::Members;
-        self.given.retain(|name, given| {
-            let means_unset =
-                given.source != ValueSource::Flag || flags::find(name).is_some_and(by_default);
-            !(given.text.is_empty() && means_unset)
-        });
-        characters.sort_unstable();
-        characters.dedup();
-        let names: Vec<String> = characters.into_iter().map(sanitize::describe_char).collect();
-        (!locations.is_empty())
-            .then(|| format!("{} read without {}", locations.join(", "), names.join(", ")))
-    }
-
-    /// The character that is in doubt if the value of a flag can be read in two ways.
-    pub(super) fn ambiguous_char(&self, flag: &str) -> Option<char> {
-        self.ambiguities.get(flag).copied()
-    }
-
-    /// The data directory that the values name if they are read literally; `None` if that is the
-    /// one that is meant. Earlier releases read them literally, and may have left a member's data
-    /// there. The shell checks whether it exists.
+    /// The data directory that the unsanitized values name; `None` if sanitizing did not change it.
+    /// Earlier releases did not sanitize, and may have stored the member's data there. The shell
+    /// checks whether it exists.
     pub fn literal_dir(&self) -> Option<String> {
-        let given = |flag: &str| self.text(flag).filter(|text| !text.is_empty());
-        match (given("data-dir"), self.originals.get("data-dir"), self.originals.get("name")) {
+        let original = |flag| self.originals.get(flag);
+        match (self.non_empty("data-dir"), original("data-dir"), original("name")) {
             (Some(_), Some(original), _) => Some(original.clone()),
             (None, _, Some(name)) => Some(format!("{name}.quorate")),
             _ => None,
@@ -259,10 +200,6 @@ impl Settings {
         self.literal_dir = Some(dir);
     }
 
-    pub(super) fn take_literal_dir(&mut self) -> Option<String> {
-        self.literal_dir.take()
-    }
-
     /// Keeps only the flags for which `keep` returns true.
     #[must_use]
     pub fn only(mut self, keep: impl Fn(&str) -> bool) -> Self {
@@ -272,8 +209,8 @@ impl Settings {
     }
 }
 
-/// A value without the passwords that its flag may have.
-fn redacted(flag: &str, text: &str) -> String {
+/// Redacts the passwords in a value, if its flag takes addresses.
+pub(super) fn redacted(flag: &str, text: &str) -> String {
     if flags::find(flag).is_some_and(Flag::takes_addresses) {
         redact(text).into()
     } else {

@@ -1,4 +1,4 @@
-//! What to keep on disk and in memory, and how much of it.
+//! The settings for data on disk: WAL location, retention, quota and recordings.
 
 use alloc::string::String;
 
@@ -12,12 +12,12 @@ const MIN_SNAPSHOTS: usize = 2;
 /// The settings for storage, except the data directory.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StorageConfig {
-    /// `-wal-dir`, if the log is outside the data directory. This is for messages and for the
-    /// record of the place: disk operations always use [`wal::DIR`](crate::storage::wal::DIR).
+    /// `-wal-dir`, if the WAL is outside the data directory. Used for messages and the location
+    /// file; disk operations always use [`wal::DIR`](crate::storage::wal::DIR).
     pub wal_dir: Option<String>,
     /// `-max-snapshots`: how many snapshots are kept.
     pub snapshots: usize,
-    /// `-max-wals`: how many log files are kept, even if nothing needs them.
+    /// `-max-wals`: how many WAL segments are kept, even if they are no longer needed.
     pub segments: usize,
     /// `-quota-backend-bytes`: how many bytes the store may take, in memory and on disk together;
     /// `None` for no limit.
@@ -25,7 +25,7 @@ pub struct StorageConfig {
 }
 
 impl StorageConfig {
-    /// Reads the flags. Each value must have been checked before.
+    /// Reads the flags, whose syntax must already have been checked.
     pub(super) fn read(settings: &Settings) -> Self {
         let count = |flag: &str| match grammar::number(&settings.value(flag)) {
             Ok(0) => usize::MAX,
@@ -35,10 +35,10 @@ impl StorageConfig {
         };
         let quota = grammar::integer(&settings.value("quota-backend-bytes")).unwrap_or_default();
         Self {
-            wal_dir: Some(settings.value("wal-dir")).filter(|dir| !dir.is_empty()),
+            wal_dir: settings.non_empty("wal-dir").map(String::from),
             snapshots: count("max-snapshots").max(MIN_SNAPSHOTS),
             segments: count("max-wals"),
-            quota: quota_bytes(quota, settings.memory(), settings.disk()),
+            quota: quota_bytes(quota, settings.memory(), settings.disk),
         }
     }
 }
@@ -49,20 +49,19 @@ impl Default for StorageConfig {
     }
 }
 
-/// The limit if the machine's memory is unknown: etcd's default.
+/// The quota if the machine's memory is unknown: etcd's default.
 const FALLBACK_QUOTA: u64 = 2 << 30;
 
-/// If no limit is given, the store may take the disk or the memory divided by this, whichever is more.
-/// The rest is for the log, for data that a compaction has not freed yet, and for a snapshot that is
-/// being received.
+/// The default quota is the larger of disk and memory, divided by this. The rest is for the WAL,
+/// for data that a compaction has not freed yet, and for an incoming snapshot.
 const QUOTA_DIVISOR: u64 = 4;
 
-/// The most that the size of the disk allows by default. Each segment is a memory mapping, twice during a
-/// transfer, and Linux gives a process 65,530 of them (`vm.max_map_count`).
+/// The cap on the default quota derived from the disk size. Each segment is a memory mapping (two
+/// during a transfer), and Linux allows a process 65,530 of them (`vm.max_map_count`).
 const MAX_DISK_QUOTA: u64 = 64 << 30;
 
-/// The limit in bytes for a value of `-quota-backend-bytes`, if this process may use `memory` bytes, and
-/// its file system has `disk` bytes; `None` for no limit.
+/// The quota in bytes for a value of `-quota-backend-bytes`, given the usable `memory` and the size
+/// of the file system. `None` means no limit.
 fn quota_bytes(given: i64, memory: Option<u64>, disk: Option<u64>) -> Option<u64> {
     match given {
         // If the memory is unknown, only this limit keeps the index from outgrowing it.
@@ -74,13 +73,43 @@ fn quota_bytes(given: i64, memory: Option<u64>, disk: Option<u64>) -> Option<u64
     }
 }
 
+/// The settings of recordings.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RecordingConfig {
+    /// `-record`: the directory to record to from startup. Without it, a signal starts a recording
+    /// in the data directory.
+    pub dir: Option<String>,
+    /// `-record-bytes`: the maximum size of a recording.
+    pub bytes: u64,
+    /// `-record-values`: whether keys and values are recorded.
+    pub values: bool,
+}
+
+impl Settings {
+    /// The recording settings. [`Config::validate`](super::Config::validate) refuses invalid ones.
+    pub fn recording(&self) -> RecordingConfig {
+        RecordingConfig {
+            dir: self.non_empty("record").map(String::from),
+            bytes: self.number("record-bytes"),
+            values: self.is_on("record-values"),
+        }
+    }
+}
+
+impl Default for RecordingConfig {
+    fn default() -> Self {
+        Settings::new().recording()
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
     fn quota_follows_the_flag_or_the_machine() {
-        let (memory, disk) = (Some(16 << 30), Some(100 << 30));
+        let memory = Some(16 << 30);
+        let disk = Some(100 << 30);
         assert_eq!(quota_bytes(0, memory, disk), Some(25 << 30));
         assert_eq!(quota_bytes(0, memory, Some(1 << 30)), Some(4 << 30));
         assert_eq!(quota_bytes(0, memory, Some(2 << 40)), Some(64 << 30));

@@ -1,9 +1,8 @@
-//! Suggests the known word that a mistyped one may stand for.
+//! Suggests a correction for a mistyped flag, variable or key.
 
 use alloc::vec::Vec;
 
-/// If one word begins with the other, they match only if the shorter one has at least this many
-/// letters.
+/// The minimum length of a word that matches as a prefix of another.
 const MIN_PREFIX_LEN: usize = 4;
 
 /// The word of `known` that is most similar to `word`, if one is similar enough.
@@ -16,17 +15,13 @@ pub fn closest<'a>(word: &str, known: impl Iterator<Item = &'a str>) -> Option<&
         let other = normalize(other);
         let distance = distance(&word, &other);
         let is_prefix = other.starts_with(&word) || word.starts_with(&other);
-        match distance {
-            _ if distance <= allowed => Some(distance),
-            _ if is_prefix && length.min(other.len()) >= MIN_PREFIX_LEN => Some(distance),
-            _ => None,
-        }
+        let is_long_prefix = is_prefix && length.min(other.len()) >= MIN_PREFIX_LEN;
+        (distance <= allowed || is_long_prefix).then_some(distance)
     };
     known.filter_map(|other| Some((rank(other)?, other))).min().map(|(_, other)| other)
 }
 
-/// How many letters must be inserted, removed, changed or swapped with the next one to turn `a`
-/// into `b`.
+/// The edit distance, counting insertions, deletions, substitutions and adjacent transpositions.
 fn distance(a: &str, b: &str) -> usize {
     let b: Vec<char> = b.chars().collect();
     let mut before: Vec<usize> = Vec::new();

@@ -1,3 +1,5 @@
+//! Tests the validation of flags.
+
 mod first_start;
 mod legacy;
 mod restrictions;

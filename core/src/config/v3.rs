@@ -8,7 +8,7 @@ use crate::state::v2::auth::password::{COST_MAX, COST_MIN, DEFAULT_COST};
 
 /// etcd's default for [`V3Config::request_bytes`].
 const DEFAULT_REQUEST_BYTES: usize = 3 << 19;
-/// etcd's default for [`V3Config::session_ttl`], which it also takes for 0.
+/// etcd's default for [`V3Config::session_ttl`], also used if the flag is 0.
 const DEFAULT_SESSION_TTL: Duration = Duration::from_secs(300);
 /// The shortest [`V3Config::progress_interval`], as in etcd.
 const MIN_PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
@@ -19,13 +19,13 @@ const HOUR: Duration = Duration::from_secs(3600);
 /// The flags of the v3 API that have an effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct V3Config {
-    /// `-max-request-bytes`: bytes that a write may have in the log.
+    /// `-max-request-bytes`: the maximum size of a write in the log.
     pub request_bytes: usize,
-    /// `-max-txn-ops`: operations in each list of a transaction.
+    /// `-max-txn-ops`: the maximum number of operations in each list of a transaction.
     pub txn_operations: usize,
     /// `-watch-progress-notify-interval`, or its name before etcd 3.6
     pub progress_interval: Duration,
-    /// `-auth-token-ttl`: how long a login is valid after its last use.
+    /// `-auth-token-ttl`: how long an auth token is valid after its last use.
     pub session_ttl: Duration,
     /// `-bcrypt-cost`: the cost of the hashes of new passwords.
     pub password_cost: u32,
@@ -33,42 +33,36 @@ pub struct V3Config {
     pub history: Retention,
 }
 
-/// How much history of the v3 keys the cluster keeps by itself.
+/// How much history of the v3 keys auto-compaction retains.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Retention {
     /// All of it, until a client compacts it.
     All,
-    /// What was the case within this time.
+    /// The revisions of this period.
     Time(Duration),
     /// This many revisions.
     Revisions(i64),
 }
 
 impl V3Config {
-    /// Reads the flags. Each value must have been checked before.
+    /// Reads the flags, whose syntax must already have been checked.
     pub(super) fn read(settings: &Settings) -> Self {
-        let number = |flag| grammar::number(&settings.value(flag)).unwrap_or_default();
-        let count = |flag| usize::try_from(number(flag)).unwrap_or(usize::MAX);
-        let progress = match settings.value(PROGRESS_FLAG) {
-            unset if unset.is_empty() => {
-                settings.value("experimental-watch-progress-notify-interval")
-            }
-            progress => progress,
-        };
+        let experimental = settings.value("experimental-watch-progress-notify-interval");
+        let progress = settings.non_empty(PROGRESS_FLAG).unwrap_or(&experimental);
         Self {
-            request_bytes: match count("max-request-bytes") {
+            request_bytes: match settings.count("max-request-bytes") {
                 0 => DEFAULT_REQUEST_BYTES,
                 bytes => bytes,
             },
-            txn_operations: count("max-txn-ops"),
-            progress_interval: grammar::duration(&progress)
+            txn_operations: settings.count("max-txn-ops"),
+            progress_interval: grammar::duration(progress)
                 .unwrap_or_default()
                 .max(MIN_PROGRESS_INTERVAL),
-            session_ttl: match number("auth-token-ttl") {
+            session_ttl: match settings.number("auth-token-ttl") {
                 0 => DEFAULT_SESSION_TTL,
                 seconds => Duration::from_secs(seconds),
             },
-            password_cost: u32::try_from(number("bcrypt-cost"))
+            password_cost: u32::try_from(settings.number("bcrypt-cost"))
                 .ok()
                 .filter(|cost| (COST_MIN..=COST_MAX).contains(cost))
                 .unwrap_or(DEFAULT_COST),
@@ -86,8 +80,8 @@ impl Default for V3Config {
     }
 }
 
-/// A number without a unit counts hours or revisions. If revisions are counted, a time keeps
-/// everything: etcd takes its nanoseconds for their number.
+/// Parses the retention. A number without a unit is hours or revisions. In revision mode a duration
+/// retains everything, because etcd reads its nanoseconds as the number of revisions.
 fn history(mode: &str, retention: &str) -> Retention {
     match (mode, grammar::number(retention)) {
         (_, Ok(0)) => Retention::All,

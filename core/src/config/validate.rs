@@ -1,15 +1,18 @@
-//! Turns flags into a configuration. Refusals have the words of etcd.
+//! Validates the flags and builds a [`Config`]. Errors that etcd also has use its messages.
 
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
+use super::effective::LEGACY_FLAGS;
 use super::environment_proxy::EnvironmentProxy;
-use super::refusals::{ambiguous_data_dir, check_value, flag_error, removed_flag, set_twice};
+use super::refusals::{
+    ambiguous_data_dir, check_conflict, check_supported, check_value, flag_error, removed_flag,
+};
 use super::security::CertSource;
 use super::{
     Bounds, ClientLimits, Config, GivenValue, JwtConfig, ProxyConfig, Scope, Security, Settings,
-    StorageConfig, V3Config, ValueSource, exposure, flags, grammar, unsupported,
+    StorageConfig, V3Config, ValueSource, exposure, flags, grammar,
 };
 use crate::base::error::Refusal;
 use crate::base::http::gate::OriginPolicy;
@@ -22,27 +25,28 @@ const DEFAULT_SNAPSHOT_COUNT: u64 = 10_000;
 const SNAPSHOT_CATCH_UP_ENTRIES: u64 = 5_000;
 
 impl Config {
-    /// Checks the settings and fills in the defaults. `entropy` has random bytes from the platform.
-    /// Flags that count only at a first start are kept for [`Config::bootstrap`].
+    /// Validates the settings and fills in the defaults. `entropy` is random bytes from the
+    /// platform. The bootstrap flags are stored unchecked for [`Config::bootstrap`].
     ///
     /// # Errors
-    /// An unknown flag, an invalid value, values that do not go together, or a feature that this
-    /// version does not have.
+    /// A flag is unknown, a value is invalid, flags conflict, or a feature is not supported.
     pub fn validate(mut settings: Settings, entropy: [u8; 32]) -> Result<Self, Refusal> {
         check_syntax(&settings)?;
-        if let Some(refusal) = set_twice(&settings) {
-            return Err(refusal);
+        for (new, old, _) in LEGACY_FLAGS {
+            if !is_first_start_flag(new) {
+                check_conflict(&settings, new, old)?;
+            }
         }
         let name = settings.value("name");
         if name.is_empty() {
             return Err(flag_error("-name must not be empty")
                 .hint("give a name, or remove -name to use \"default\""));
         }
-        let heartbeat_ms = number(&settings, "heartbeat-interval");
-        let election_ms = number(&settings, "election-timeout");
+        let heartbeat_ms = settings.number("heartbeat-interval");
+        let election_ms = settings.number("election-timeout");
         check_timers(heartbeat_ms, election_ms)?;
         require_advertised(&settings)?;
-        unsupported::check(&settings)?;
+        check_supported(&settings)?;
         exposure::check(&settings)?;
         let security = Security::read(&settings)?;
         let listen_peer_urls = urls(&settings, "listen-peer-urls");
@@ -50,18 +54,18 @@ impl Config {
         let listen_metrics_urls = urls(&settings, "listen-metrics-urls");
         check_listeners(&listen_peer_urls, &listen_client_urls, &listen_metrics_urls)?;
         check_metrics(&security, &listen_metrics_urls)?;
-        let snapshot_count = match number(&settings, "snapshot-count") {
+        let snapshot_count = match settings.number("snapshot-count") {
             0 => DEFAULT_SNAPSHOT_COUNT,
             count => count,
         };
-        let dir = settings.text("data-dir").filter(|dir| !dir.is_empty()).map(String::from);
+        let dir = settings.non_empty("data-dir").map(String::from);
         let data_dir = dir.unwrap_or_else(|| format!("{name}.quorate"));
-        if let Some(literal) = settings.take_literal_dir() {
+        if let Some(literal) = settings.literal_dir.take() {
             return Err(ambiguous_data_dir(&literal, &data_dir));
         }
         Ok(Self {
             data_dir,
-            etcd_dir: settings.take_etcd_dir(),
+            etcd_dir: settings.etcd_dir.take(),
             environment_proxy: EnvironmentProxy::default(),
             name,
             listen_peer_urls,
@@ -73,10 +77,8 @@ impl Config {
             resolver: settings.text("discovery-srv-resolver").and_then(|text| text.parse().ok()),
             security,
             proxying: ProxyConfig::read(&settings),
-            strict_reconfig_check: grammar::boolean(&settings.value("strict-reconfig-check"))
-                .unwrap_or_default(),
-            force_new_cluster: grammar::boolean(&settings.value("force-new-cluster"))
-                .unwrap_or_default(),
+            strict_reconfig_check: settings.is_on("strict-reconfig-check"),
+            force_new_cluster: settings.is_on("force-new-cluster"),
             limits: ClientLimits::read(&settings)?,
             storage: StorageConfig::read(&settings),
             v3: V3Config::read(&settings),
@@ -102,8 +104,8 @@ impl Config {
     }
 }
 
-/// The length of new segments of the log. A start holds one segment and the entries of several on the heap,
-/// so they are shorter below 1 GiB of memory.
+/// The size of new WAL segments. A start holds one segment and the entries of several on the heap,
+/// so segments are smaller below 1 GiB of memory.
 fn wal_segment_bytes(memory: Option<u64>) -> u64 {
     const MIB: u64 = 1 << 20;
     let share = memory.map_or(u64::MAX, |memory| memory / 16 / MIB * MIB);
@@ -114,10 +116,11 @@ fn is_first_start_flag(flag: &str) -> bool {
     flags::find(flag).is_some_and(|flag| flag.scope == Scope::FirstStart)
 }
 
-/// Checks each value by itself. An error on the command line is reported first. Of the errors in
-/// the environment or the file, the last one in the order of the names is reported, as in etcd.
+/// Checks the syntax of each value. An error on the command line is reported first. Otherwise, as
+/// in etcd, the last error in the order of the flag names is reported.
 fn check_syntax(settings: &Settings) -> Result<(), Refusal> {
-    let (mut flag_refusal, mut env_refusal) = (None, None);
+    let mut flag_refusal = None;
+    let mut env_refusal = None;
     for (name, given) in settings.iter() {
         let Some(refusal) = refusal_for(settings, name, given) else { continue };
         match given.source {
@@ -141,17 +144,12 @@ fn refusal_for(settings: &Settings, name: &str, given: &GivenValue) -> Option<Re
     }
 }
 
-/// The effective value as a number. It must have been checked before.
-fn number(settings: &Settings, flag: &str) -> u64 {
-    grammar::number(&settings.value(flag)).unwrap_or_default()
-}
-
-/// The effective value as URLs. It must have been checked before.
+/// The effective value as URLs. Its syntax must already have been checked.
 fn urls(settings: &Settings, flag: &str) -> Vec<Url> {
     grammar::urls(&settings.expose(flag)).unwrap_or_default()
 }
 
-/// The pieces of an effective value that is a list.
+/// The items of an effective value that is a list.
 fn texts(settings: &Settings, flag: &str) -> Vec<String> {
     grammar::list(&settings.value(flag)).map(String::from).collect()
 }
@@ -197,8 +195,7 @@ fn check_timers(heartbeat_ms: u64, election_ms: u64) -> Result<(), Refusal> {
 
 /// Requires `-advertise-client-urls` if `-listen-client-urls` is given, since clients must find the
 /// member. A proxy needs none, as it advertises nothing; nor does a member that may become one.
-/// With a configuration file, neither etcd nor Quorate requires it: the log says what is
-/// advertised.
+/// With a configuration file, neither etcd nor Quorate requires it: a warning is logged instead.
 fn require_advertised(settings: &Settings) -> Result<(), Refusal> {
     let Some(given) = settings.given("listen-client-urls") else { return Ok(()) };
     let listen = &given.text;
@@ -212,7 +209,7 @@ fn require_advertised(settings: &Settings) -> Result<(), Refusal> {
     if advertised || may_be_proxy {
         return Ok(());
     }
-    let default = flags::find("advertise-client-urls").map_or("", |flag| flag.default);
+    let default = flags::default_of("advertise-client-urls");
     Err(flag_error("-advertise-client-urls is required when -listen-client-urls is set explicitly")
         .hint(format!(
             "-listen-client-urls is {listen}; -advertise-client-urls is not set, and its default \
@@ -221,8 +218,8 @@ fn require_advertised(settings: &Settings) -> Result<(), Refusal> {
         .hint("set -advertise-client-urls to the URLs at which clients reach this member"))
 }
 
-/// Refuses to listen on one address twice. The message is that of the system, which would fail
-/// later and not know why.
+/// Refuses to listen on one address twice. The message is the one that `bind` would fail with
+/// later, when the cause would no longer be known.
 fn check_listeners(peer: &[Url], client: &[Url], metrics: &[Url]) -> Result<(), Refusal> {
     let all = || {
         let peer = peer.iter().map(|url| ("-listen-peer-urls", url));

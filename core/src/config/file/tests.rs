@@ -1,3 +1,5 @@
+//! Tests the parsing of etcd's YAML configuration file.
+
 use std::string::ToString as _;
 
 use super::*;
@@ -167,7 +169,8 @@ fn unknown_keys_are_reported_with_suggestions() {
 #[test]
 fn other_settings_are_ignored_with_a_notice() {
     let mut flags = Settings::new().flag("config-file", "f").flag("name", "x");
-    let (text, source) = ("/srv".into(), ValueSource::Environment);
+    let text = "/srv".into();
+    let source = ValueSource::Environment;
     flags.set("data-dir", GivenValue { text, source });
     assert_eq!(flags.config_file(), Some("f"));
     let (settings, notices) = flags.from_file("f", b"debug: false").unwrap();

@@ -1,10 +1,10 @@
-//! About the cluster and how it is formed.
+//! The flags for the cluster and its bootstrap.
 
 use crate::config::grammar::Grammar;
 use crate::config::{Flag, Scope};
 
-/// The flags about the cluster. As the guide says, those that begin with `initial` or `discovery`
-/// are for the first start only.
+/// The clustering flags. As in etcd's clustering guide, those that begin with `initial` or
+/// `discovery` apply only to the first start.
 pub const CLUSTERING: &[Flag] = &[
     Flag::new(
         "initial-advertise-peer-urls",
@@ -72,19 +72,15 @@ pub const CLUSTERING: &[Flag] = &[
         "What to do if the discovered cluster is full: 'proxy' to run as a proxy, or 'exit'.",
     )
     .with_scope(Scope::FirstStart),
-    Flag::new(
+    Flag::text(
         "discovery-proxy",
         "URL",
-        Grammar::Text,
-        "",
         "HTTP proxy to use for traffic to the discovery service: [USER:PASSWORD@]HOST:PORT.",
     )
     .with_scope(Scope::FirstStart),
-    Flag::new(
+    Flag::text(
         "discovery-ca-file",
         "FILE",
-        Grammar::Text,
-        "",
         "Path to the trusted certificate authorities for an https discovery service, in PEM \
          (default: those of the system).",
     )
@@ -97,11 +93,9 @@ pub const CLUSTERING: &[Flag] = &[
         "DNS domain whose SRV records list the members, instead of -initial-cluster.",
     )
     .with_scope(Scope::FirstStart),
-    Flag::new(
+    Flag::text(
         "discovery-srv-name",
         "NAME",
-        Grammar::Text,
-        "",
         "Suffix of the SRV records, if the domain has several clusters: looks up \
          _etcd-server-ssl-NAME and _etcd-server-NAME.",
     )
@@ -114,36 +108,25 @@ pub const CLUSTERING: &[Flag] = &[
         "DNS server to use for all names, instead of those of the system.",
     )
     .with_scope(Scope::FirstStart),
-    Flag::new(
+    Flag::millis(
         "discovery-srv-timeout",
-        "MS",
-        Grammar::Number,
         "60000",
         "Time to wait for missing SRV records, and for targets that do not resolve, in \
          milliseconds.",
     )
     .with_scope(Scope::FirstStart),
-    Flag::new(
+    Flag::switch_on(
         "strict-reconfig-check",
-        "",
-        Grammar::Bool,
-        "true",
         "Reject membership changes that would leave too few started members for a quorum.",
     ),
-    Flag::new(
+    Flag::switch_on(
         "pre-vote",
-        "",
-        Grammar::Bool,
-        "true",
         "Hold a pre-vote before each election, so that a member that was cut off does not disrupt \
          the cluster.",
     )
     .with_scope(Scope::NoEffect { why: "pre-vote is always on, except among members of etcd 2.3" }),
-    Flag::new(
+    Flag::switch_on(
         "initial-election-tick-advance",
-        "",
-        Grammar::Bool,
-        "true",
         "Shorten the first election timeout after a start.",
     )
     .with_scope(Scope::NoEffect {

@@ -1,23 +1,21 @@
-//! The flags of 0.4, as the table of the guide has them.
+//! The flags of etcd 0.4, as listed in etcd's clustering guide.
 
 use crate::config::grammar::Grammar;
 use crate::config::{Flag, Scope};
 
 const fn ignored(name: &'static str) -> Flag {
-    Flag::new(name, "", Grammar::Text, "", "No longer supported; ignored with a warning.")
-        .with_scope(Scope::Ignored)
+    Flag::text(name, "", "No longer supported; ignored with a warning.").with_scope(Scope::Ignored)
 }
 
 const fn removed(name: &'static str, value: &'static str) -> Flag {
-    Flag::new(name, value, Grammar::Text, "", "No longer supported; use -initial-cluster.")
-        .with_scope(Scope::Gone)
+    Flag::text(name, value, "No longer supported; use -initial-cluster.").with_scope(Scope::Gone)
 }
 
 const fn address(name: &'static str, help: &'static str) -> Flag {
     Flag::new(name, "HOST:PORT", Grammar::Address, "", help)
 }
 
-/// The flags of 0.4. Those that still have an effect stand for flags of 2.0.
+/// The flags of etcd 0.4. Those that still have an effect are translated to flags of 2.0.
 pub const DEPRECATED: &[Flag] = &[
     address(
         "peer-addr",

@@ -1,9 +1,9 @@
-//! About the log and recordings.
+//! The flags for logging and recordings.
 
 use crate::config::grammar::Grammar;
 use crate::config::{Flag, Scope};
 
-/// The flags about the log and recordings.
+/// The logging flags.
 pub const LOGGING: &[Flag] = &[
     Flag::new(
         "log-level",
@@ -21,7 +21,7 @@ pub const LOGGING: &[Flag] = &[
         "List of log outputs, separated by commas: 'stderr', 'stdout', 'systemd/journal' or paths \
          to files. 'default' is 'stderr'.",
     ),
-    Flag::new("log-output", "OUTPUT,...", Grammar::Text, "", "Old name of -log-outputs."),
+    Flag::text("log-output", "OUTPUT,...", "Old name of -log-outputs."),
     Flag::new(
         "log-format",
         "FORMAT",
@@ -36,32 +36,24 @@ pub const LOGGING: &[Flag] = &[
         "capnslog",
         "etcd's name for -log-format: 'capnslog' for text, 'zap' for JSON.",
     ),
-    Flag::new("log-package-levels", "LEVELS", Grammar::Text, "", "Log levels of etcd's packages.")
-        .with_scope(Scope::NoEffect {
-            why: "this server does not have etcd's packages; use -log-level",
-        }),
-    Flag::new(
+    Flag::text("log-package-levels", "LEVELS", "Log levels of etcd's packages.").with_scope(
+        Scope::NoEffect { why: "this server does not have etcd's packages; use -log-level" },
+    ),
+    Flag::text(
         "record",
         "DIR",
-        Grammar::Text,
-        "",
         "Record all that happens to this member in this directory, for 'quorate replay'. SIGUSR1 ends \
          the recording, and starts it again. Without this flag, SIGUSR1 starts one in \
          quorate/recording in the data directory.",
     ),
-    Flag::new(
+    Flag::count(
         "record-bytes",
-        "N",
-        Grammar::Number,
         "1073741824",
         "Maximum size of a recording, in bytes. Its oldest part is deleted first. It should be at \
          least four times as large as a backup.",
     ),
-    Flag::new(
+    Flag::switch_on(
         "record-values",
-        "",
-        Grammar::Bool,
-        "true",
         "Record keys and values. With -record-values=false, other letters replace them, and only their \
          lengths stay. Passwords and tokens are never recorded.",
     ),

@@ -1,30 +1,24 @@
-//! About this member.
+//! The flags for a member's name, timers, listeners and endpoints.
 
 use crate::config::grammar::Grammar;
 use crate::config::{Flag, Scope};
 
-/// The flags about a member itself.
+/// The member flags.
 pub const MEMBER: &[Flag] = &[
-    Flag::new(
+    Flag::text(
         "config-file",
         "FILE",
-        Grammar::Text,
-        "",
         "Path to a YAML configuration file in etcd's format. If it is given, all other flags and \
          variables are ignored.",
     ),
     Flag::new("name", "NAME", Grammar::Text, "default", "Human-readable name of this member."),
-    Flag::new(
+    Flag::millis(
         "heartbeat-interval",
-        "MS",
-        Grammar::Number,
         "100",
         "Time between heartbeats of the leader, in milliseconds.",
     ),
-    Flag::new(
+    Flag::millis(
         "election-timeout",
-        "MS",
-        Grammar::Number,
         "1000",
         "Time without a leader after which a member starts an election, in milliseconds. At least \
          five heartbeat intervals, and at most 50000.",
@@ -44,11 +38,9 @@ pub const MEMBER: &[Flag] = &[
         "List of URLs to listen on for client traffic, separated by commas. Requires \
          -advertise-client-urls.",
     ),
-    Flag::new(
+    Flag::text(
         "listen-client-http-urls",
         "URLS",
-        Grammar::Text,
-        "",
         "List of URLs for HTTP requests, so that -listen-client-urls serve only gRPC.",
     )
     .with_scope(Scope::Missing { feature: "serving HTTP and gRPC on separate URLs", inert: &[""] }),
@@ -59,10 +51,8 @@ pub const MEMBER: &[Flag] = &[
         "",
         "List of additional URLs that serve only /metrics and /health, separated by commas.",
     ),
-    Flag::new(
+    Flag::count(
         "max-request-bytes",
-        "N",
-        Grammar::Number,
         "",
         "Maximum size of a write of the v3 API, in bytes; by default 1572864. It can also raise \
          -max-body-bytes, but not lower it.",
@@ -83,18 +73,12 @@ pub const MEMBER: &[Flag] = &[
         "List of host names that requests without TLS may use, separated by commas, or '*' for \
          all.",
     ),
-    Flag::new(
+    Flag::switch_on(
         "status-page",
-        "",
-        Grammar::Bool,
-        "true",
         "Show browsers the state of the cluster at / of the client port.",
     ),
-    Flag::new(
+    Flag::switch_on(
         "enable-v2",
-        "",
-        Grammar::Bool,
-        "true",
         "Serve /v2/keys. Unless this flag is given, a cluster without v2 keys serves them only to \
          root while only the v3 API has authentication on.",
     ),

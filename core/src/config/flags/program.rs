@@ -1,4 +1,4 @@
-//! About the program itself, and flags that can destroy a cluster.
+//! The unsafe flags, and the flags that select an action other than starting a member.
 
 use crate::config::grammar::Grammar;
 use crate::config::{Flag, Scope};
@@ -15,7 +15,7 @@ pub const UNSAFE: &[Flag] = &[
     ),
 ];
 
-/// The flags about the program itself.
+/// The flags that print something and exit.
 pub const PROGRAM: &[Flag] = &[
     Flag::new(
         "print-config",

@@ -1,17 +1,17 @@
-//! About TLS.
+//! The flags for TLS.
 
 use crate::config::grammar::Grammar;
 use crate::config::{Flag, Scope};
 
 const fn file(name: &'static str, help: &'static str) -> Flag {
-    Flag::new(name, "FILE", Grammar::Text, "", help)
+    Flag::text(name, "FILE", help)
 }
 
 const fn version(name: &'static str, default: &'static str, help: &'static str) -> Flag {
     Flag::new(name, "VERSION", Grammar::OneOf(&["TLS1.2", "TLS1.3"]), default, help)
 }
 
-/// The flags about TLS. Files are in PEM, and are read again when they change or on SIGHUP.
+/// The TLS flags. Files are in PEM format, and are reloaded when they change or on SIGHUP.
 pub const SECURITY: &[Flag] = &[
     file("cert-file", "Path to the certificate for client traffic, including its chain."),
     file("key-file", "Path to the private key of -cert-file."),
@@ -24,18 +24,14 @@ pub const SECURITY: &[Flag] = &[
         "Path to the certificate revocation lists (CRLs). Clients with a revoked certificate are \
          rejected.",
     ),
-    Flag::new(
+    Flag::text(
         "client-cert-allowed-cn",
         "NAME,...",
-        Grammar::Text,
-        "",
         "Accept only clients whose certificate has one of these common names.",
     ),
-    Flag::new(
+    Flag::text(
         "client-cert-allowed-hostname",
         "HOST,...",
-        Grammar::Text,
-        "",
         "Accept only clients whose certificate is valid for one of these hosts.",
     ),
     file(
@@ -63,18 +59,14 @@ pub const SECURITY: &[Flag] = &[
         "Path to the certificate revocation lists (CRLs). Members with a revoked certificate are \
          rejected.",
     ),
-    Flag::new(
+    Flag::text(
         "peer-cert-allowed-cn",
         "NAME,...",
-        Grammar::Text,
-        "",
         "Accept only members whose certificate has one of these common names.",
     ),
-    Flag::new(
+    Flag::text(
         "peer-cert-allowed-hostname",
         "HOST,...",
-        Grammar::Text,
-        "",
         "Accept only members whose certificate is valid for one of these hosts.",
     ),
     file(
@@ -92,11 +84,9 @@ pub const SECURITY: &[Flag] = &[
         "Use a self-signed certificate for peer traffic, created at each start. The certificates \
          of other members are not verified.",
     ),
-    Flag::new(
+    Flag::text(
         "cipher-suites",
         "NAME,...",
-        Grammar::Text,
-        "",
         "List of TLS 1.2 cipher suites in order of preference, by their names in Go, separated by \
          commas (default: all secure ones).",
     ),

@@ -1,44 +1,26 @@
-//! About the data directory: where it is, and how much is kept in it.
+//! The flags for the data directory: its location, retention and quota.
 
 use crate::config::Flag;
 use crate::config::grammar::Grammar;
 
-/// The flags about the data directory.
+/// The storage flags.
 pub const STORAGE: &[Flag] = &[
-    Flag::new(
-        "data-dir",
-        "DIR",
-        Grammar::Text,
-        "",
-        "Path to the data directory (default: NAME.quorate).",
-    ),
-    Flag::new(
+    Flag::text("data-dir", "DIR", "Path to the data directory (default: NAME.quorate)."),
+    Flag::text(
         "wal-dir",
         "DIR",
-        Grammar::Text,
-        "",
         "Path to a separate directory for the log, such as one on another disk (default: inside \
          the data directory).",
     ),
-    Flag::new(
+    Flag::count(
         "snapshot-count",
-        "N",
-        Grammar::Number,
         "10000",
         "Number of applied entries between two snapshots. Once they are larger than 64 KiB, they are \
          made less often: after 32 MiB of writes, or as much as the last one holds.",
     ),
-    Flag::new(
-        "max-snapshots",
-        "N",
-        Grammar::Number,
-        "3",
-        "Number of snapshots to keep, at least 2; 0 keeps all.",
-    ),
-    Flag::new(
+    Flag::count("max-snapshots", "3", "Number of snapshots to keep, at least 2; 0 keeps all."),
+    Flag::count(
         "max-wals",
-        "N",
-        Grammar::Number,
         "",
         "Number of log files to keep, even if they are no longer needed; 0 keeps all (default: \
          only needed files). Needed files are never deleted.",

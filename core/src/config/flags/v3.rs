@@ -20,20 +20,12 @@ const fn time(name: &'static str, default: &'static str, help: &'static str) -> 
     Flag::new(name, "TIME", Grammar::Duration, default, help)
 }
 
-const fn count(name: &'static str, default: &'static str, help: &'static str) -> Flag {
-    Flag::new(name, "N", Grammar::Number, default, help)
-}
-
-/// Signed in etcd.
+/// A count that etcd declares as a signed integer.
 const fn integer(name: &'static str, default: &'static str, help: &'static str) -> Flag {
     Flag::new(name, "N", Grammar::Integer, default, help)
 }
 
-const fn switch(name: &'static str, default: &'static str, help: &'static str) -> Flag {
-    Flag::new(name, "", Grammar::Bool, default, help)
-}
-
-/// The flags about the v3 API of etcd.
+/// The flags of etcd's v3 API.
 pub const V3: &[Flag] = &[
     Flag::new(
         "auto-compaction-mode",
@@ -50,12 +42,12 @@ pub const V3: &[Flag] = &[
         "How much history of the v3 keys to keep: a duration, or a number of hours or revisions. \
          With 0, only clients compact it.",
     ),
-    count(
+    Flag::count(
         "auth-token-ttl",
         "300",
         "Lifetime of the authentication tokens of the v3 API after their last use, in seconds.",
     ),
-    count("max-txn-ops", "128", "Maximum number of operations in a transaction."),
+    Flag::count("max-txn-ops", "128", "Maximum number of operations in a transaction."),
     time(
         "experimental-watch-progress-notify-interval",
         "10m",
@@ -66,11 +58,9 @@ pub const V3: &[Flag] = &[
         "",
         "The name of -experimental-watch-progress-notify-interval in etcd 3.6. It wins over that flag.",
     ),
-    Flag::new(
+    Flag::text(
         "feature-gates",
         "LIST",
-        Grammar::Text,
-        "",
         "Features of etcd 3.6 that are switched on or off, as NAME=true or NAME=false.",
     )
     .with_scope(no_effect(
@@ -84,15 +74,14 @@ pub const V3: &[Flag] = &[
         "Type of the authentication tokens of the v3 API: 'simple', or 'jwt' with its options, as in \
          'jwt,sign-method=RS256,priv-key=FILE,pub-key=FILE,ttl=5m'.",
     ),
-    count(
+    Flag::count(
         "bcrypt-cost",
         "10",
         "Cost of the bcrypt hashes of new passwords of the v3 API, from 4 to 16. Any other number \
          counts as 10.",
     ),
-    switch(
+    Flag::switch_on(
         "enable-grpc-gateway",
-        "true",
         "Serve the v3 API as JSON. 'quorate ctl' needs that for v3 keys.",
     ),
     time(
@@ -107,7 +96,7 @@ pub const V3: &[Flag] = &[
         "Silence after which an HTTP/2 client gets a keepalive ping. With 0, never.",
     ),
     time("grpc-keepalive-timeout", "20s", "Timeout for the response to a keepalive ping."),
-    count(
+    Flag::count(
         "max-concurrent-streams",
         "4294967295",
         "Maximum number of simultaneous streams of an HTTP/2 connection.",
@@ -134,9 +123,8 @@ pub const V3: &[Flag] = &[
         "Maximum number of revisions to delete at a time during a compaction.",
     )
     .with_scope(DATABASE),
-    switch(
+    Flag::switch(
         "experimental-initial-corrupt-check",
-        "false",
         "Compare the v3 keys of all members at the start.",
     )
     .with_scope(CHECKS),
@@ -146,15 +134,13 @@ pub const V3: &[Flag] = &[
         "Time between two comparisons of the v3 keys of all members.",
     )
     .with_scope(CHECKS),
-    switch(
+    Flag::switch(
         "experimental-enable-lease-checkpoint",
-        "false",
         "Keep the remaining time of leases when the leader changes.",
     )
     .with_scope(CHECKPOINTS),
-    switch(
+    Flag::switch(
         "experimental-enable-lease-checkpoint-persist",
-        "false",
         "Keep the remaining time of leases on disk too.",
     )
     .with_scope(CHECKPOINTS),
@@ -164,7 +150,7 @@ pub const V3: &[Flag] = &[
         "Duration of a request after which etcd logs a warning.",
     )
     .with_scope(no_effect("the log has no lines about slow requests")),
-    switch("experimental-v3demo", "false", "Serve the v3 API of etcd 2.3.").with_scope(EXPERIMENT),
+    Flag::switch("experimental-v3demo", "Serve the v3 API of etcd 2.3.").with_scope(EXPERIMENT),
     Flag::new(
         "experimental-gRPC-addr",
         "HOST:PORT",
@@ -179,11 +165,9 @@ pub const V3: &[Flag] = &[
         "How much history of the v3 keys etcd 2.3 keeps, in hours.",
     )
     .with_scope(no_effect("-auto-compaction-retention replaces it")),
-    Flag::new(
+    Flag::text(
         "experimental-enable-v2v3",
         "PREFIX",
-        Grammar::Text,
-        "",
         "Store the v2 keys among the v3 keys, under this prefix.",
     )
     .with_scope(Scope::Missing { feature: "storing the v2 keys among the v3 keys", inert: &[""] }),

@@ -1,4 +1,4 @@
-//! The flags that count only while there is no data.
+//! Tests the bootstrap flags, which apply only while there is no data.
 
 use std::format;
 use std::string::String;
@@ -73,7 +73,7 @@ fn discovery_options_are_read_only_with_discovery() {
     assert!(validate(alone).unwrap().bootstrap().is_ok());
 }
 
-/// Every pair of them, and all three.
+/// Covers every pair of sources, and all three.
 #[test]
 fn conflicting_sources_are_refused_with_both_sides() {
     let all = [

@@ -1,4 +1,4 @@
-//! The flags of 0.4, as in the guide's table.
+//! Tests the flags of etcd 0.4, as listed in etcd's clustering guide.
 
 use std::format;
 
@@ -55,7 +55,7 @@ fn legacy_flag_conflicts_with_its_successor() {
             };
             let refusal = match validate(settings) {
                 Err(refusal) => refusal,
-                // Like all flags for the first start, this one is checked only then.
+                // Like all bootstrap flags, this one is checked only at the first start.
                 Ok(config) => config.bootstrap().unwrap_err(),
             };
             let expected =

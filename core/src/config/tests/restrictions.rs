@@ -1,4 +1,4 @@
-//! Settings that keep clients out are enforced or refused, wherever they are written.
+//! Tests that access restrictions are either enforced or refused, from any source of settings.
 
 use super::*;
 use crate::base::tls::{AllowedCerts, TlsVersion};

@@ -1,4 +1,4 @@
-//! Single values.
+//! Tests the syntax and the sanitizing of single flag values.
 
 use std::format;
 
@@ -113,7 +113,7 @@ fn ambiguous_value_is_refused_and_names_the_character() {
          quotation mark \" (U+0022)"
     );
     assert_eq!(refusal.hints.len(), 2);
-    // Flags for the first start are checked only then.
+    // Bootstrap flags are checked only at the first start.
     let mut settings = from_env("initial-cluster-token", "t # ours");
     settings.sanitize();
     let refusal = validate(settings).unwrap().bootstrap().unwrap_err();
@@ -123,8 +123,7 @@ fn ambiguous_value_is_refused_and_names_the_character() {
     assert_eq!(refusal.hints[0], "the value contains the character \u{2013} (U+2013)");
 }
 
-/// Earlier releases took the quotation marks for a part of the name, and made a directory with that
-/// name.
+/// Earlier releases treated the quotation marks as part of the directory name.
 #[test]
 fn data_dir_under_the_unsanitized_name_is_refused() {
     let mut settings = from_env("data-dir", "\"/srv/a\"");

@@ -1,10 +1,10 @@
-//! `-auth-token`: how the tokens of the v3 API are made.
+//! Parses `-auth-token`, which selects simple or signed (JWT) tokens for the v3 API.
 
 use alloc::borrow::ToOwned as _;
 use alloc::format;
 use alloc::string::String;
 
-use super::grammar;
+use super::duration;
 use crate::base::time::Duration;
 use crate::state::v3::auth::jwt::{JwtAlgorithm, JwtOptions, KeyFamily};
 
@@ -16,19 +16,19 @@ const DEFAULT_TTL: Duration = Duration::from_secs(300);
 pub struct JwtConfig {
     /// `sign-method`
     pub algorithm: JwtAlgorithm,
-    /// `pub-key`: the file with the key that verifies.
+    /// `pub-key`: the file with the verification key.
     pub public_key: Option<String>,
-    /// `priv-key`: the file with the key that signs.
+    /// `priv-key`: the file with the signing key.
     pub private_key: Option<String>,
     /// `ttl`
     pub ttl: Duration,
 }
 
 impl JwtConfig {
-    /// Reads the value of the flag. `None` stands for simple tokens, which need no keys.
+    /// Parses the flag's value. Returns `None` for simple tokens, which need no keys.
     ///
     /// # Errors
-    /// What is wrong with it.
+    /// The token type is unknown, or an option is unknown, repeated, missing or invalid.
     pub fn parse(value: &str) -> Result<Option<Self>, String> {
         let mut parts = value.split(',').map(str::trim);
         match parts.next().unwrap_or_default() {
@@ -39,7 +39,8 @@ impl JwtConfig {
         let [mut method, mut public_key, mut private_key, mut ttl] = [const { None }; 4];
         for part in parts {
             let (name, given) = part.split_once('=').unwrap_or((part, ""));
-            let (name, given) = (name.trim(), given.trim());
+            let name = name.trim();
+            let given = given.trim();
             let option = match &*name.to_ascii_lowercase() {
                 "sign-method" => &mut method,
                 "pub-key" => &mut public_key,
@@ -65,17 +66,17 @@ impl JwtConfig {
         Ok(Some(Self { algorithm, public_key, private_key, ttl }))
     }
 
-    /// How this member makes tokens.
+    /// The options with which this member issues and verifies tokens.
     pub fn terms(&self) -> JwtOptions {
         let Self { algorithm, ttl, ref private_key, .. } = *self;
         JwtOptions { algorithm, ttl, issues: private_key.is_some() }
     }
 }
 
-/// Tokens expire at whole seconds.
+/// Parses a TTL of at least one second, the resolution of a token's expiry time.
 fn parse_ttl(ttl: &str) -> Result<Duration, String> {
     let has_unit = ttl.ends_with(|last: char| last.is_ascii_alphabetic());
-    match grammar::duration(ttl) {
+    match duration(ttl) {
         Ok(ttl) if has_unit && ttl >= Duration::from_secs(1) => Ok(ttl),
         _ => Err(format!("ttl {ttl:?} is no duration of at least 1s, such as 10m")),
     }
