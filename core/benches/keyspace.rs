@@ -1,4 +1,4 @@
-//! How long the parts of the v3 keyspace take: `cargo bench -p quorate-core`.
+//! Benchmarks the operations of the v3 keyspace: `cargo bench -p quorate-core`.
 
 use std::hint::black_box;
 use std::time::{Duration, Instant};
@@ -17,7 +17,7 @@ fn main() {
     }
     report("write a new key", start.elapsed(), KEY_COUNT);
 
-    // Readers nearly always share the last version. So the nodes on the path are copied.
+    // Readers nearly always share the latest version, so each write copies the nodes on its path.
     let mut image = keys.image();
     let start = Instant::now();
     for number in 0..100_000 {
@@ -30,17 +30,18 @@ fn main() {
     let page = |image: &KeyspaceImage, revision| {
         let start = Instant::now();
         for number in 0..1000 {
-            let (key, range_end) = (key(number * 997), "\0".into());
+            let key = key(number * 997);
+            let range_end = "\0".into();
             let request =
                 RangeRequest { key, range_end, limit: 500, revision, ..RangeRequest::default() };
-            black_box(image.range(&request).expect("a revision that is there"));
+            black_box(image.range(&request).expect("the revision exists"));
         }
         start.elapsed()
     };
     let start = Instant::now();
     for number in 0..KEY_COUNT {
         let request = RangeRequest { key: key(number), ..RangeRequest::default() };
-        black_box(image.range(&request).expect("a revision that is there"));
+        black_box(image.range(&request).expect("the revision exists"));
     }
     report("read a key", start.elapsed(), KEY_COUNT);
     report("read 500 keys", page(&image, 0), 1000);
@@ -55,7 +56,7 @@ fn main() {
     let section = image.encode();
     report("encode all", start.elapsed(), 1);
     let start = Instant::now();
-    let restored = KeyspaceImage::decode(&section).expect("what was written");
+    let restored = KeyspaceImage::decode(&section).expect("the encoding is valid");
     report("decode all", start.elapsed(), 1);
     drop(restored);
     let start = Instant::now();
@@ -88,10 +89,10 @@ fn main() {
 
 fn put(keys: &mut Keyspace, key: Bytes) {
     let value = Bytes::from_static(b"a value of some length, as services have them");
-    keys.put(&PutRequest { key, value, ..PutRequest::default() }).expect("nothing to refuse");
+    keys.put(&PutRequest { key, value, ..PutRequest::default() }).expect("the put is valid");
 }
 
-/// Keys in an order that is not theirs.
+/// A key derived from a hash of `number`, so that consecutive numbers are not neighbors.
 fn key(number: u64) -> Bytes {
     let mixed = number.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 20;
     format!("/registry/pods/namespace-{}/name-{mixed:x}", mixed % 100).into()

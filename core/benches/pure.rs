@@ -1,10 +1,10 @@
-//! Times the pure parts of a write: `cargo bench -p quorate-core --bench pure`.
+//! Benchmarks the I/O-free steps of a v2 write: `cargo bench -p quorate-core --bench pure`.
 //!
-//! Each line has the median time of a call, and the extremes of the samples. Words on the command
-//! line select lines that contain one of them.
+//! Each line shows the median time per write, and the minimum and maximum of the samples. Arguments
+//! select the benchmarks whose names contain one of them.
 
 use std::hint::black_box;
-use std::time::{Duration, Instant as Clock};
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use quorate_core::api::router::{Route, route};
@@ -22,18 +22,16 @@ use quorate_core::state::v2::store::{Command, Store, Verb};
 use quorate_core::storage::wal::{SEGMENT_BYTES, Wal, WalBatch};
 use quorate_core::{Input, Node, Output};
 
-/// Samples of each line.
+/// The number of samples per benchmark.
 const SAMPLES: usize = 31;
-/// The least time that a sample takes.
 const MIN_SAMPLE_TIME: Duration = Duration::from_millis(5);
-/// The bytes of a value.
 const VALUE: [u8; 256] = [b'v'; 256];
 /// The requests that a busy member handles in one turn.
 const BATCH_SIZE: u64 = 64;
 
 fn main() {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
-    // `cargo test --all-targets` runs benchmarks too, but without this word.
+    // `cargo test --all-targets` runs benchmarks too, but without this argument.
     if !arguments.iter().any(|argument| argument == "--bench") {
         return;
     }
@@ -49,7 +47,7 @@ fn main() {
     }
 }
 
-/// A part: its name, how many writes a step handles, and what prepares the step.
+/// A benchmark: its name, the number of writes per step, and a function that sets up the step.
 type Benchmark = (&'static str, u64, fn() -> Box<dyn FnMut()>);
 
 const BENCHMARKS: &[Benchmark] = &[
@@ -68,8 +66,10 @@ const BENCHMARKS: &[Benchmark] = &[
 /// Prints how long a step takes.
 fn measure(name: &str, writes: u64, step: &mut dyn FnMut()) {
     let mut sample = |steps: u32| {
-        let start = Clock::now();
-        (0..steps).for_each(|_| step());
+        let start = Instant::now();
+        for _ in 0..steps {
+            step();
+        }
         start.elapsed()
     };
     let mut steps = 1;
@@ -79,7 +79,8 @@ fn measure(name: &str, writes: u64, step: &mut dyn FnMut()) {
     let mut samples = [0.0; SAMPLES]
         .map(|_: f64| sample(steps).as_secs_f64() * 1e9 / f64::from(steps) / writes as f64);
     samples.sort_by(f64::total_cmp);
-    let (min, median, max) = (samples[0], samples[SAMPLES / 2], samples[SAMPLES - 1]);
+    let [min, .., max] = samples;
+    let median = samples[SAMPLES / 2];
     println!("{name:<40} {median:>8.0} ns ({min:.0} to {max:.0})");
 }
 
@@ -140,10 +141,12 @@ fn apply() -> Box<dyn FnMut()> {
     const KEYS: u64 = 100_000;
     let mut store = Store::new();
     let commands: Vec<Command> = (0..KEYS).map(put).collect();
-    commands.iter().for_each(|command| _ = store.apply(command));
+    for command in &commands {
+        store.apply(command);
+    }
     let mut next = 0;
     Box::new(move || {
-        // Neighbours are not written one after the other.
+        // A prime stride avoids writing neighboring keys in sequence.
         next = (next + 7919) % commands.len();
         black_box(store.apply(&commands[next]));
     })
@@ -152,8 +155,8 @@ fn apply() -> Box<dyn FnMut()> {
 fn append(writes: u64) -> Box<dyn FnMut()> {
     let mut ops = DiskOps::default();
     let owner = LogOwner { member: MemberId(1), cluster: ClusterId(2) };
-    let (state, base) = (HardState::default(), LogId::default());
-    let mut log = Wal::create(owner, 3, SEGMENT_BYTES, state, base, &mut ops);
+    let mut log =
+        Wal::create(owner, 3, SEGMENT_BYTES, HardState::default(), LogId::default(), &mut ops);
     let mut index = 0;
     let data = put(1).encode();
     Box::new(move || {
@@ -161,13 +164,15 @@ fn append(writes: u64) -> Box<dyn FnMut()> {
         let entries: Vec<Entry> = (index + 1..=index + writes).map(entry).collect();
         index += writes;
         log.append(&WalBatch { entries: &entries, ..WalBatch::default() }, &mut ops);
-        // The log asks for more once it hears of the end of an operation.
+        // Each result may make the WAL issue further operations.
         loop {
             let done: Vec<OpResult> = ops.drain().filter_map(|op| execute(&op)).collect();
             if done.is_empty() {
                 break;
             }
-            done.iter().for_each(|done| _ = black_box(log.handle(done, &mut ops)));
+            for result in &done {
+                black_box(log.handle(result, &mut ops));
+            }
         }
         log.release(index, &mut ops);
     })
@@ -200,7 +205,7 @@ fn handle(writes: u64) -> Box<dyn FnMut()> {
     })
 }
 
-/// The only member of a cluster, on a disk that answers at once.
+/// A single-member cluster on a disk that completes every operation at once.
 struct Member {
     node: Node,
     now: Now,
@@ -209,7 +214,7 @@ struct Member {
 }
 
 impl Member {
-    /// Handles what waits, and returns how many clients were answered.
+    /// Handles the pending inputs, and returns the number of responses.
     fn turn(&mut self) -> u64 {
         let mut outputs = Vec::new();
         for input in self.inputs.drain(..).chain([Input::Wake]) {
@@ -228,7 +233,7 @@ impl Member {
                     assert!(matches!(*response, Response::Keys { result: Ok(_), .. }));
                     responses += 1;
                 }
-                Output::Halt(exit) => panic!("the member ends: {exit:?}"),
+                Output::Halt(exit) => panic!("the member halted: {exit:?}"),
                 _ => {}
             }
         }
@@ -236,7 +241,7 @@ impl Member {
     }
 }
 
-/// Answers a disk operation as an empty disk that never fails would.
+/// Completes a disk operation as an empty disk that never fails would.
 fn execute(op: &Op) -> Option<OpResult> {
     let (ticket, result) = match *op {
         Op::List { ticket, .. } => (ticket, Ok(OpOutput::Entries(Vec::new()))),

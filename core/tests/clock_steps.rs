@@ -1,4 +1,4 @@
-//! Times to live follow elapsed time, whatever the wall clock does.
+//! Tests that TTLs follow elapsed time, however the wall clock is stepped.
 
 #[path = "support/disk.rs"]
 mod disk;
@@ -18,12 +18,12 @@ const SECOND: Duration = Duration::from_secs(1);
 const HOUR_S: i64 = 3600;
 const START_UNIX_S: i64 = 1_600_000_000;
 
-/// A cluster of one.
+/// A single-member cluster.
 struct Harness {
     process: member::Member,
-    /// Since the machine was switched on.
+    /// The time since the machine booted.
     elapsed: Duration,
-    /// How far the wall clock is wrong, in seconds.
+    /// The error of the wall clock, in seconds.
     skew_s: i64,
     responses: u64,
     requests: u64,
@@ -41,7 +41,7 @@ impl Harness {
         member
     }
 
-    /// The process is killed, and started again after a while.
+    /// Kills the process, and restarts it after `downtime`.
     fn restart(self, downtime: Duration, skew_s: i64) -> Self {
         Self::start(self.process.disk, self.elapsed + downtime, skew_s)
     }
@@ -71,20 +71,20 @@ impl Harness {
         let path = format!("/1/{key}");
         let request = Command { expiry: Expiry::After(ttl_s), ..Command::new(Verb::Put, path) };
         self.requests += 1;
-        let (id, request) = (ClientId(self.requests), Request::Keys(request));
-        self.process.inputs.push(Input::Client { id, request });
+        let id = ClientId(self.requests);
+        self.process.inputs.push(Input::Client { id, request: Request::Keys(request) });
         self.advance(SECOND / 100);
         assert_eq!(self.responses, self.requests);
     }
 
     fn view(&self) -> &View {
-        self.process.view.as_ref().expect("it was started")
+        self.process.view.as_ref().expect("the member has started")
     }
 
     /// When a key expires, in Unix nanoseconds.
     fn expiration(&self, key: &str) -> i64 {
         let event = self.view().store.read(&format!("/1/{key}"), false).expect("the key is there");
-        event.node.expiration.expect("it has a time to live")
+        event.node.expiration.expect("the key has a TTL")
     }
 
     fn contains(&self, key: &str) -> bool {
@@ -92,7 +92,7 @@ impl Harness {
         view.store.read(&format!("/1/{key}"), false).is_ok()
     }
 
-    /// The time to live that a client is told, in seconds.
+    /// The TTL that a client sees, in seconds.
     fn ttl_s(&self, key: &str) -> i64 {
         let now = self.view().clock.read(now(self.elapsed, self.skew_s));
         (self.expiration(key) - now.unix_nanos()) / 1_000_000_000
@@ -119,7 +119,7 @@ fn wall_clock_step_changes_no_ttl() {
         member.advance(SECOND * 2);
         assert!(!member.contains("service"));
         member.advance(SECOND * 580);
-        assert!(member.contains("lock"), "it has 5 s left");
+        assert!(member.contains("lock"), "5 s of the TTL are left");
         member.advance(SECOND * 8);
         assert!(!member.contains("lock"));
     }
@@ -173,7 +173,7 @@ fn wall_clock_step_is_remembered_across_restart() {
     }
 }
 
-/// The log only says how far the wall clock of the last leader was wrong.
+/// The skew in the log applies only to the wall clock of the last leader.
 #[test]
 fn correct_wall_clock_ignores_skew_of_previous_leader() {
     for step in [HOUR_S, -HOUR_S] {

@@ -1,4 +1,4 @@
-//! Compares IDs with those that etcd 2.0, 2.3 and 3.4 made for the same configurations.
+//! Tests that member and cluster IDs match those of etcd 2.0, 2.3 and 3.4 for the same flags.
 
 use quorate_core::base::id::{ClusterId, MemberId};
 use quorate_core::base::url::Url;
@@ -16,7 +16,7 @@ fn text<'a>(value: &'a Value, key: &str) -> &'a str {
 fn urls(value: &Value) -> Vec<Url> {
     let texts = value["peer_urls"].as_array().into_iter().flatten();
     texts
-        .map(|text| Url::parse(text.as_str().unwrap_or_default()).expect("etcd took the URL"))
+        .map(|text| Url::parse(text.as_str().unwrap_or_default()).expect("etcd accepted the URL"))
         .collect()
 }
 
@@ -25,7 +25,8 @@ fn initial_member_ids_match_etcd() {
     let vectors = vectors(include_str!("data/id-vectors.json"));
     assert_eq!(vectors.len(), 74);
     for vector in vectors {
-        let (name, token) = (text(&vector, "name"), text(&vector, "token"));
+        let name = text(&vector, "name");
+        let token = text(&vector, "token");
         let list = InitialCluster::parse(text(&vector, "initial_cluster")).unwrap();
         let members = vector["members"].as_array().unwrap();
         assert_eq!(list.len(), members.len(), "{name}");

@@ -1,5 +1,5 @@
-//! A start finds all data again, though a snapshot is damaged, or another process has just written
-//! the data.
+//! Tests that a start recovers all data, even if a snapshot is corrupt or another process has just
+//! written the directory.
 
 #[path = "support/disk.rs"]
 mod disk;
@@ -17,7 +17,7 @@ use quorate_core::state::v2::store::{Command, Verb};
 use disk::Disk;
 use member::Member;
 
-/// The machine of a member that is a cluster alone.
+/// The machine of a single-member cluster.
 #[derive(Clone)]
 struct Machine {
     disk: Disk,
@@ -30,18 +30,20 @@ impl Machine {
         Self { disk: Disk::default(), time }
     }
 
-    /// Starts the member, has it create `writes` keys, and kills it. Returns how many keys there
-    /// are. If there is `disk_after_lock` disk, that is what the process finds once it holds the lock.
+    /// Starts the member, creates `writes` keys, and kills it. Returns the number of keys. If
+    /// `disk_after_lock` is set, it replaces the disk when the process takes the lock.
     fn run(&mut self, writes: u64, mut disk_after_lock: Option<Disk>) -> Result<usize, Refusal> {
         self.time += 60;
         let mut now = member::clocks(0, self.time * 1_000_000_000);
         let disk = core::mem::take(&mut self.disk);
         let mut member = Member::start(disk, now, |config| {
             // There are several segments between two snapshots.
-            (config.wal_segment_bytes, config.snapshot_count) = (1 << 14, 50);
+            config.wal_segment_bytes = 1 << 14;
+            config.snapshot_count = 50;
             config.snapshot_catch_up_entries = 1;
         });
-        let (mut requests, mut responses) = (0, 0);
+        let mut requests = 0;
+        let mut responses = 0;
         loop {
             let outputs = member.wake(now, |disk, op| {
                 if matches!(op, Op::Lock { .. })
@@ -60,7 +62,7 @@ impl Machine {
             }
             match member.view.as_ref().filter(|_| member.inputs.is_empty()) {
                 Some(view) if view.ready && responses == writes => {
-                    let keys = view.store.read("/1", false).expect("it always exists");
+                    let keys = view.store.read("/1", false).expect("the root always exists");
                     self.disk = member.disk;
                     return Ok(keys.node.nodes.len());
                 }
@@ -68,8 +70,8 @@ impl Machine {
                     requests += 1;
                     let value = vec![b'x'; 500].into();
                     let request = Command { value, ..Command::new(Verb::Post, "/1") };
-                    let (id, request) = (ClientId(requests), Request::Keys(request));
-                    member.inputs.push(Input::Client { id, request });
+                    let id = ClientId(requests);
+                    member.inputs.push(Input::Client { id, request: Request::Keys(request) });
                 }
                 _ => now.mono = member.deadline().map_or(now.mono, |due| now.mono.max(due)),
             }
@@ -84,17 +86,17 @@ fn corrupt_snapshot_loses_no_key() {
     let snapshots = machine.disk.files.keys().filter(|path| path.ends_with(".snap"));
     let snapshots: Vec<Arc<str>> = snapshots.cloned().collect();
     assert!(snapshots.len() > 1, "{snapshots:?}");
-    assert!(!machine.disk.files.keys().any(|path| path.ends_with("0001.wal")), "the log is cut");
+    assert!(!machine.disk.files.keys().any(|path| path.ends_with("0001.wal")), "WAL not purged");
     for path in snapshots {
         let mut damaged = machine.clone();
-        let file = damaged.disk.files.get_mut(&path).expect("it is there");
+        let file = damaged.disk.files.get_mut(&path).expect("the snapshot exists");
         let middle = file.len() / 2;
         file[middle] ^= 1;
         assert_eq!(damaged.run(0, None), Ok(300), "{path}");
     }
 }
 
-/// Two processes are started at once. The second gets the lock when the first has ended.
+/// Two processes start at once. The second gets the lock after the first has exited.
 #[test]
 fn data_written_by_other_process_before_lock_is_kept() {
     let mut first = Machine::new(1_600_000_000);

@@ -1,4 +1,4 @@
-//! A start that is refused changes nothing in the data directory, and names the remedy.
+//! Tests that a refused start changes nothing in the data directory, and names the remedy.
 
 #[path = "support/disk.rs"]
 mod disk;
@@ -19,13 +19,14 @@ const IDENTITY: &str = "quorate/identity";
 /// What a read returns instead of the content of the file.
 type ReadOverride = Option<Result<OpOutput, DiskError>>;
 
-/// Runs the only member of a cluster until it leads or ends. `inject` may replace the result of a
-/// read, given the path and how often it was read. Returns the refusal if the start was refused.
+/// Runs a single member until it leads or its start is refused. `inject` may replace the result of
+/// a read, given the path and how often it has been read.
 fn start(disk: &mut Disk, inject: impl Fn(&str, u32) -> ReadOverride) -> Option<Refusal> {
     let mut now = member::clocks(0, 1_000_000_000);
     let mut member =
         Member::start(core::mem::take(disk), now, |config| config.wal_segment_bytes = 1 << 16);
-    let (mut reads, mut refusal) = (BTreeMap::new(), None);
+    let mut reads = BTreeMap::new();
+    let mut refusal = None;
     while refusal.is_none() && member.view.as_ref().is_none_or(|view| view.leader.is_none()) {
         let outputs = member.wake(now, |disk, op| {
             let read = if let Op::Read { path, .. } = &op { Some(path.clone()) } else { None };
@@ -54,8 +55,8 @@ fn no_fault(_: &str, _: u32) -> ReadOverride {
     None
 }
 
-/// An earlier start was cut off at any point of its first write to the log. The next one begins
-/// anew if it finds no entry, and reads the identity once more before it writes anything.
+/// An earlier start was interrupted at any point of its first WAL write. If the next start finds no
+/// entry, it starts over, and reads the identity again before it writes anything.
 #[test]
 fn empty_log_is_untouched_if_identity_is_corrupt() {
     let mut first = Disk::default();
@@ -64,7 +65,7 @@ fn empty_log_is_untouched_if_identity_is_corrupt() {
     let mut refused = 0;
     for written in 0..600 {
         let mut disk = first.clone();
-        disk.files.get_mut(&log).expect("it is there")[written..].fill(0);
+        disk.files.get_mut(&log).expect("the WAL exists")[written..].fill(0);
         let before = disk.files.clone();
         let damaged = |path: &str, times: u32| {
             (path == IDENTITY && times > 1).then(|| Ok(OpOutput::Bytes(b"damaged"[..].into())))
@@ -77,14 +78,15 @@ fn empty_log_is_untouched_if_identity_is_corrupt() {
     assert!(refused > 0, "no start found a log without entries");
 }
 
-/// The data may be intact, so nobody should replace it.
+/// The data may be intact, so no hint may suggest replacing it.
 #[test]
 fn start_without_file_descriptors_hints_at_ulimit() {
     let mut disk = Disk::default();
     assert_eq!(start(&mut disk, no_fault), None);
     let no_files = |path: &str, _: u32| {
-        let (kind, message) = (DiskErrorKind::NoFiles, "too many open files".to_owned());
-        path.ends_with(".wal").then_some(Err(DiskError { kind, message }))
+        let error =
+            DiskError { kind: DiskErrorKind::NoFiles, message: "too many open files".into() };
+        path.ends_with(".wal").then_some(Err(error))
     };
     let refusal = start(&mut disk, no_files).expect("the log cannot be read");
     assert!(refusal.message.contains("too many open files"), "{refusal:?}");

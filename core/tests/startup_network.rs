@@ -1,4 +1,4 @@
-//! What a start asks other machines before it listens: nothing, unless it needs DNS for the list.
+//! Tests that a start contacts no other machine before it listens, unless the list needs DNS.
 
 use quorate_core::Node;
 use quorate_core::base::disk::{DirEntry, Op, OpOutput, OpResult};
@@ -7,7 +7,7 @@ use quorate_core::base::time::{Instant, Now, WallTime};
 use quorate_core::config::{Config, Scope, Settings, flags};
 use quorate_core::interface::{Exit, Input, Output};
 
-/// The first thing that a start does: listen, ask another machine, or refuse.
+/// The first thing that a start does: listen, contact another machine, or refuse.
 #[derive(Debug, PartialEq, Eq)]
 enum FirstAction {
     Listen,
@@ -16,16 +16,18 @@ enum FirstAction {
     Refuse(String),
 }
 
-/// Starts on a directory that holds these segments of a log.
+/// Starts a node on a directory that holds these WAL segments.
 fn start(settings: Settings, segments: &[&str]) -> FirstAction {
-    let config = Config::validate(settings, [7; 32]).expect("what counts at every start is sound");
+    let config = Config::validate(settings, [7; 32]).expect("only bootstrap flags are invalid");
     let now = Now { mono: Instant::default(), wall: WallTime::from_unix_nanos(1_000_000_000) };
     let mut node = Node::new(config, [1; 32], now);
     let mut inputs = vec![Input::Wake];
     let mut queries = Vec::new();
     loop {
         let mut outputs = Vec::new();
-        inputs.drain(..).for_each(|input| node.handle(now, input, &mut outputs));
+        for input in inputs.drain(..) {
+            node.handle(now, input, &mut outputs);
+        }
         for output in outputs {
             match output {
                 Output::Disk(Op::List { path, ticket }) => {
@@ -48,7 +50,7 @@ fn start(settings: Settings, segments: &[&str]) -> FirstAction {
         if !queries.is_empty() {
             return FirstAction::DnsLookup(queries);
         }
-        assert!(!inputs.is_empty(), "it waits for nothing");
+        assert!(!inputs.is_empty(), "the node is stuck");
         inputs.push(Input::Wake);
     }
 }

@@ -1,7 +1,7 @@
-//! How a client of a cluster chooses whom to ask.
+//! Endpoint selection and failover for clients of a cluster, such as `quorate ctl`.
 //!
-//! It knows some client URLs: from its user, from [DNS](srv), or from the members themselves. A
-//! request goes to one of them, and to the next one if that has failed.
+//! A client gets client URLs from its user, from [DNS](srv), or from the members themselves. Each
+//! request goes to one of them, and fails over to the next.
 
 mod endpoints;
 pub mod srv;

@@ -1,17 +1,17 @@
-//! Finds out what a start would do, without doing it.
+//! A dry run of a start (`quorate explain`): reports what it would do, and changes nothing.
 //!
-//! A [`Node`] starts here as always, so the same code decides. Its outputs are sorted: those that only
-//! read go to the driver, and all others are answered as if they had succeeded. Once the node has
-//! decided, the other members are asked who they are.
+//! A real [`Node`] boots, so the same code decides. Outputs that only read are passed to the
+//! driver; all others are completed as if they had succeeded. Once the node has decided, its peers
+//! are surveyed for their identity and version.
 //!
 //! ```text
 //!   Input ──▶ Node ──▶ reads ───────────────────▶ Outputs
-//!              ▲  └──▶ all else ──▶ Decision         ▲
-//!              └─ "done" ─┘             └──▶ Survey ─┘──▶ Findings
+//!              ▲  └──▶ all else ──▶ decision         ▲
+//!              └─ success ┘             └──▶ Survey ─┘──▶ Findings
 //! ```
 //!
-//! The driver must open no port for [`Output::Listen`], and take no lock for [`Op::Lock`]. It only
-//! reports whether it could.
+//! The driver must not open a port for [`Output::Listen`], or take the lock for [`Op::Lock`]. It
+//! only reports whether it could.
 
 mod findings;
 mod survey;
@@ -20,7 +20,6 @@ mod tests;
 mod text;
 
 use alloc::collections::{BTreeMap, VecDeque};
-use alloc::string::ToString as _;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
@@ -34,22 +33,24 @@ use crate::interface::View;
 use crate::node::{Exit, Input, Node, Output, Timer};
 use crate::state::cluster::Cluster;
 use crate::storage::disk_state;
+use findings::BootState;
 use survey::Survey;
 
 pub use findings::{DnsLookup, Findings, PeerReport, StartDecision};
 
-/// How long a start may wait for others before it counts as waiting. They are asked several times
-/// until then.
+/// How long the node may wait for its peers before the decision is "wait". It polls them several
+/// times until then.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// A start that changes nothing. It is driven like a [`Node`], and halts once it has its findings.
+/// A dry run of a start. It is driven like a [`Node`], and halts once its findings are complete.
 #[derive(Debug)]
 pub struct Explainer {
     node: Node,
     findings: Findings,
-    /// When the start counts as waiting.
+    /// When the decision becomes "wait".
     wait_until: Instant,
-    /// The reads, computations and checks of ports that are under way. A start that is only slow does not wait for others.
+    /// The reads, tasks and port checks in flight. While there are any, the node is slow rather
+    /// than waiting for peers.
     in_flight: usize,
     listings: Listings,
     lookups: BTreeMap<CallId, DnsQuery>,
@@ -66,9 +67,9 @@ struct Listings {
 }
 
 impl Explainer {
-    /// A start with these settings. `seed` feeds the jitter of its pauses.
+    /// Creates a dry run with this configuration. `seed` is used for retry jitter.
     pub fn new(config: Config, seed: [u8; 32], now: Now) -> Self {
-        let findings = Findings::new(&config);
+        let findings = Findings::empty(config.name.clone(), config.data_dir.clone());
         Self {
             node: Node::new(config, seed, now),
             findings,
@@ -82,7 +83,7 @@ impl Explainer {
         }
     }
 
-    /// What was found out. It is complete after [`Output::Halt`].
+    /// The findings so far. They are complete after [`Output::Halt`].
     pub const fn findings(&self) -> &Findings {
         &self.findings
     }
@@ -110,7 +111,7 @@ impl Explainer {
                 && self.in_flight == 0
                 && now.mono >= self.wait_until
             {
-                self.findings.conclude(true);
+                self.findings.conclude(BootState::Waiting);
             }
             if self.findings.decision.is_some() {
                 self.survey = Some(self.start_survey(now.mono, out));
@@ -139,7 +140,7 @@ impl Explainer {
         }
     }
 
-    /// Passes an input to the node, and then the answers to all that it only seems to do.
+    /// Passes an input to the node, followed by the faked results of the outputs that it causes.
     fn step(&mut self, now: Now, input: Input, out: &mut Vec<Output>) {
         let mut inputs = VecDeque::from([input]);
         while let Some(input) = inputs.pop_front() {
@@ -148,14 +149,14 @@ impl Explainer {
             inputs.extend(outputs.into_iter().filter_map(|output| self.intercept(output, out)));
             let has_started = self.node.has_started() && self.findings.is_conclusive();
             if has_started && self.findings.decision.is_none() {
-                self.findings.conclude(false);
-                // With this, it publishes the members that it knows.
+                self.findings.conclude(BootState::Started);
+                // The wake makes the node publish its member list.
                 inputs.push_back(Input::Wake);
             }
         }
     }
 
-    /// Passes an output on if it only reads. Otherwise returns the answer that the node needs.
+    /// Forwards an output that only reads. For any other, returns its faked result, if any.
     fn intercept(&mut self, output: Output, out: &mut Vec<Output>) -> Option<Input> {
         if self.findings.decision.is_some() && !matches!(output, Output::Publish(_)) {
             return None;
@@ -173,7 +174,7 @@ impl Explainer {
                 out.push(output);
             }
             Output::Publish(view) => {
-                // The log names members by it.
+                // The log needs the view for member names.
                 out.push(Output::Publish(Arc::clone(&view)));
                 self.view = Some(view);
             }
@@ -219,7 +220,7 @@ impl Explainer {
         Some(Input::Disk(OpResult { ticket, result: Ok(OpOutput::Nothing) }))
     }
 
-    /// Takes note of what the driver has found.
+    /// Records the directory listings and DNS results that the driver returns.
     fn observe(&mut self, input: &Input) {
         match input {
             Input::Disk(OpResult { ticket, result: Ok(OpOutput::Entries(entries)) }) => {
@@ -239,15 +240,14 @@ impl Explainer {
         }
     }
 
-    /// Begins to ask the other members who they are.
     fn start_survey(&mut self, now: Instant, out: &mut Vec<Output>) -> Survey {
-        // A member that was restarted publishes who it is only after it has read more files.
+        // A restarted member publishes its IDs only after it has read more files.
         let view = self.view.as_ref();
         let published = view
             .and_then(|view| Some(LogOwner { member: view.member?, cluster: view.cluster_id? }));
         let owner = self.node.owner().or(published);
         if let Some(LogOwner { member, cluster }) = owner {
-            self.findings.set_identity(member.to_string(), cluster.to_string());
+            self.findings.set_identity(member, cluster);
         }
         let known = self.node.inspect().map(|inspection| inspection.cluster);
         let cluster = known.or_else(|| view.map(|view| &*view.cluster));

@@ -1,12 +1,12 @@
 //! Imports the data directory of a stopped etcd 2.x or 3.4 member.
 //!
-//! This is the way from etcd to Quorate that needs no running cluster. The member keeps its
-//! identity, its log, its keys of both APIs and all that it had acknowledged, with the same IDs and
-//! indexes. etcd's own files are never written to.
+//! This migration needs no running cluster. The member keeps its identity, its log, the keys of
+//! both APIs and everything that it had acknowledged, with the same IDs and indexes. etcd's own
+//! files are never modified.
 //!
 //! ```text
 //!   segments ─▶ frames ─▶ log ──┐
-//!   snapshots ─▶ snap ──────────┼─▶ source ─▶ Imported ─▶ a directory, or compare
+//!   snapshots ─▶ snap ──────────┼─▶ source ─▶ ImportedMember ─▶ a data directory, or compare
 //!   database ─▶ v3 ─────────────┘
 //! ```
 
@@ -36,18 +36,18 @@ pub use v3::V3ImportSummary;
 /// A member as etcd's data directory describes it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ImportedMember {
-    /// Its member ID and cluster ID.
+    /// The member ID and cluster ID.
     pub owner: LogOwner,
-    /// Its term, its vote and its commit index.
+    /// The term, vote and commit index.
     pub hard_state: HardState,
-    /// The newest snapshot that is sound. `None` if the log reaches back to its first entry. If clients
-    /// have used the v3 API, the import makes this snapshot, with the data of both APIs.
+    /// The newest intact snapshot; `None` if the log reaches back to its first entry. If the v3 API
+    /// was used, the import creates this snapshot, with the data of both APIs.
     pub snapshot: Option<Snapshot>,
     /// The log after the snapshot.
     pub entries: Vec<Entry>,
-    /// The unfinished end of the log that a crash had left. It is not imported.
+    /// The torn write that a crash left at the end of the WAL. It is not imported.
     pub cut: Option<EtcdTornTail>,
-    /// What the member had for the v3 API. `None` if the API was never used.
+    /// A summary of the v3 data. `None` if the v3 API was never used.
     pub v3: Option<V3ImportSummary>,
 }
 

@@ -1,8 +1,8 @@
-//! Recordings of a running member, and their replay.
+//! Records a running member, and replays the recording deterministically.
 //!
-//! A member is a function of what it was, and of what comes in. So a recording is a [copy](MemberCopy) of a
-//! member, followed by all its inputs with their times. A replay passes them to the same code. After each
-//! turn, it compares what the member did: both sides keep a digest of all outputs.
+//! A member is a function of its state and its inputs. So a recording is a [copy](MemberCopy) of a
+//! member, followed by all of its inputs with their times. A replay passes them to the same code.
+//! After each turn of the loop, it compares a digest of all outputs with the recorded one.
 //!
 //! ```text
 //! file    = "quorate recording 4\n" frame*
@@ -10,13 +10,13 @@
 //! content = head | replicated state | copy of the member | events
 //! ```
 //!
-//! Length and CRC are little-endian, and cover the kind and the content. The first three frames are one of
-//! each kind in this order, and all others are events. The content is that of `postcard`, so only the
-//! release that has written a recording can read it. The number in the first line changes with what a
-//! member consists of.
+//! Length and CRC are little-endian, and cover the kind and the content. The first three frames are
+//! the header, the state and the member; all others hold events. The content is encoded with
+//! `postcard`, so only the release that wrote a recording can read it. The number in the first line
+//! changes whenever the serialized layout of a member does.
 //!
-//! A [`Redactor`] keeps secrets out of recordings. Large contents that a replay can do without are zeros:
-//! snapshots as files, and what waits for the disk.
+//! A [`Redactor`] keeps secrets out of recordings. Large data that a replay does not need is
+//! zeroed: snapshot files, and pending disk writes.
 
 mod diff;
 mod digest;
@@ -39,19 +39,19 @@ pub use replay::{Divergence, Replayer};
 use crate::base::id::LogOwner;
 use crate::base::time::Now;
 
-/// What a recording says about itself.
+/// The metadata of a recording.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecordingHeader {
-    /// The release that has written it.
+    /// The release that wrote the recording.
     pub release: String,
     /// The name of the member.
     pub name: String,
-    /// The member and its cluster.
+    /// The member ID and cluster ID.
     pub owner: LogOwner,
-    /// When it begins.
+    /// When the recording begins.
     pub began: Now,
-    /// Whether the values of all keys are left out.
+    /// Whether keys and values are redacted.
     pub hides_values: bool,
-    /// Whether it goes on where the recording before it ends.
+    /// Whether this file continues the previous one without a gap.
     pub continues: bool,
 }

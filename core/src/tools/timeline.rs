@@ -1,7 +1,7 @@
-//! Timelines: what happened to members, as one HTML file for the browser.
+//! Renders a timeline of a cluster's members as a self-contained HTML file.
 //!
-//! The file needs no other files. Its script only draws the data that the file contains. The simulator
-//! draws its runs with this, and `quorate replay` its recordings.
+//! The page's script only draws the embedded data. The simulator uses this for its runs, and
+//! `quorate replay` for recordings.
 
 mod chart;
 mod describe;
@@ -20,7 +20,7 @@ const PAGE: &str = include_str!("timeline/page.html");
 const STYLE: &str = include_str!("timeline/page.css");
 const SCRIPT: &str = concat!(include_str!("timeline/draw.js"), include_str!("timeline/page.js"));
 
-/// The page that draws a chart.
+/// Renders a chart as an HTML page.
 pub fn html(chart: &Chart) -> String {
     let json = serde_json::to_string(chart).expect("a chart can be written as JSON");
     // Without `<`, the data cannot close its HTML element. It is inserted last, so that no

@@ -1,4 +1,4 @@
-//! A disk for whole members, in memory.
+//! An in-memory disk for tests that run a whole member.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -7,7 +7,7 @@ use quorate_core::base::disk::{
     DirEntry, DiskError, DiskErrorKind, FileId, Op, OpOutput, OpResult,
 };
 
-/// Files that are there as soon as they are written.
+/// A disk on which every write is durable at once.
 #[derive(Clone, Default)]
 pub(crate) struct Disk {
     pub(crate) files: BTreeMap<Arc<str>, Vec<u8>>,
@@ -19,7 +19,7 @@ impl Disk {
         self.files.entry(self.open[&file].clone()).or_default()
     }
 
-    /// Carries out an operation.
+    /// Executes an operation, and returns its result if it has a ticket.
     pub(crate) fn execute(&mut self, op: Op) -> Option<OpResult> {
         let (ticket, result) = match op {
             Op::List { path, ticket } => {
@@ -41,7 +41,8 @@ impl Disk {
                 return None;
             }
             Op::Write { file, at, bytes } => {
-                let (file, at) = (self.file(file), to_usize(at));
+                let file = self.file(file);
+                let at = to_usize(at);
                 file.resize(file.len().max(at + bytes.len()), 0);
                 file[at..at + bytes.len()].copy_from_slice(&bytes);
                 return None;
@@ -55,9 +56,11 @@ impl Disk {
                 (ticket, Ok(OpOutput::Nothing))
             }
             Op::Rename { from, to } => {
-                let file = self.files.remove(&from).expect("what is renamed is there");
+                let file = self.files.remove(&from).expect("the source file exists");
                 self.files.insert(to.clone(), file);
-                self.open.values_mut().filter(|path| **path == from).for_each(|p| *p = to.clone());
+                for path in self.open.values_mut().filter(|path| **path == from) {
+                    *path = to.clone();
+                }
                 return None;
             }
             Op::Remove { path } => {

@@ -1,4 +1,4 @@
-//! The only member of a cluster, on a disk in memory.
+//! A minimal driver for a single-member cluster on an in-memory disk.
 
 use std::sync::Arc;
 
@@ -14,9 +14,9 @@ use super::disk::Disk;
 pub(crate) struct Member {
     pub(crate) node: Node,
     pub(crate) disk: Disk,
-    /// What the process is told next.
+    /// The inputs for the next wake.
     pub(crate) inputs: Vec<Input>,
-    /// What it has published last.
+    /// The last published view.
     pub(crate) view: Option<Arc<View>>,
 }
 
@@ -29,8 +29,8 @@ impl Member {
         Self { node: Node::new(config, [1; 32], now), disk, inputs: Vec::new(), view: None }
     }
 
-    /// Tells the process what waits, and does what it asks for. `execute` carries out what it
-    /// wants of its disk. Returns what only the test can judge.
+    /// Passes the pending inputs and a wake to the node, and executes its outputs. `execute`
+    /// handles the disk operations. Returns the replies and the halt, for the test to check.
     pub(crate) fn wake(
         &mut self,
         now: Now,
@@ -58,14 +58,13 @@ impl Member {
         rest
     }
 
-    /// When the process wants to be woken, unless something waits for it already.
+    /// The node's next deadline, unless inputs are pending.
     pub(crate) fn deadline(&self) -> Option<Instant> {
         self.node.deadline().filter(|_| self.inputs.is_empty()).map(|(deadline, _)| deadline)
     }
 }
 
-/// The clocks at this time since the machine was switched on, and this Unix time, both in
-/// nanoseconds.
+/// Builds both clocks from the time since boot and the Unix time, in nanoseconds.
 pub(crate) const fn clocks(mono: u64, wall: i64) -> Now {
     Now { mono: Instant::from_nanos(mono), wall: WallTime::from_unix_nanos(wall) }
 }

@@ -1,7 +1,7 @@
 //! Raises the v3 revision of a restored cluster: `-bump-revision` and `-mark-compacted`.
 //!
-//! Clients may have seen later revisions than a backup has. If the new cluster used those again, their
-//! watches would miss writes. After a bump, they get `compacted`, and read the keys again.
+//! Clients may have seen later revisions than a backup has. If the new cluster reused them, watches
+//! would miss writes. After a bump, watches fail as compacted, and clients read the keys again.
 
 use alloc::format;
 use alloc::string::String;
@@ -18,10 +18,10 @@ const MAX_REVISION: i64 = i64::MAX / 2;
 pub struct RevisionBump(pub(super) i64);
 
 impl RevisionBump {
-    /// The default for a snapshot of etcd.
+    /// The default for an etcd snapshot.
     pub(super) const ETCD_DEFAULT: Self = Self(1_000_000_000);
 
-    /// The bump for a file without the flags. A backup keeps its revision and history.
+    /// The bump to use without the flags. A Quorate backup keeps its revision and history.
     pub fn default_for(header: &BackupHeader) -> Self {
         if header.is_from_etcd() { Self::ETCD_DEFAULT } else { Self(0) }
     }
@@ -48,7 +48,8 @@ impl RevisionBump {
     /// Raises the revision of a state.
     pub(super) fn apply(self, state: StateSnapshot) -> Result<StateSnapshot, Refusal> {
         let StateSnapshot { store, v3: Some(v3) } = state else { return Ok(state) };
-        let (revision, by) = (v3.keys.revision(), self.0);
+        let Self(by) = self;
+        let revision = v3.keys.revision();
         if by > 0 && revision > MAX_REVISION - by {
             return Err(Refusal::new(format!("cannot raise revision {revision} by {by}"))
                 .hint(format!("the result must be at most {MAX_REVISION}: lower -bump-revision")));
@@ -57,7 +58,7 @@ impl RevisionBump {
         Ok(StateSnapshot { store, v3: Some(V3State { keys, ..v3 }) })
     }
 
-    /// What v3 clients see of a state that was restored with this bump, as lines for the operator.
+    /// Tells the operator how v3 clients are affected by a restore with this bump.
     pub fn describe(self, restored: &StateSnapshot) -> Option<String> {
         let revision = restored.v3.as_ref()?.keys.revision();
         Some(match self.0 {

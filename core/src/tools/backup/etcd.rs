@@ -1,6 +1,6 @@
-//! Snapshots of etcd as backups: what `etcdctl snapshot save` writes.
+//! Reads an etcd snapshot (`etcdctl snapshot save`) as a backup.
 //!
-//! Such a file is the database of a member, and its SHA-256. It has only the data of the v3 API.
+//! The file is a member's bbolt database followed by its SHA-256. It holds only v3 data.
 
 use bytes::Bytes;
 use sha2::{Digest as _, Sha256};
@@ -13,33 +13,32 @@ use crate::state::v2::store::Store;
 use crate::storage::dump::StateSnapshot;
 use crate::storage::etcd;
 
-/// Bytes of the checksum.
 const HASH_LEN: usize = 32;
-/// The database is a multiple of this. So the length tells whether a checksum follows it.
+/// The database size is a multiple of this, so the file size shows whether a checksum follows.
 const ALIGNMENT: usize = 512;
 
-/// As [`decode_etcd`], but returns the dump as bytes in memory.
+/// Like [`decode_etcd`], but returns the state encoded in memory.
 ///
 /// # Errors
-/// It is damaged, or has no checksum.
+/// The file is corrupt, or has no checksum.
 pub fn read_etcd(name: &str, file: &Bytes) -> Result<(BackupHeader, Bytes), Refusal> {
     decode_etcd(name, file).map(|(header, state)| (header, state.encode()))
 }
 
-/// As [`decode_etcd_unbumped`], but with the revision raised by the [default](RevisionBump::default_for).
+/// Like [`decode_etcd_unbumped`], but applies the [default bump](RevisionBump::default_for).
 ///
 /// # Errors
-/// It is damaged, or has no checksum.
+/// The file is corrupt, or has no checksum.
 pub fn decode_etcd(name: &str, file: &Bytes) -> Result<(BackupHeader, StateSnapshot), Refusal> {
     let (header, state) = decode_etcd_unbumped(name, file)?;
     let state = RevisionBump::ETCD_DEFAULT.apply(state)?;
     Ok((BackupHeader { len: state.encoded_len(), ..header }, state))
 }
 
-/// Reads a snapshot of etcd. `name` is that of the file, for messages. Long values stay in `file`.
+/// Decodes an etcd snapshot. `name` is the file name, for messages. Long values borrow from `file`.
 ///
 /// # Errors
-/// It is damaged, or has no checksum.
+/// The file is corrupt, or has no checksum.
 pub fn decode_etcd_unbumped(
     name: &str,
     file: &Bytes,

@@ -1,4 +1,4 @@
-//! Requests a backup from the members of a cluster.
+//! Requests a backup from one member after another, until one delivers it.
 
 use alloc::format;
 use alloc::string::String;
@@ -12,25 +12,25 @@ use crate::base::server_url::ServerUrl;
 use crate::base::time::Duration;
 use crate::base::tls::TlsRole;
 
-/// How long a member may send nothing. Before the backup begins, it asks the others and measures its
-/// store. The whole transfer has no time limit.
+/// How long a member may send nothing. Before it starts, the member confirms its state with a
+/// quorum and measures its store. The transfer as a whole has no timeout.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// The members to ask, in the order of the flag.
+/// The members to request a backup from, in the order of `-endpoints`.
 #[derive(Clone, Debug)]
 pub struct BackupSources {
     addresses: Vec<ServerUrl>,
     local: bool,
-    /// Why the members before the current one gave no backup.
+    /// The error of each member tried so far.
     causes: Vec<String>,
 }
 
 impl BackupSources {
-    /// Reads client URLs, separated by commas. Each may have a name and a password. With `local`, a
-    /// member gives what it has, without asking the others whether that is all.
+    /// Parses comma-separated client URLs, which may include credentials. With `local`, a member
+    /// sends its local state, without a quorum confirming that it is current.
     ///
     /// # Errors
-    /// One of them is not a URL.
+    /// An endpoint is not a URL.
     pub fn parse(endpoints: &str, local: bool) -> Result<Self, Refusal> {
         let addresses = ServerUrl::parse_all(endpoints).map_err(|cause| {
             Refusal::new(format!("invalid value for flag -endpoints: {cause}"))
@@ -56,7 +56,7 @@ impl BackupSources {
         Ok(call)
     }
 
-    /// The member has answered, but not with a backup.
+    /// Records that the current member responded with something other than a backup.
     pub fn refused(&mut self, response: &CallResponse) {
         let cause = match response.status {
             401 => "auth is on, so only root may take a backup: \
@@ -69,16 +69,15 @@ impl BackupSources {
         self.failed(&cause);
     }
 
-    /// The backup that the member sent is damaged.
+    /// Records that the current member sent a corrupt backup.
     pub fn damaged(&mut self, damage: &BackupError) {
         self.failed(&format!("the data that it sent is damaged: {damage}"));
     }
 
-    /// The member cannot be reached.
+    /// Records that the current member has failed, and moves on to the next one.
     pub fn failed(&mut self, cause: &str) {
         if let Some(address) = self.addresses.get(self.causes.len()) {
-            let line = format!("{address}: {cause}");
-            self.causes.push(line);
+            self.causes.push(format!("{address}: {cause}"));
         }
     }
 }

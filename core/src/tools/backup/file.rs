@@ -1,12 +1,11 @@
-//! The file of a backup.
+//! The backup file format, with a streaming writer and reader.
 //!
-//! It is written and read as a stream. The dump is cut into pieces of 64 KiB. The head and each
-//! piece are followed by the checksum of the whole file up to there. So a reader notices damage at
-//! once, and knows where it is.
+//! The encoded state is split into chunks of 64 KiB. The header and each chunk are followed by the
+//! CRC of the whole file up to that point. So a reader detects corruption at once, and locates it.
 //!
-//! Format version 1, numbers little-endian: magic (8), version (4), zero (4), ID (16), member,
-//! cluster, term and index of the last entry, index of the store, time in nanoseconds since 1970,
-//! length of the dump (8 each), CRC (4); then each piece with its CRC (4).
+//! Format version 1, little-endian: magic (8), version (4), zero (4), ID (16); member, cluster,
+//! term and index of the last entry, store index, Unix time in nanoseconds, length of the state
+//! (8 each); CRC (4). Then each chunk with its CRC (4).
 
 use alloc::vec::Vec;
 
@@ -24,65 +23,65 @@ const CRC_LEN: usize = 4;
 
 /// Magic, version and zero.
 const PREAMBLE_LEN: usize = 16;
-/// The head without its CRC.
+/// The header without its CRC.
 const HEADER_LEN: usize = PREAMBLE_LEN + 16 + 7 * 8;
 
-/// Bytes of the dump before the next CRC.
+/// The size of a chunk, without its CRC.
 pub const CHUNK_BYTES: usize = 64 << 10;
 
 /// Why a file is not a complete backup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BackupError {
-    /// It does not begin like a backup.
+    /// The file does not start with the magic bytes.
     #[error("it is not a backup")]
     Foreign,
-    /// A later release wrote it.
+    /// The file was written by a later release.
     #[error("it has format version {0}, which this release cannot read")]
     Version(u32),
     /// A CRC is wrong.
     #[error("the {len} bytes at offset {at} have a wrong checksum")]
     Checksum {
-        /// Where the damaged part begins, in bytes from the start.
+        /// The offset of the corrupt chunk.
         at: u64,
-        /// The length of that part in bytes.
+        /// The length of the corrupt chunk in bytes.
         len: u64,
     },
-    /// It ends too early.
+    /// The file is truncated.
     #[error("it ends at offset {at}, and {missing} bytes are missing")]
     Short {
-        /// Its length in bytes.
+        /// The length of the file in bytes.
         at: u64,
         /// How many bytes are missing, at least.
         missing: u64,
     },
-    /// There is more after its end.
+    /// The file has trailing data.
     #[error("it has extra data after its end at offset {at}")]
     Long {
-        /// Where it should end, in bytes from the start.
+        /// The offset at which the file should end.
         at: u64,
     },
 }
 
-/// The bytes of a backup, piece by piece.
+/// An iterator over the chunks of a backup file.
 #[derive(Debug)]
 pub struct BackupWriter {
     header: Option<BackupHeader>,
-    /// Bytes of the dump that are encoded, but not sent.
+    /// The bytes of the state that are encoded, but not yet returned.
     dump: Bytes,
-    /// The rest of the dump.
+    /// The part of the state that is still to be encoded.
     chunks: Option<StateChunks>,
     crc: crc32fast::Hasher,
 }
 
 impl BackupWriter {
-    /// A backup with this dump. Its length replaces the one in `header`.
+    /// Writes the encoded state `dump`. Its length replaces the one in `header`.
     pub fn new(header: BackupHeader, dump: Bytes) -> Self {
         let header = Some(BackupHeader { len: dump.len() as u64, ..header });
         Self { header, dump, chunks: None, crc: crc32fast::Hasher::new() }
     }
 
-    /// A backup that encodes `state` as its pieces are taken, so the dump is never in memory as a
-    /// whole. The length of the dump replaces the one in `header`: see [`StateSnapshot::encoded_len`] for the cost.
+    /// Encodes `state` lazily, so it is never in memory as a whole. Its encoded length replaces the
+    /// one in `header`; see [`StateSnapshot::encoded_len`] for the cost.
     pub fn streaming(header: BackupHeader, state: StateSnapshot) -> Self {
         let chunks = StateChunks::new(state);
         let header = Some(BackupHeader { len: chunks.size(), ..header });
@@ -117,15 +116,15 @@ impl Iterator for BackupWriter {
     }
 }
 
-/// Reads a backup as it arrives.
+/// Verifies a backup incrementally, as its bytes arrive.
 #[derive(Debug)]
 pub struct BackupReader {
     buffer: BytesMut,
-    /// Bytes that were read from the start of the file.
+    /// The file offset of `buffer`.
     at: u64,
     crc: crc32fast::Hasher,
     header: Option<BackupHeader>,
-    /// Bytes of the dump that are still to come.
+    /// The bytes of the encoded state that are still to come.
     remaining: u64,
     dump: Option<BytesMut>,
 }
@@ -143,15 +142,15 @@ impl BackupReader {
         }
     }
 
-    /// A reader that also keeps the dump.
+    /// A reader that also retains the encoded state.
     pub fn keeping() -> Self {
         Self { dump: Some(BytesMut::new()), ..Self::checking() }
     }
 
-    /// Takes the next bytes.
+    /// Consumes the next bytes of the file.
     ///
     /// # Errors
-    /// They are damaged. The reader must not be used after that.
+    /// The bytes are corrupt. The reader must not be used after that.
     pub fn push(&mut self, bytes: &[u8]) -> Result<(), BackupError> {
         self.buffer.put_slice(bytes);
         loop {
@@ -171,15 +170,15 @@ impl BackupReader {
         }
     }
 
-    /// Returns the verified bytes of the dump that were kept so far, and keeps them no longer.
+    /// Removes and returns the verified bytes of the state that have been retained so far.
     pub fn drain(&mut self) -> Bytes {
         self.dump.as_mut().map(|dump| dump.split().freeze()).unwrap_or_default()
     }
 
-    /// Returns the head, and the dump if it was kept, once the file has ended.
+    /// Returns the header, and the encoded state if it was retained, at the end of the file.
     ///
     /// # Errors
-    /// The file has ended too early.
+    /// The file is truncated.
     pub fn finish(self) -> Result<(BackupHeader, Bytes), BackupError> {
         let at = self.at + self.buffer.len() as u64;
         let expected_len = match self.header {
@@ -226,7 +225,7 @@ impl BackupReader {
     }
 }
 
-/// Checks as much of the head as has arrived. The version is checked before the CRC, because a
+/// Checks as much of the preamble as has arrived. The version is checked before the CRC, because a
 /// later format may keep its CRC elsewhere.
 fn check_preamble(prefix: &[u8]) -> Result<(), BackupError> {
     let len = prefix.len().min(MAGIC.len());
@@ -260,10 +259,8 @@ fn encode(header: &BackupHeader) -> Vec<u8> {
     out
 }
 
-fn decode(bytes: &BytesMut) -> Option<BackupHeader> {
-    let mut rest = &bytes[..];
-    rest.advance(PREAMBLE_LEN);
-    let mut cursor = Cursor::new(rest);
+fn decode(bytes: &[u8]) -> Option<BackupHeader> {
+    let mut cursor = Cursor::new(&bytes[PREAMBLE_LEN..]);
     Some(BackupHeader {
         id: cursor.array()?,
         member: MemberId(cursor.u64()?),

@@ -1,4 +1,4 @@
-//! Why a backup was not made, or cannot be restored.
+//! The error messages and hints of `quorate backup` and `quorate restore`.
 
 use alloc::format;
 use alloc::string::String;
@@ -10,7 +10,7 @@ use crate::base::id::ClusterId;
 const UNCHANGED_HINT: &str = "nothing was restored, and no directory was created";
 
 impl BackupError {
-    /// The refusal to restore `file`, which has this damage.
+    /// Converts this error into the refusal to restore `file`.
     pub fn of(&self, file: &str) -> Refusal {
         let refusal = Refusal::new(format!("{file} cannot be restored: {self}"));
         let refusal = match self {
@@ -46,14 +46,14 @@ pub fn missing_flag(command: &str, flag: &str, what: &str) -> Refusal {
     Refusal::new(format!("'quorate {command}' needs -{flag} FILE, {what}")).of_syntax()
 }
 
-/// The dump is invalid, although all checksums are right.
+/// The encoded state is invalid, although all checksums match.
 pub(super) fn invalid_state(header: &BackupHeader, cause: &str) -> Refusal {
     Refusal::new(format!("backup {} cannot be restored: {cause}", header.name()))
         .hint("use another backup; the member that made this one may be faulty")
         .hint(UNCHANGED_HINT)
 }
 
-/// The list does not come from -initial-cluster.
+/// The member list does not come from `-initial-cluster`.
 pub(super) fn no_initial_cluster() -> Refusal {
     Refusal::new("a restore needs the members of the new cluster in -initial-cluster")
         .hint("restore every member from the same backup, with the same list and token")
@@ -67,7 +67,7 @@ pub(super) fn same_cluster(cluster: ClusterId) -> Refusal {
         .hint(UNCHANGED_HINT)
 }
 
-/// No member gave a backup; `causes` has one line for each member.
+/// No member delivered a backup; `causes` has one line for each member.
 pub(super) fn all_members_failed(causes: impl IntoIterator<Item = String>) -> Refusal {
     let refusal = Refusal::new("no member gave a backup");
     let refusal = causes.into_iter().fold(refusal, Refusal::hint);

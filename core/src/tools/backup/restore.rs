@@ -1,9 +1,9 @@
-//! Makes the content of a data directory from a backup.
+//! Builds the content of a data directory from a backup.
 //!
-//! The store keeps its keys with their indexes and expiry, its events, and its users. The old
-//! cluster's members, removed members and nonce are dropped. The new members take their place,
-//! through the same changes with which any new cluster begins. All members that are restored from
-//! one backup with the same list and token get the same result, so they need not ask each other.
+//! The store keeps its keys with their indexes and expiry times, its events, and its users. The old
+//! cluster's members, removed members and nonce are dropped. The new members are added by the same
+//! changes that bootstrap any new cluster. All members that are restored from one backup with the
+//! same list and token get the same result, so they need not coordinate.
 
 use alloc::format;
 use alloc::string::String;
@@ -29,19 +29,19 @@ use crate::storage::dump::StateSnapshot;
 pub struct RestoredMember {
     /// The content of the directory.
     pub content: DataDirContent,
-    /// The index of its store.
+    /// The index of the restored v2 store.
     pub store_index: u64,
 }
 
-/// Reads the dump of a backup. Long values stay in `dump`.
+/// Decodes the state in a backup. Long values borrow from `dump`.
 ///
 /// # Errors
-/// The dump is invalid.
+/// The encoded state is invalid.
 pub fn decode(header: &BackupHeader, dump: &Bytes) -> Result<StateSnapshot, Refusal> {
     StateSnapshot::decode_shared(dump).map_err(|cause| refusals::invalid_state(header, &cause))
 }
 
-/// As [`restore_state`], but with all data in memory: the snapshot of the result is complete.
+/// Like [`restore_state`], but with all data in memory: the returned snapshot includes its data.
 ///
 /// # Errors
 /// As for [`restore_state`].
@@ -59,15 +59,15 @@ pub fn restore(
     Ok(restored)
 }
 
-/// Makes the data directory of the member that `config` describes: the one named by `-name` in
+/// Builds the data directory of the member that `config` describes: the one named by `-name` in
 /// `-initial-cluster`, with `-initial-cluster-token`. If `-initial-advertise-peer-urls` is given,
 /// it must match the list.
 ///
-/// The snapshot of the result has no data. Its state is returned beside it, for
-/// [`Making::with_state`](crate::storage::directory::Making::with_state).
+/// The returned snapshot has no data. Its state is returned separately, for
+/// [`DataDirWriter::with_state`](crate::storage::directory::DataDirWriter::with_state).
 ///
 /// # Errors
-/// The list is invalid, or does not fit this member; or the dump is invalid.
+/// The list is invalid or does not match this member, or the state is invalid.
 pub fn restore_state(
     header: &BackupHeader,
     state: StateSnapshot,
@@ -76,7 +76,7 @@ pub fn restore_state(
     restore_with(header, state, config, "")
 }
 
-/// As [`restore_state`], but raises the v3 revision.
+/// Like [`restore_state`], but raises the v3 revision.
 ///
 /// # Errors
 /// As for [`restore_state`], or the revision would be too high.
@@ -86,13 +86,13 @@ pub fn restore_bumped(
     config: &Config,
     bump: RevisionBump,
 ) -> Result<(RestoredMember, StateSnapshot), Refusal> {
-    // Members with different revisions must not take each other for one cluster.
+    // Members that were restored with different bumps must get different cluster IDs.
     let is_default = bump == RevisionBump::default_for(header);
     let variant = if is_default { String::new() } else { format!("\nbumped by {}", bump.0) };
     restore_with(header, bump.apply(state)?, config, &variant)
 }
 
-/// Restores a state. `variant` becomes a part of the token.
+/// Restores a state. `variant` is appended to the cluster token.
 fn restore_with(
     header: &BackupHeader,
     state: StateSnapshot,
@@ -104,14 +104,12 @@ fn restore_with(
         return Err(refusals::no_initial_cluster());
     };
     let list = InitialCluster::parse(&list)?;
-    let token = token(&bootstrap.token, header) + variant;
+    // All IDs are derived from the token. The backup's ID makes it unique.
+    let token = format!("{}\nrestored from {}", bootstrap.token, header.name()) + variant;
     list.check(&config.name, &token)?;
     if config.first_start.given("initial-advertise-peer-urls").is_some() {
-        list.advertised_matches(
-            &config.name,
-            &bootstrap.advertise_peer_urls,
-            &ResolvedHosts::new(),
-        )?;
+        let urls = &bootstrap.advertise_peer_urls;
+        list.advertised_matches(&config.name, urls, &ResolvedHosts::new())?;
     }
     let cluster = list.cluster_id(&token);
     if cluster == header.cluster {
@@ -140,12 +138,6 @@ fn restore_with(
     Ok((RestoredMember { content, store_index: image.index() }, StateSnapshot { store: image, v3 }))
 }
 
-/// The token from which all IDs are made. The ID of the backup makes it unique.
-fn token(cluster_token: &str, header: &BackupHeader) -> String {
-    format!("{cluster_token}\nrestored from {}", header.name())
-}
-
-/// Replaces the members in a store.
 fn replace_members(image: StoreImage, list: &InitialCluster, token: &str) -> StoreImage {
     let mut store = Store::from_image(image);
     store.set_identity(Bytes::new());
@@ -157,8 +149,7 @@ fn replace_members(image: StoreImage, list: &InitialCluster, token: &str) -> Sto
     let mut cluster = Cluster::default();
     for entry in list.bootstrap_entries(token) {
         if let Ok(change) = ConfChange::decode(entry.data) {
-            // A change that contradicts the store is left out. The caller checks the members
-            // afterwards.
+            // A change that contradicts the store is skipped. The caller checks the result.
             let _ = cluster.apply_change(&change, &mut store);
         }
     }

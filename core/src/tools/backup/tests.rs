@@ -1,4 +1,4 @@
-//! Backups that are whole, cut or damaged, and what is restored from them.
+//! Tests intact, truncated and corrupt backups, and what is restored from them.
 
 use alloc::format;
 use alloc::string::{String, ToString as _};
@@ -98,7 +98,7 @@ proptest! {
         let file = file(&Vec::from_iter((0..len).map(|at| at as u8)));
         let at = position.index(file.len());
         let missing = match at {
-            // Until the head has been read, the length of the rest is unknown.
+            // Until the header has been read, the length of the rest is unknown.
             0..92 => 92 - at,
             _ => file.len() - at,
         };
@@ -120,7 +120,8 @@ fn trailing_data_is_refused() {
 /// The store of a cluster with the same list, which has run for a while.
 fn old_cluster() -> (BackupHeader, Bytes, Store, Cluster) {
     let list = InitialCluster::parse(LIST).unwrap();
-    let (mut store, mut cluster) = (Store::new(), Cluster::default());
+    let mut store = Store::new();
+    let mut cluster = Cluster::default();
     for entry in list.bootstrap_entries("etcd-cluster") {
         let change = ConfChange::decode(entry.data).unwrap();
         cluster.apply_change(&change, &mut store).unwrap();
@@ -160,7 +161,7 @@ fn restore_error(name: &str, more: &[(&str, &str)]) -> Refusal {
     restore(&header, &dump, &config(name, more)).unwrap_err()
 }
 
-/// A dump with a value in the place of the members.
+/// The error for a state that has a value in place of the members' directory.
 fn without_members() -> Refusal {
     let dump = String::from_utf8(Store::new().image().encode().to_vec()).unwrap();
     let dump = dump.replacen("\"Children\":{}", "\"Children\":null", 1);
@@ -169,7 +170,8 @@ fn without_members() -> Refusal {
 
 #[test]
 fn restored_members_get_the_same_snapshot() {
-    let (a, b) = (restore_member("a").content, restore_member("b").content);
+    let a = restore_member("a").content;
+    let b = restore_member("b").content;
     assert_eq!((a.snapshot.clone(), a.hard_state), (b.snapshot, b.hard_state));
     assert_eq!(a.owner.cluster, b.owner.cluster);
     assert_ne!(a.owner.member, b.owner.member);
@@ -195,7 +197,7 @@ fn restore_keeps_keys_and_replaces_membership() {
         let node = |image: &StoreImage| image.get(namespace, true).unwrap().node;
         assert_eq!(node(&image), node(store.as_image()), "{namespace}");
     }
-    assert!(image.index() == store_index && store_index > header.store_index, "it goes on");
+    assert!(image.index() == store_index && store_index > header.store_index, "the index grows");
 }
 
 #[test]
@@ -271,10 +273,12 @@ fn etcd_snapshot_is_restored_if_checksum_matches() {
 fn large_state() -> StateSnapshot {
     let database = include_bytes!("../../../tests/data/etcd-3.4.23/both/db");
     let mut v3 = crate::storage::etcd::read(&Bytes::from_static(database)).unwrap().v3;
-    let (mut store, mut keys) = (Store::new(), Keyspace::from_image(v3.keys));
+    let mut store = Store::new();
+    let mut keys = Keyspace::from_image(v3.keys);
     for number in 0..100 {
         store.set(&format!("/1/{number}"), Some(b"\"v2\""), Ttl::default()).unwrap();
-        let (key, value) = ("hot".into(), alloc::vec![number; 3000].into());
+        let key = "hot".into();
+        let value = alloc::vec![number; 3000].into();
         keys.put(&PutRequest { key, value, ..PutRequest::default() }).unwrap();
     }
     v3.keys = keys.image();
@@ -296,7 +300,8 @@ fn streamed_backup_equals_buffered_backup() {
 #[test]
 fn reader_releases_drained_bytes() {
     let dump = large_state().encode();
-    let (mut reader, mut drained) = (BackupReader::keeping(), Vec::new());
+    let mut reader = BackupReader::keeping();
+    let mut drained = Vec::new();
     for chunk in file(&dump).chunks(50_000) {
         reader.push(chunk).unwrap();
         drained.extend(reader.drain());

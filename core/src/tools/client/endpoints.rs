@@ -4,25 +4,25 @@ use alloc::format;
 use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 
-/// The client URLs of a cluster. The one that has answered last is asked first.
+/// The client URLs of a cluster. The last one that responded is tried first.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Endpoints {
     urls: Vec<String>,
     first: usize,
 }
 
-/// Why an endpoint gave no usable answer.
+/// Why an endpoint gave no usable response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum EndpointError {
     /// The request was not sent, so it can be sent elsewhere.
     Unsent(String),
-    /// Nobody knows whether the request had an effect.
+    /// The request was sent, and may or may not have taken effect.
     Unanswered(String),
-    /// The status says that this member cannot serve now.
+    /// The HTTP status shows that this member cannot serve requests now.
     Status(u16),
 }
 
-/// A request on its way through the endpoints.
+/// The failover state of one request.
 #[derive(Clone, Debug)]
 pub struct Failover {
     current: usize,
@@ -32,7 +32,7 @@ pub struct Failover {
 }
 
 impl Endpoints {
-    /// Asks these URLs, in this order.
+    /// Uses these URLs, in this order.
     pub fn new(urls: Vec<String>) -> Self {
         Self { urls, first: 0 }
     }
@@ -42,8 +42,8 @@ impl Endpoints {
         &self.urls
     }
 
-    /// Uses the URLs that the members advertise from now on. The current one stays the first if it
-    /// is among them. Returns false, and changes nothing, if there are none.
+    /// Switches to the URLs that the members advertise. The preferred URL stays preferred if it is
+    /// among them. Returns false, and changes nothing, if there are none.
     pub fn replace(&mut self, advertised: Vec<String>) -> bool {
         if advertised.is_empty() {
             return false;
@@ -54,29 +54,25 @@ impl Endpoints {
         true
     }
 
-    /// Begins a request. One that is not `repeatable` must not reach two members, because it would
-    /// fail at the second one: a deletion, or a write on a condition.
+    /// Starts a request. Unless it is `repeatable`, it must not reach two members, because it would
+    /// fail at the second: a deletion, or a conditional write.
     pub fn begin(&self, repeatable: bool) -> Failover {
         Failover { current: self.first, remaining: self.urls.len(), repeatable, causes: Vec::new() }
     }
 
-    /// Notes that the current endpoint of a request has answered it.
+    /// Records that the request's current endpoint has responded.
     pub fn answered(&mut self, request: &Failover) {
         self.first = request.current;
     }
 }
 
 impl Failover {
-    /// Where to send the request; `None` if it has failed.
+    /// The URL to send the request to; `None` if the request has finally failed.
     pub fn url<'a>(&self, endpoints: &'a Endpoints) -> Option<&'a str> {
-        if self.remaining == 0 {
-            None
-        } else {
-            endpoints.urls.get(self.current).map(String::as_str)
-        }
+        endpoints.urls.get(self.current).filter(|_| self.remaining > 0).map(String::as_str)
     }
 
-    /// Notes that the current endpoint has failed, and goes on to the next one.
+    /// Records that the current endpoint has failed, and moves on to the next one.
     pub fn failed(&mut self, endpoints: &Endpoints, failure: &EndpointError) {
         let Some(url) = self.url(endpoints) else { return };
         let cause = match failure {
@@ -98,7 +94,7 @@ impl Failover {
     }
 }
 
-/// The names that Go has for the statuses of broken servers.
+/// Go's `http.StatusText` for server errors.
 fn status_text(status: u16) -> String {
     match status {
         501 => "Not Implemented".to_string(),

@@ -7,8 +7,8 @@ use alloc::vec::Vec;
 use crate::base::dns::SrvRecord;
 use crate::base::url::Scheme;
 
-/// The names to look up, with the scheme of the URLs that the records stand for. `name` tells
-/// several clusters in one domain apart; it may be empty.
+/// The SRV names to look up, each with the URL scheme of its records. `name` selects one of several
+/// clusters in the domain, and may be empty.
 pub fn names(domain: &str, name: &str) -> [(Scheme, String); 2] {
     let suffix = if name.is_empty() { String::new() } else { format!("-{name}") };
     [
@@ -22,7 +22,7 @@ pub fn urls(scheme: Scheme, mut services: Vec<SrvRecord>) -> Vec<String> {
     services.sort_by(|one, other| {
         (one.priority, other.weight, &one.target).cmp(&(other.priority, one.weight, &other.target))
     });
-    // An empty target says that there is no such service.
+    // An empty target means that the service is not available.
     let available = services.iter().filter(|service| !service.target.is_empty());
     available
         .map(|SrvRecord { target, port, .. }| format!("{}://{target}:{port}", scheme.as_str()))

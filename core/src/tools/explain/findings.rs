@@ -1,4 +1,4 @@
-//! What was found out about a start, for people and for programs.
+//! The report of `quorate explain`, which is printed as text or as JSON.
 
 use alloc::format;
 use alloc::string::{String, ToString as _};
@@ -8,17 +8,17 @@ use serde::Serialize;
 
 use crate::base::dns::{DnsQuery, DnsRecords, DnsResult, SrvRecord};
 use crate::base::error::Refusal;
+use crate::base::id::{ClusterId, MemberId};
 use crate::base::note::Note;
-use crate::config::Config;
 use crate::storage::disk_state::DiskState;
 
 /// What a start would do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum StartDecision {
-    /// Go on as the member in the data directory.
+    /// Restart as the member in the data directory.
     Restart,
-    /// Form a new cluster. If the others on its list have just formed it, take its place there.
+    /// Form a new cluster, or start as a late member if the listed peers have just formed it.
     Form,
     /// Join a running cluster.
     Join,
@@ -26,7 +26,7 @@ pub enum StartDecision {
     Register,
     /// Forward requests to a cluster, without being a member.
     Proxy,
-    /// Go on alone with the data of the directory, because of `-force-new-cluster`.
+    /// Restart as a single-member cluster, because of `-force-new-cluster`.
     Force,
     /// Wait for other members, or for their list.
     Wait,
@@ -34,13 +34,13 @@ pub enum StartDecision {
     Refuse,
 }
 
-/// What was found out. Texts that are unknown are empty.
+/// The findings of a dry run. Unknown strings are empty.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Findings {
     /// The decision.
     pub decision: Option<StartDecision>,
-    /// Why it was taken.
+    /// The reason for the decision.
     pub reason: String,
     /// The cause of a refusal, as the start would print it.
     #[serde(skip_serializing_if = "String::is_empty")]
@@ -50,15 +50,15 @@ pub struct Findings {
     pub hints: Vec<String>,
     /// The name of the member.
     pub name: String,
-    /// Its ID.
+    /// The member ID.
     pub member: String,
-    /// The ID of its cluster.
+    /// The cluster ID.
     pub cluster: String,
     /// The data directory.
     pub data_dir: String,
-    /// What the directory holds.
+    /// A description of the directory's contents.
     pub data: String,
-    /// What was looked up in DNS.
+    /// The DNS lookups and their results.
     pub lookups: Vec<DnsLookup>,
     /// The members that have registered with the discovery service, in order.
     pub registered: Vec<String>,
@@ -68,26 +68,34 @@ pub struct Findings {
     observed: ObservedStart,
 }
 
-/// What the notes of the start have said.
+/// The state of the node when the dry run ends.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum BootState {
+    Started,
+    /// The node is still waiting for its peers.
+    Waiting,
+}
+
+/// The facts gathered from the node's log events.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct ObservedStart {
     formed: bool,
     joined: bool,
     forced: bool,
-    /// Why it becomes a proxy, if it does.
+    /// Why the node becomes a proxy, if it does.
     proxy: Option<&'static str>,
-    /// Whether the proxy has found members, or none has answered.
+    /// Whether the proxy has completed a poll of the members, successful or not.
     has_polled: bool,
 }
 
-/// A query to DNS.
+/// A DNS lookup and its result.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct DnsLookup {
-    /// The name.
+    /// The name that was queried.
     pub name: String,
     /// The records.
     pub records: Vec<String>,
-    /// Why there are none.
+    /// Why there are no records.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub problem: String,
 }
@@ -96,42 +104,37 @@ pub struct DnsLookup {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct PeerReport {
-    /// Its name and ID.
+    /// The peer's name and ID.
     pub name: String,
-    /// The peer URL that was asked.
+    /// The peer URL that was queried.
     pub url: String,
-    /// Why it gave no usable answer.
+    /// Why the peer gave no usable response.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub problem: String,
-    /// The version of etcd's API that it reports.
+    /// The etcd version that the peer reports.
     pub version: String,
-    /// Whether it is a member of Quorate.
+    /// Whether the peer runs Quorate.
     pub is_quorate: bool,
-    /// The ID of its cluster.
+    /// The peer's cluster ID.
     pub cluster: String,
-    /// Whether its cluster has not formed yet.
+    /// Whether the peer is still waiting to form its cluster.
     pub is_forming: bool,
-    /// The members that it knows.
+    /// The members that the peer knows.
     pub members: Vec<String>,
-    /// Its certificate: the subject, the names and the end of its validity. The driver fills this in.
+    /// The subject, names and expiry time of the peer's certificate. The driver fills this in.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub certificate: String,
 }
 
 impl Findings {
-    /// Nothing is known yet but the settings.
-    pub(super) fn new(config: &Config) -> Self {
-        Self::empty(config.name.clone(), config.data_dir.clone())
-    }
-
-    /// The settings themselves are refused.
+    /// The findings if the settings themselves are invalid.
     pub fn refused(refusal: Refusal) -> Self {
         let mut findings = Self::empty(String::new(), String::new());
         findings.refuse(refusal);
         findings
     }
 
-    fn empty(name: String, data_dir: String) -> Self {
+    pub(super) fn empty(name: String, data_dir: String) -> Self {
         Self {
             decision: None,
             reason: String::new(),
@@ -149,18 +152,20 @@ impl Findings {
         }
     }
 
-    /// Whether the start would go on, at once or once others are there.
+    /// Whether the start would succeed, at once or when the peers are up.
     pub fn would_start(&self) -> bool {
         self.decision != Some(StartDecision::Refuse)
     }
 
     pub(super) fn refuse(&mut self, refusal: Refusal) {
         self.decision = Some(StartDecision::Refuse);
-        (self.refusal, self.hints) = (refusal.message, refusal.hints);
+        self.refusal = refusal.message;
+        self.hints = refusal.hints;
     }
 
-    pub(super) fn set_identity(&mut self, member: String, cluster: String) {
-        (self.member, self.cluster) = (member, cluster);
+    pub(super) fn set_identity(&mut self, member: MemberId, cluster: ClusterId) {
+        self.member = member.to_string();
+        self.cluster = cluster.to_string();
     }
 
     pub(super) fn set_disk_state(&mut self, disk: &DiskState) {
@@ -177,26 +182,24 @@ impl Findings {
 
     pub(super) fn record_lookup(&mut self, query: &DnsQuery, answer: &DnsResult) {
         let (DnsQuery::Addresses(name) | DnsQuery::Services(name)) = query;
-        let (records, problem) = match answer {
+        let mut lookup = DnsLookup { name: name.to_string(), ..DnsLookup::default() };
+        match answer {
             Ok(DnsRecords::Addresses(found)) => {
-                (found.iter().map(|address| address.to_string()).collect(), String::new())
+                lookup.records = found.iter().map(|address| address.to_string()).collect();
             }
             Ok(DnsRecords::Services(found)) => {
-                let record = |it: &SrvRecord| format!("{}:{}", it.target, it.port);
-                (found.iter().map(record).collect(), String::new())
+                let describe = |record: &SrvRecord| format!("{}:{}", record.target, record.port);
+                lookup.records = found.iter().map(describe).collect();
             }
-            Err(failure) => (Vec::new(), failure.to_string()),
-        };
-        let lookup = DnsLookup { name: name.to_string(), records, problem };
+            Err(failure) => lookup.problem = failure.to_string(),
+        }
         self.lookups.retain(|known| known.name != lookup.name);
         self.lookups.push(lookup);
     }
 
     pub(super) fn note(&mut self, note: &Note) {
         match note {
-            Note::BootDecided { member, cluster, .. } => {
-                self.set_identity(member.to_string(), cluster.to_string());
-            }
+            Note::BootDecided { member, cluster, .. } => self.set_identity(*member, *cluster),
             Note::Formed => self.observed.formed = true,
             Note::Joined => self.observed.joined = true,
             Note::Forced { .. } => self.observed.forced = true,
@@ -214,23 +217,23 @@ impl Findings {
         }
     }
 
-    /// The node forwards requests.
+    /// Records that the node runs as a proxy.
     pub(super) fn mark_proxy(&mut self) {
         self.observed.proxy.get_or_insert("-proxy asks for that");
     }
 
-    /// Whether the decision is known once the node has started. A proxy still asks for the members.
+    /// Whether a started node has all findings. A proxy must first poll the members.
     pub(super) const fn is_conclusive(&self) -> bool {
         self.observed.proxy.is_none() || self.observed.has_polled
     }
 
-    /// The start has come to its end, or `is_waiting` for others.
-    pub(super) fn conclude(&mut self, is_waiting: bool) {
+    /// Derives the decision from the log events.
+    pub(super) fn conclude(&mut self, state: BootState) {
         const EMPTY_DIR: &str = "its data directory holds no member";
         let ObservedStart { formed, joined, forced, proxy, .. } = self.observed;
         let (decision, reason) = if let Some(reason) = proxy {
             (StartDecision::Proxy, reason.into())
-        } else if is_waiting {
+        } else if state == BootState::Waiting {
             (StartDecision::Wait, format!("{EMPTY_DIR}, and others are missing"))
         } else if forced {
             (StartDecision::Force, "-force-new-cluster asks for that".into())
@@ -242,10 +245,11 @@ impl Findings {
             let reason = "its data directory holds it. The flags for a first start do not count";
             (StartDecision::Restart, reason.into())
         };
-        (self.decision, self.reason) = (Some(decision), reason);
+        self.decision = Some(decision);
+        self.reason = reason;
     }
 
-    /// The other members no longer list this one.
+    /// Records that the peers no longer list this member.
     pub(super) fn mark_removed(&mut self) {
         if self.decision == Some(StartDecision::Restart) {
             self.hints = Vec::from([
@@ -256,7 +260,7 @@ impl Findings {
         }
     }
 
-    /// The node would register with a discovery service.
+    /// Records that the node would register with a discovery service.
     pub(super) fn register(&mut self) {
         self.decision = Some(StartDecision::Register);
         self.reason = "its data directory holds no member, and the token has a place".into();

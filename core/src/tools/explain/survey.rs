@@ -1,4 +1,4 @@
-//! Asks the other members who they are.
+//! Queries each peer for its cluster, member list and version, at the end of a dry run.
 
 use alloc::collections::BTreeMap;
 use alloc::format;
@@ -17,32 +17,32 @@ use crate::peer::members::{STATE_FORMING, STATE_HEADER};
 use crate::state::cluster::identity::Introduction;
 use crate::state::cluster::json;
 
-/// How long a member has to answer.
 const TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The node counts its calls from 1, and makes far fewer.
+/// The first call ID of the survey. The node counts from 1, and never gets this far.
 const FIRST_CALL: u64 = 1 << 32;
 
-/// What is asked.
 #[derive(Clone, Copy, Debug)]
 enum SurveyQuery {
     Members,
     Version,
 }
 
-/// The questions that are on their way, each with the place of the peer.
+/// The requests in flight, each with the index of its peer's report.
 #[derive(Debug)]
 pub(super) struct Survey {
     calls: BTreeMap<CallId, (usize, SurveyQuery)>,
     deadline: Instant,
     /// The member that would start, and its cluster.
     local: Option<LogOwner>,
-    /// How many members of that cluster list it, and how many do not.
-    listed: (usize, usize),
+    /// How many peers in that cluster list the member.
+    listed_by: usize,
+    /// How many peers in that cluster do not.
+    unlisted_by: usize,
 }
 
 impl Survey {
-    /// Asks these members. They have not answered yet.
+    /// Sends the requests, and returns an empty report for each peer.
     pub(super) fn begin<'a>(
         members: impl Iterator<Item = &'a Member>,
         local: Option<LogOwner>,
@@ -67,11 +67,11 @@ impl Survey {
                 ..PeerReport::default()
             });
         }
-        // The driver ends each call in time. Only names may take longer.
-        (Self { calls, deadline: now + TIMEOUT * 2, local, listed: (0, 0) }, peers)
+        // The driver enforces the timeout of each call, but name resolution may take longer.
+        (Self { calls, deadline: now + TIMEOUT * 2, local, listed_by: 0, unlisted_by: 0 }, peers)
     }
 
-    /// When the answers that are missing no longer matter.
+    /// When the survey stops waiting for responses.
     pub(super) const fn deadline(&self) -> Instant {
         self.deadline
     }
@@ -80,13 +80,13 @@ impl Survey {
         self.calls.is_empty() || now >= self.deadline
     }
 
-    /// Whether the cluster has removed the member that would start. Some members may not have heard of
-    /// the last changes, so most of those that answer must agree.
+    /// Whether the cluster has removed the member that would start. Some peers may lag, so a
+    /// majority of the responses must agree.
     pub(super) const fn is_removed(&self) -> bool {
-        self.listed.1 > self.listed.0
+        self.unlisted_by > self.listed_by
     }
 
-    /// Takes an answer into account, if the input is one.
+    /// Updates a peer's report, if the input is a response to the survey.
     pub(super) fn handle(&mut self, input: Input, peers: &mut [PeerReport]) {
         let Input::Http { call, result } = input else { return };
         let Some((index, query)) = self.calls.remove(&call) else { return };
@@ -101,15 +101,13 @@ impl Survey {
             peer.problem = cause;
         }
     }
-}
 
-impl Survey {
     fn count_listing(&mut self, response: &CallResponse, members: &[Member]) {
         let Some(local) = self.local else { return };
         if response.header("x-etcd-cluster-id") == Some(&local.cluster.to_string()) {
             let listed = members.iter().any(|member| member.id == local.member);
-            self.listed.0 += usize::from(listed);
-            self.listed.1 += usize::from(!listed);
+            self.listed_by += usize::from(listed);
+            self.unlisted_by += usize::from(!listed);
         }
     }
 }

@@ -1,3 +1,5 @@
+//! Tests dry runs against a fake disk and fake peers.
+
 use alloc::format;
 use alloc::string::ToString as _;
 use alloc::vec;
@@ -10,7 +12,7 @@ use crate::base::http::CallResponse;
 use crate::base::time::WallTime;
 use crate::config::Settings;
 
-/// Runs a start to its end. The data directory has `root`, and `answer` has the bodies of all URLs.
+/// Completes a dry run. `root` lists the data directory, and `body_of` gives the body for a URL.
 fn explain(
     flags: &[(&'static str, &str)],
     root: &[&str],
@@ -26,8 +28,7 @@ fn explain(
     for _ in 0..1000 {
         let mut outputs = Vec::new();
         let input = inputs.pop_front().unwrap_or(Input::Wake);
-        // The machine is slower than the explainer's patience with other members, which changes no
-        // verdict.
+        // Local I/O takes longer than the timeout for peers, which must not change the decision.
         if matches!(input, Input::Disk(_) | Input::Listening { .. }) {
             now.mono = now.mono + WAIT_TIMEOUT * 2;
             explainer.handle(now, Input::Wake, &mut outputs);
@@ -67,7 +68,7 @@ fn explain(
             now.mono = now.mono.max(explainer.deadline().unwrap().0);
         }
     }
-    panic!("it does not end");
+    panic!("the dry run does not finish");
 }
 
 const LIST: &str = "infra0=http://10.0.1.10:2380,infra1=http://10.0.1.11:2380";
@@ -92,7 +93,7 @@ fn member_would_wait_for_peer_or_refuse_its_other_cluster() {
     assert_eq!(findings.decision, Some(StartDecision::Wait));
     assert_eq!(findings.peers[0].problem, "connection refused");
 
-    // The other runs another cluster.
+    // The peer runs another cluster.
     let member = r#"[{"id":2,"peerURLs":["http://10.0.1.11:2380"],"name":"x","clientURLs":[]}]"#;
     let version = r#"{"etcdserver":"3.4.23","etcdcluster":"3.4.0"}"#;
     let findings =

@@ -1,4 +1,4 @@
-//! The findings as text for people.
+//! Formats the findings of `quorate explain` as text.
 
 use alloc::format;
 use alloc::string::String;
@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 use super::{DnsLookup, Findings, PeerReport, StartDecision};
 
 impl Findings {
-    /// The findings, by lines. The first one has the decision.
+    /// The findings as lines of text. The first line states the decision.
     pub fn lines(&self) -> Vec<String> {
         let mut lines = Vec::from([self.headline()]);
         lines.extend((!self.reason.is_empty()).then(|| format!("  because {}", self.reason)));
@@ -19,11 +19,8 @@ impl Findings {
             lines.push(format!("data directory {}: {}", self.data_dir, self.data));
         }
         section("DNS", self.lookups.iter().map(DnsLookup::line), &mut lines);
-        section(
-            "registered with the discovery service",
-            self.registered.iter().cloned(),
-            &mut lines,
-        );
+        let registered = self.registered.iter().cloned();
+        section("registered with the discovery service", registered, &mut lines);
         section("other members", self.peers.iter().flat_map(PeerReport::lines), &mut lines);
         lines
     }

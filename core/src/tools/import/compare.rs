@@ -1,4 +1,4 @@
-//! Compares a data directory of etcd with the Quorate directory that was made from it.
+//! Compares an etcd data directory with the Quorate directory that was imported from it.
 
 use alloc::format;
 use alloc::string::String;
@@ -13,15 +13,15 @@ use crate::storage::wal::RecoveredWal;
 /// The result of a comparison.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ImportComparison {
-    /// The differences, in words; none if the two agree.
+    /// One message for each difference.
     pub differences: Vec<String>,
-    /// The last entry that both have.
+    /// The index of the last entry that both have.
     pub common: u64,
-    /// The last entry that Quorate has. It is beyond etcd's if the member has run since.
+    /// The index of Quorate's last entry. It exceeds etcd's if the member has run since the import.
     pub last: u64,
 }
 
-/// Compares the two. `snapshots` are the readable ones of Quorate's directory that its log marks.
+/// Compares an etcd member with Quorate's recovered WAL and the readable snapshots that it marks.
 pub fn compare(
     etcd: &ImportedMember,
     log: &RecoveredWal,
@@ -30,7 +30,8 @@ pub fn compare(
     compare_with_state(etcd, None, log, snapshots)
 }
 
-/// As [`compare`], for the result of [`Source::finish_with_state`](super::Source::finish_with_state).
+/// Like [`compare`], for the result of
+/// [`finish_with_state`](super::EtcdDirReader::finish_with_state).
 pub fn compare_with_state(
     etcd: &ImportedMember,
     state: Option<&StateSnapshot>,

@@ -1,8 +1,8 @@
-//! The records of one segment of etcd's log, and where they end.
+//! Splits a segment of etcd's WAL into records, and detects a torn write at its end.
 //!
-//! A little-endian length of eight bytes precedes each record. If its sign bit is set, three bits
-//! of the highest byte give the length of the padding after the record (since 3.0). The record is a
-//! protobuf: type, checksum, data. A length of zero marks reserved space that was not used.
+//! An eight-byte little-endian length precedes each record. If its sign bit is set, three bits of
+//! the highest byte give the length of the padding after the record (since etcd 3.0). The record is
+//! a protobuf: type, checksum, data. A length of zero marks unused preallocated space.
 
 use core::ops::Range;
 
@@ -20,20 +20,19 @@ pub(super) struct Record {
     pub(super) data: Option<Bytes>,
 }
 
-/// The length field.
 const LENGTH_FIELD_LEN: usize = 8;
 
-/// The unit that a disk writes as a whole. If the power fails during a write, the last sectors of
-/// the record are still zero.
+/// The unit that a disk writes atomically. After a power failure during a write, the last sectors
+/// of the record are still zero.
 const SECTOR_BYTES: usize = 512;
 
-/// What follows in a segment.
+/// The result of reading the next frame of a segment.
 pub(super) enum FrameResult {
-    /// A record, where its bytes are, and where the next record may begin.
+    /// A record, its byte range, and the offset of the next frame.
     Record(Record, Range<usize>, usize),
-    /// Nothing: the segment ends here.
+    /// The end of the segment.
     End,
-    /// Only the beginning of a record.
+    /// A partly written record.
     Torn,
     /// Bytes that are not a record.
     Damaged,

@@ -1,6 +1,6 @@
-//! Reads etcd's log, segment after segment.
+//! Replays etcd's WAL, one segment at a time.
 //!
-//! Source: `wal/` of etcd 2.0 to 3.4. Only the padding has changed in its format.
+//! Source: `wal/` of etcd 2.0 to 3.4, in whose format only the padding has changed.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -33,24 +33,23 @@ struct Metadata {
 
 /// `walpb.Snapshot`
 #[derive(Clone, PartialEq, prost::Message)]
-struct Saved {
+struct SnapshotMark {
     #[prost(uint64, required, tag = "1")]
     index: u64,
     #[prost(uint64, required, tag = "2")]
     term: u64,
 }
 
-/// Where a log ends within an unfinished write, because the process was interrupted. etcd had
-/// acknowledged nothing of that write.
+/// The position of a torn write at the end of etcd's WAL. etcd had acknowledged none of it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EtcdTornTail {
-    /// The segment.
+    /// The file name of the segment.
     pub file: String,
     /// The offset in bytes.
     pub at: u64,
 }
 
-/// The log as far as it was read.
+/// The part of the WAL that has been read so far.
 #[derive(Debug, Default)]
 pub(super) struct EtcdLog {
     pub(super) owner: Option<LogOwner>,
@@ -64,49 +63,45 @@ pub(super) struct EtcdLog {
 }
 
 impl EtcdLog {
-    /// Reads a segment. `last` is true for the segment that etcd was writing to.
+    /// Reads a segment. `is_last` is true for the segment that etcd was writing to.
     ///
     /// # Errors
-    /// The segment is damaged, does not follow the one before, or has something that etcd 2.x and
+    /// The segment is corrupt, does not follow the previous one, or has content that etcd 2.x and
     /// 3.4 do not write.
     pub(super) fn read_segment(
         &mut self,
         file: &str,
         bytes: &Bytes,
-        last: bool,
+        is_last: bool,
     ) -> Result<(), Refusal> {
         let mut at = 0;
         loop {
-            let (record, range, end) = match next_frame(bytes, at) {
-                FrameResult::Record(record, range, end) => (record, range, end),
+            let cause = match next_frame(bytes, at) {
                 FrameResult::End => return Ok(()),
-                FrameResult::Torn if last => {
-                    self.torn_tail = Some(EtcdTornTail { file: file.into(), at: at as u64 });
-                    return Ok(());
+                FrameResult::Record(record, _, end) if self.verify_crc(&record) => {
+                    self.apply_record(&record)
+                        .map_err(|cause| refusals::damaged(file, at, &cause))?;
+                    at = end;
+                    continue;
                 }
-                FrameResult::Torn => {
-                    return Err(refusals::damaged(file, at, "a record is truncated"));
+                FrameResult::Record(_, range, _) if is_last && is_torn(bytes, range.clone()) => {
+                    break;
                 }
-                FrameResult::Damaged => {
-                    return Err(refusals::damaged(file, at, "malformed record"));
-                }
+                FrameResult::Record(..) => "the checksum is wrong",
+                FrameResult::Torn if is_last => break,
+                FrameResult::Torn => "a record is truncated",
+                FrameResult::Damaged => "malformed record",
             };
-            if !self.verify_crc(&record) {
-                if !last || !is_torn(bytes, range) {
-                    return Err(refusals::damaged(file, at, "the checksum is wrong"));
-                }
-                self.torn_tail = Some(EtcdTornTail { file: file.into(), at: at as u64 });
-                return Ok(());
-            }
-            self.apply_record(&record).map_err(|cause| refusals::damaged(file, at, &cause))?;
-            at = end;
+            return Err(refusals::damaged(file, at, cause));
         }
+        self.torn_tail = Some(EtcdTornTail { file: file.into(), at: at as u64 });
+        Ok(())
     }
 
-    /// Whether the checksum of a record is right. If so, the next record continues it.
+    /// Verifies the checksum of a record. If it matches, the next record's checksum continues it.
     fn verify_crc(&mut self, record: &Record) -> bool {
         let crc = match (record.kind, self.crc) {
-            // The first of these has the checksum of the segments before it.
+            // The first CRC record carries the checksum of the earlier segments.
             (CRC_TYPE, None) => record.crc,
             (CRC_TYPE, Some(before)) => before,
             (_, before) => {
@@ -134,7 +129,7 @@ impl EtcdLog {
             ENTRY_TYPE => self.append_entry(or_decode_error(decode_entry(data))?)?,
             STATE_TYPE => self.apply_hard_state(&data)?,
             SNAPSHOT_TYPE => {
-                let Saved { index, term } = or_decode_error(Saved::decode(data))?;
+                let SnapshotMark { index, term } = or_decode_error(SnapshotMark::decode(data))?;
                 self.snapshots.push(LogId { term, index });
             }
             other => return Err(alloc::format!("unknown record type {other}")),
@@ -142,8 +137,8 @@ impl EtcdLog {
         Ok(())
     }
 
-    /// The checksum of a record does not cover its kind. So this looks for content that etcd never
-    /// writes, which shows that the kind is damaged.
+    /// The checksum does not cover a record's type. So this rejects content that etcd never writes,
+    /// which indicates a corrupt type.
     fn apply_hard_state(&mut self, data: &Bytes) -> Result<(), String> {
         let state = or_decode_error(decode_hard_state(data.clone()))?;
         let before = self.hard_state;
@@ -157,8 +152,8 @@ impl EtcdLog {
         Ok(())
     }
 
-    /// An entry follows the last one, or replaces the log from its index on. After a snapshot from
-    /// a leader there may be a gap, and the entries before it are void.
+    /// Appends an entry, or overwrites the log from its index on. After a snapshot from the leader
+    /// there may be a gap, which invalidates the entries before it.
     fn append_entry(&mut self, entry: Entry) -> Result<(), String> {
         if entry.index == 0 || entry.term == 0 {
             return Err("an entry has index 0 or term 0".into());

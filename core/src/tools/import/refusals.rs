@@ -1,4 +1,4 @@
-//! Why a data directory of etcd is not imported. In all these cases nothing was written.
+//! The error messages and hints of `quorate import`. After any of them, nothing has been written.
 
 use alloc::format;
 use alloc::string::String;

@@ -1,4 +1,4 @@
-//! A snapshot file of etcd: a checksum, and Raft's snapshot with the dump of the v2 store.
+//! Reads a snapshot file of etcd: a checksum, and a Raft snapshot that holds the v2 store.
 
 use bytes::Bytes;
 use prost::Message as _;
@@ -17,7 +17,7 @@ struct SnapshotFile {
     data: Option<Bytes>,
 }
 
-/// The snapshot in a file, if it is sound.
+/// Decodes a snapshot file. Returns `None` if it is corrupt.
 pub(super) fn read(file: &Bytes) -> Option<Snapshot> {
     let SnapshotFile { crc, data } = SnapshotFile::decode(file.clone()).ok()?;
     let data = data.filter(|data| update_crc(0, data) == crc)?;

@@ -1,4 +1,4 @@
-//! Reads a data directory of etcd: which files, in which order, and what they contain together.
+//! Reads an etcd data directory: picks the files to read, and combines them into one member.
 
 use alloc::collections::VecDeque;
 use alloc::string::String;
@@ -17,12 +17,12 @@ use crate::state::entry::request::EntryRequest;
 use crate::storage::dump::StateSnapshot;
 use crate::storage::etcd::{self, EtcdDatabaseState};
 
-/// Where a release keeps its files, relative to the data directory.
+/// The directories of an etcd release, relative to the data directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct EtcdLayout {
-    /// The segments of the log.
+    /// The directory of the WAL segments.
     pub wal: &'static str,
-    /// The snapshots.
+    /// The directory of the snapshots.
     pub snap: &'static str,
 }
 
@@ -32,16 +32,16 @@ pub const LAYOUTS: [EtcdLayout; 2] = [
     EtcdLayout { wal: "wal", snap: "snap" },
 ];
 
-/// The database of the v3 API, among the snapshots.
+/// The bbolt database of the v3 API, in the snapshot directory.
 const DATABASE_FILE: &str = "db";
 
-/// What follows the index of a snapshot in the name of a database that came with it from the leader.
+/// The suffix, after the snapshot index, of a database that was received from the leader.
 const SNAP_DB_SUFFIX: &str = ".snap.db";
 
-/// The folder of a file.
+/// A subdirectory of etcd's data directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum EtcdSubdir {
-    /// The segments.
+    /// The WAL segments.
     Wal,
     /// The snapshots.
     Snap,
@@ -50,15 +50,15 @@ pub enum EtcdSubdir {
 /// A file to read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EtcdFile {
-    /// Its folder.
+    /// The directory of the file.
     pub folder: EtcdSubdir,
-    /// Its name in the folder.
+    /// The file name.
     pub name: String,
-    /// Its length in bytes, from the listing.
+    /// The size in bytes, from the listing.
     pub len: u64,
 }
 
-/// A data directory that is being read. It names the next file, and takes its content.
+/// A sans-I/O reader of an etcd data directory: it names the next file, and is fed its content.
 #[derive(Debug)]
 pub struct EtcdDirReader {
     segments: VecDeque<EtcdFile>,
@@ -71,10 +71,10 @@ pub struct EtcdDirReader {
 }
 
 impl EtcdDirReader {
-    /// A data directory with these listings of segments and snapshots.
+    /// Starts reading, given the listings of the WAL and snapshot directories.
     ///
     /// # Errors
-    /// There is no segment, or one is missing.
+    /// There is no WAL segment, or one is missing.
     pub fn new(wal: &[DirEntry], snap: &[DirEntry]) -> Result<Self, Refusal> {
         let mut numbered: Vec<((u64, u64), EtcdFile)> =
             files(wal, EtcdSubdir::Wal, ".wal").collect();
@@ -82,9 +82,9 @@ impl EtcdDirReader {
         if numbered.is_empty() {
             return Err(refusals::no_log());
         }
-        for pair in numbered.windows(2) {
-            if pair[0].0.0.checked_add(1) != Some(pair[1].0.0) {
-                return Err(refusals::missing_segment(&pair[0].1.name, &pair[1].1.name));
+        for (((sequence, _), before), ((next, _), after)) in numbered.iter().zip(&numbered[1..]) {
+            if sequence.checked_add(1) != Some(*next) {
+                return Err(refusals::missing_segment(&before.name, &after.name));
             }
         }
         let mut snapshots: Vec<(LogId, EtcdFile)> = files(snap, EtcdSubdir::Snap, ".snap")
@@ -110,7 +110,7 @@ impl EtcdDirReader {
         })
     }
 
-    /// The greatest number of bytes to read.
+    /// An upper bound on the bytes left to read.
     pub fn len(&self) -> u64 {
         let snapshots = self.snapshots.iter().map(|(_, file)| file);
         let all = self.segments.iter().chain(snapshots).chain(&self.databases);
@@ -133,8 +133,8 @@ impl EtcdDirReader {
         snapshots.find(|(id, _)| self.is_committed_snapshot(*id)).map(|(_, file)| file)
     }
 
-    /// The next database to read, by its place. If etcd was interrupted while it took a snapshot from
-    /// the leader, the database of that snapshot does not have its final name yet.
+    /// The position of the next database to read. If etcd was interrupted while it installed a
+    /// snapshot from the leader, that snapshot's database does not have its final name yet.
     fn next_database(&self) -> Option<usize> {
         let base = self.snapshot.as_ref().map_or(0, |snapshot| snapshot.last.index);
         let name = match &self.database {
@@ -145,21 +145,20 @@ impl EtcdDirReader {
         self.databases.iter().position(|file| file.name == name)
     }
 
-    /// Takes the content of [`next_file`](Self::next_file).
+    /// Consumes the content of [`next_file`](Self::next_file).
     ///
     /// # Errors
-    /// The log is damaged. Instead of a damaged snapshot, an older one is read.
+    /// The WAL or the database is corrupt. A corrupt snapshot is skipped in favor of an older one.
     pub fn feed(&mut self, bytes: &Bytes) -> Result<(), Refusal> {
         if let Some(segment) = self.segments.pop_front() {
-            return self.log.read_segment(&segment.name, bytes, self.segments.is_empty());
+            let is_last = self.segments.is_empty();
+            return self.log.read_segment(&segment.name, bytes, is_last);
         }
         if self.next_snapshot().is_none() {
             if let Some(position) = self.next_database() {
                 let file = self.databases.remove(position);
-                let found = etcd::read(bytes);
-                let found =
-                    found.map_err(|cause| refusals::damaged_database(&file.name, &cause))?;
-                self.database = Some(found);
+                let damaged = |cause: String| refusals::damaged_database(&file.name, &cause);
+                self.database = Some(etcd::read(bytes).map_err(damaged)?);
             }
             return Ok(());
         }
@@ -181,8 +180,8 @@ impl EtcdDirReader {
         self.log.snapshots.contains(&id) && id.index <= self.log.hard_state.commit
     }
 
-    /// As [`finish_with_state`](Self::finish_with_state), but with all data in memory: the snapshot of
-    /// the result is complete.
+    /// Like [`finish_with_state`](Self::finish_with_state), but with all data in memory: the
+    /// returned snapshot includes its data.
     ///
     /// # Errors
     /// As for [`finish_with_state`](Self::finish_with_state).
@@ -194,15 +193,14 @@ impl EtcdDirReader {
         Ok(imported)
     }
 
-    /// Returns the member. If it has v3 data, its snapshot has no data, and the state is returned beside
-    /// it, for [`Making::with_state`](crate::storage::directory::Making::with_state). Long values stay
-    /// in the database that was fed.
+    /// Returns the member. If it has v3 data, its snapshot is empty, and the state is returned for
+    /// [`DataDirWriter::with_state`](crate::storage::directory::DataDirWriter::with_state). Long
+    /// values borrow from the database that was fed.
     ///
     /// # Errors
-    /// Log, snapshots and database do not fit together, or have something that Quorate cannot carry
-    /// out.
+    /// The WAL, snapshots and database are inconsistent, or an entry cannot be applied.
     pub fn finish_with_state(self) -> Result<(ImportedMember, Option<StateSnapshot>), Refusal> {
-        let Self { log, mut snapshot, unreadable, database, .. } = self;
+        let Self { log, snapshot, unreadable, database, .. } = self;
         let EtcdLog { owner, mut hard_state, mut entries, torn_tail: cut, .. } = log;
         let owner = owner.ok_or_else(refusals::no_owner)?;
         let base = snapshot.as_ref().map(|snapshot| snapshot.last).unwrap_or_default();
@@ -217,15 +215,20 @@ impl EtcdDirReader {
         let is_used = |found: &EtcdDatabaseState| found.is_used() || entries.iter().any(v3::is_v3);
         let database = database.filter(is_used);
         entries.iter().try_for_each(|entry| check_entry(entry, database.is_some()))?;
-        let (mut state, mut data) = (None, None);
-        if let Some(found) = database {
-            let (joined, joined_state, joined_data) =
-                v3::merge_snapshot(owner.cluster, snapshot.as_ref(), &mut entries, found)?;
-            // What the database has was committed, even if the log does not say so yet.
-            hard_state.commit = hard_state.commit.max(joined.last.index);
-            (snapshot, state, data) = (Some(joined), Some(joined_state), Some(joined_data));
-        }
-        Ok((ImportedMember { owner, hard_state, snapshot, entries, cut, v3: data }, state))
+        let Some(database) = database else {
+            return Ok((
+                ImportedMember { owner, hard_state, snapshot, entries, cut, v3: None },
+                None,
+            ));
+        };
+        let (merged, state, summary) =
+            v3::merge_snapshot(owner.cluster, snapshot.as_ref(), &mut entries, database)?;
+        // Everything in the database was committed, even if the WAL does not say so yet.
+        hard_state.commit = hard_state.commit.max(merged.last.index);
+        let snapshot = Some(merged);
+        let member =
+            ImportedMember { owner, hard_state, snapshot, entries, cut, v3: Some(summary) };
+        Ok((member, Some(state)))
     }
 }
 

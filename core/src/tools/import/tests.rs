@@ -1,4 +1,4 @@
-//! Data directories of etcd: recorded, made up and damaged ones.
+//! Tests the import of recorded, synthetic and corrupt etcd data directories.
 
 mod etcd_wal;
 
@@ -65,8 +65,8 @@ fn with_snapshots() -> Files {
     ]
 }
 
-/// The same two of etcd 2.3.8, whose leader looks for expired keys twice a second even if none can
-/// expire.
+/// The same requests on etcd 2.3.8, whose leader proposes a SYNC twice a second even if no key has
+/// a TTL.
 fn etcd2_plain() -> Files {
     vec![(FIRST_WAL.into(), recorded!("2.3.8", "plain/0000000000000000-0000000000000000.wal"))]
 }
@@ -242,7 +242,8 @@ fn missing_or_mismatched_database_is_refused() {
 /// etcd 3.4 writes passwords to the log.
 #[test]
 fn logged_password_is_hashed_deterministically() {
-    let (name, password) = ("ann".to_string(), "secret".to_string());
+    let name = "ann".to_string();
+    let password = "secret".to_string();
     let add = Proposal::UserAdd(UserAddRequest { name, password, ..UserAddRequest::default() });
     let request = RaftRequest { proposal: Some(add), ..RaftRequest::default() };
     let before = Entry { data: request.encode_to_vec().into(), ..normal(1, 7) };
@@ -273,11 +274,12 @@ fn corrupt_snapshot_is_skipped() {
     assert_eq!(import(&files).unwrap().entries.len(), 23);
 }
 
-/// Damage to any byte of a log leads to a refusal, or to an import that equals etcd's log up to a
-/// place that it names.
+/// Corruption of any byte leads to a refusal, or to an import that equals etcd's log up to a
+/// reported torn tail.
 #[test]
 fn corruption_of_any_byte_is_detected() {
-    [without_snapshots(), etcd2_plain()].iter().for_each(damage_each_byte);
+    damage_each_byte(&without_snapshots());
+    damage_each_byte(&etcd2_plain());
 }
 
 fn damage_each_byte(files: &Files) {
@@ -374,7 +376,8 @@ fn invalid_log_is_refused() {
 
 /// Writes an import to a disk, and reads it back.
 fn write_and_recover(imported: &ImportedMember) -> (RecoveredWal, Vec<(LogOwner, Snapshot)>) {
-    let (mut disk, mut ops) = (MockDisk::default(), DiskOps::default());
+    let mut disk = MockDisk::default();
+    let mut ops = DiskOps::default();
     let mut target = DataDirWriter::begin(imported.clone().into(), [7; 32], 1 << 20, &mut ops);
     let mut is_done = false;
     disk.submit(&mut ops);

@@ -1,8 +1,8 @@
-//! The data of the v3 API, which etcd keeps in a database beside the log.
+//! Imports the v3 data, which etcd keeps in a bbolt database beside the WAL.
 //!
-//! The database is usually newer than the snapshot of the v2 store. So the v2 store is brought forward
-//! by the log, up to the last entry that the database has, and both together make a new snapshot. The
-//! rest of the log stays, and the member applies it when it starts.
+//! The database is usually newer than the snapshot of the v2 store. So the log is replayed on the
+//! v2 store up to the database's last entry, and the two are merged into a new snapshot. The rest
+//! of the log is kept, and the member applies it when it starts.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -20,12 +20,12 @@ use crate::state::entry::command::ClockUpdate;
 use crate::state::entry::conf_change::ConfChange;
 use crate::state::entry::request::EntryRequest;
 use crate::state::v2::auth;
-use crate::state::v2::store::{Command, Store, StoreImage, Verb};
+use crate::state::v2::store::{Command, LeaderClock, Store, StoreImage, Verb};
 use crate::state::v3::auth::password;
 use crate::storage::dump::StateSnapshot;
 use crate::storage::etcd::EtcdDatabaseState;
 
-/// What was imported for the v3 API.
+/// A summary of the imported v3 data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct V3ImportSummary {
     /// The revision of the keys. The rest of the log may raise it.
@@ -34,7 +34,7 @@ pub struct V3ImportSummary {
     pub keys: usize,
     /// How many leases exist.
     pub leases: usize,
-    /// How many leases had to be made up, because keys name them.
+    /// How many leases had to be recreated, because keys refer to them.
     pub missing_leases: usize,
 }
 
@@ -45,11 +45,11 @@ pub(super) fn is_v3(entry: &Entry) -> bool {
         && matches!(EntryRequest::decode(&entry.data), Ok(EntryRequest::V3(_)))
 }
 
-/// Makes a snapshot of the database and of the v2 store at the same entry. Removes the entries up to
-/// there from the log. The snapshot has no data: its state is returned beside it.
+/// Merges the database and the v2 store at the same entry into a snapshot, and removes the entries
+/// up to there from the log. The snapshot has no data: its state is returned separately.
 ///
 /// # Errors
-/// The database does not fit the log.
+/// The database is inconsistent with the log.
 pub(super) fn merge_snapshot(
     cluster: ClusterId,
     before: Option<&Snapshot>,
@@ -57,7 +57,7 @@ pub(super) fn merge_snapshot(
     database: EtcdDatabaseState,
 ) -> Result<(Snapshot, StateSnapshot, V3ImportSummary), Refusal> {
     let base = before.map(|snapshot| snapshot.last).unwrap_or_default();
-    // No snapshot ends before the first entry, which is always a change of the members.
+    // A snapshot includes at least the first entry, which is always a membership change.
     let until = database.index.max(1);
     let last = match entries.iter().find(|entry| entry.index == until) {
         Some(entry) => entry.id(),
@@ -77,8 +77,12 @@ pub(super) fn merge_snapshot(
     let rest = entries.partition_point(|entry| entry.index <= until);
     let mut state =
         V2Replay::new(before).map_err(|cause| refusals::unsupported_entry(base.index, &cause))?;
-    entries.drain(..rest).for_each(|entry| state.apply(&entry));
-    entries.iter_mut().for_each(|entry| hash_password(cluster, entry));
+    for entry in entries.drain(..rest) {
+        state.apply(&entry);
+    }
+    for entry in entries {
+        hash_password(cluster, entry);
+    }
     let snapshot = Snapshot { last, conf: (&state.conf).into(), data: Bytes::new() };
     Ok((snapshot, StateSnapshot { store: state.store.image(), v3: Some(database.v3) }, data))
 }
@@ -101,7 +105,7 @@ impl V2Replay {
         Ok(Self { store, cluster, conf })
     }
 
-    /// Applies an entry as a running member does. Requests of the v3 API are in the database.
+    /// Applies an entry as a running member does. v3 requests are skipped: the database has them.
     fn apply(&mut self, entry: &Entry) {
         match entry.kind {
             EntryKind::Normal if entry.data.is_empty() => {}
@@ -111,12 +115,12 @@ impl V2Replay {
                 }
             }
             EntryKind::ConfChange => {
-                let change = ConfChange::decode(entry.data.clone()).ok();
-                // A refused change has no effect, here as when it is applied.
-                let applied =
-                    change.map(|change| self.cluster.apply_change(&change, &mut self.store));
-                if let Some(Ok(applied)) = applied {
-                    applied.raft.into_iter().for_each(|change| self.conf.apply(change));
+                // A rejected change has no effect, as in a running member.
+                if let Ok(change) = ConfChange::decode(entry.data.clone())
+                    && let Ok(applied) = self.cluster.apply_change(&change, &mut self.store)
+                    && let Some(change) = applied.raft
+                {
+                    self.conf.apply(change);
                 }
             }
         }
@@ -125,32 +129,26 @@ impl V2Replay {
     fn apply_command(&mut self, command: &Command) {
         if let Some(ClockUpdate::Time(time)) = command.clock_news() {
             let clock = self.store.as_image().leader_clock();
-            self.store.set_leader_clock(crate::state::v2::store::LeaderClock { time, ..clock });
+            self.store.set_leader_clock(LeaderClock { time, ..clock });
         }
-        let meaning = match command.verb {
-            Verb::Put => self.cluster.meaning(&command.path),
-            _ => WriteEffect::None,
-        };
-        if meaning != WriteEffect::Stale {
+        if command.verb != Verb::Put || self.cluster.meaning(&command.path) != WriteEffect::Stale {
             self.store.apply(command);
         }
     }
 }
 
-/// etcd 3.4 writes new passwords to the log, and each member hashes them with a salt of its own. Here,
-/// the log has the hash. All imported members must have the same one, so the salt comes from the place
-/// of the entry. It is still the only one of its kind.
+/// Replaces a plaintext password in an entry by its hash. etcd 3.4 logs the password, and each
+/// member salts it differently; Quorate logs the hash. All imported members must get the same hash,
+/// so the salt is derived from the cluster ID and the entry's index, which still makes it unique.
 pub(super) fn hash_password(cluster: ClusterId, entry: &mut Entry) {
     if !is_v3(entry) {
         return;
     }
     let Ok(EntryRequest::V3(mut request)) = EntryRequest::decode(&entry.data) else { return };
-    let Some(proposal) =
-        request.proposal.as_mut().filter(|proposal| password::lacks_hash(proposal))
-    else {
-        return;
-    };
-    if let Some(text) = password::take(proposal) {
+    if let Some(proposal) = &mut request.proposal
+        && password::lacks_hash(proposal)
+        && let Some(text) = password::take(proposal)
+    {
         let salt = u128::from(cluster.0) << 64 | u128::from(entry.index);
         password::set_hash(proposal, &auth::password::hash(&text, salt.to_be_bytes()));
         entry.data = Bytes::from(request.encode_to_vec());

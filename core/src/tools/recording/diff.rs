@@ -1,16 +1,16 @@
-//! Finds what differs in two values, by their debug output.
+//! Locates where a replayed member differs from the recorded one, by comparing `Debug` output.
 
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 use core::fmt::Debug;
 
-/// The most of a value that is shown.
 const MAX_VALUE_CHARS: usize = 100;
 
-/// The first thing that differs: where it is, the recorded value and the one found.
+/// Describes the first difference: its path, the recorded value and the value found.
 pub(super) fn first_difference(recorded: &impl Debug, found: &impl Debug) -> String {
-    let (recorded, found) = (format!("{recorded:#?}"), format!("{found:#?}"));
+    let recorded = format!("{recorded:#?}");
+    let found = format!("{found:#?}");
     let mut path: Vec<(usize, &str)> = Vec::new();
     for (left, right) in recorded.lines().zip(found.lines()) {
         let line = left.trim_start();

@@ -1,15 +1,20 @@
-//! What a digest covers of the outputs of a member.
+//! The digest of a member's outputs, by which a replay detects divergence.
 //!
-//! It covers what the member decides, and lengths, but no content: that may be hidden in a recording. It
-//! runs for each output of a busy member, so it takes few numbers from each.
+//! It covers decisions and lengths, but no content, which may be redacted in a recording. It runs
+//! for every output of a busy member, so it hashes only a few numbers from each.
 
 use crate::base::digest::Digest;
 use crate::base::disk::Op;
 use crate::interface::{Output, Response};
 use crate::raft::{Body, Entry, Message};
 
-/// Adds an output.
-pub(super) fn add(digest: &mut Digest, output: &Output) {
+pub(super) fn add(digest: &mut Digest, outputs: &[Output]) {
+    for output in outputs {
+        add_output(digest, output);
+    }
+}
+
+fn add_output(digest: &mut Digest, output: &Output) {
     match output {
         Output::Send(message) => {
             digest.add(1);
@@ -29,7 +34,9 @@ pub(super) fn add(digest: &mut Digest, output: &Output) {
         }
         Output::Peers(peers) => {
             digest.add(5);
-            peers.iter().for_each(|peer| digest.add(peer.id.0));
+            for peer in peers {
+                digest.add(peer.id.0);
+            }
         }
         Output::Publish(view) => {
             digest.add(6);
@@ -38,7 +45,7 @@ pub(super) fn add(digest: &mut Digest, output: &Output) {
         }
         Output::Note(_) => digest.add(7),
         Output::Halt(exit) => digest.add(8 + u64::from(exit.code())),
-        // A running member does neither.
+        // A running member emits neither.
         Output::Listen { .. } | Output::Route(_) => {}
     }
 }

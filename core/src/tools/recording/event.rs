@@ -1,4 +1,4 @@
-//! The events of a recording.
+//! The events of a recording, and how inputs are redacted before they are recorded.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -19,7 +19,7 @@ use crate::state::v3::keyspace::segment;
 use crate::storage::dump::{self, StateSnapshot};
 use crate::storage::snap;
 
-/// What happened to a member.
+/// An event in a recording.
 #[derive(Clone, Debug, Deserialize)]
 pub enum RecordedEvent {
     /// The time of the inputs that follow.
@@ -30,7 +30,7 @@ pub enum RecordedEvent {
     Turn(u32),
 }
 
-/// The same, for writing.
+/// A borrowed [`RecordedEvent`], for serialization.
 #[derive(Serialize)]
 pub(super) enum EventRef<'a> {
     Time(Now),
@@ -41,25 +41,25 @@ pub(super) enum EventRef<'a> {
 impl EventRef<'_> {
     pub(super) fn write(&self, events: &mut Vec<u8>) {
         let written = postcard::to_extend(self, core::mem::take(events));
-        *events = written.expect("an event has nothing that cannot be written");
+        *events = written.expect("an event is always serializable");
     }
 }
 
-/// Whether a file is a segment or a snapshot. A large one counts even if its start is damaged.
+/// Whether a file is a segment or a snapshot. Any large file counts, in case its magic is corrupt.
 pub(super) fn is_checkpoint(file: &[u8]) -> bool {
     file.starts_with(segment::MAGIC) || file.starts_with(&snap::MAGIC) || file.len() > 1 << 16
 }
 
-/// Whether an answer has a part of such a file.
+/// Whether a response carries a chunk of such a file.
 pub(super) fn is_chunk(response: &CallResponse) -> bool {
     response.header(APPLIED_BYTES_HEADER).is_some()
 }
 
-/// The input without what must not be recorded. `None` if it has nothing to hide.
+/// Redacts an input. Returns `None` if it can be recorded as it is.
 pub(super) fn redacted(input: &Input, redactor: &Redactor) -> Option<Input> {
     let zeros = |len| alloc::vec![0; len].into();
     Some(match input {
-        // Neither has any of the state, and the member acts on their content.
+        // These snapshot messages carry no state, and the member acts on their content.
         Input::Peer { message: Message { body: Body::Snapshot(snapshot), .. }, .. }
             if CheckpointOffer::is_offer(&snapshot.data) || snapshot.data == dump::ETCD_V3 =>
         {
@@ -77,10 +77,26 @@ pub(super) fn redacted(input: &Input, redactor: &Redactor) -> Option<Input> {
             let response = CallResponse { body: zeros(response.body.len()), ..response.clone() };
             Input::Http { call: *call, result: Ok(response) }
         }
-        Input::Computed { call, result: TaskResult::Checkpoint(outcome) } => Input::Computed {
-            call: *call,
-            result: TaskResult::Checkpoint(outcome.redacted(redactor)),
-        },
+        Input::Computed { call, result } => {
+            let result = match result {
+                TaskResult::Checkpoint(outcome) => {
+                    TaskResult::Checkpoint(outcome.redacted(redactor))
+                }
+                TaskResult::Largest(largest) if redactor.hides_values() => TaskResult::Largest(
+                    largest
+                        .iter()
+                        .map(|(prefix, bytes)| (redactor.secret(prefix), *bytes))
+                        .collect(),
+                ),
+                TaskResult::Encoded(bytes) => TaskResult::Encoded(zeros(bytes.len())),
+                TaskResult::Piece(chunk) => TaskResult::Piece(chunk.zeroed()),
+                TaskResult::Decoded(Ok(state)) => {
+                    TaskResult::Decoded(StateSnapshot::decode(&state.encode_redacted(redactor)))
+                }
+                _ => return None,
+            };
+            Input::Computed { call: *call, result }
+        }
         Input::Peer { message, said: intro } => {
             Input::Peer { message: redactor.message(message)?, said: *intro }
         }
@@ -91,27 +107,11 @@ pub(super) fn redacted(input: &Input, redactor: &Redactor) -> Option<Input> {
             let watch = Watch { path: redactor.path(&watch.path).into_owned(), ..watch.clone() };
             Input::Client { id: *id, request: Request::Watch(watch) }
         }
-        Input::Computed { call, result: TaskResult::Largest(largest) }
-            if redactor.hides_values() =>
-        {
-            let masked = largest.iter().map(|(prefix, bytes)| (redactor.secret(prefix), *bytes));
-            Input::Computed { call: *call, result: TaskResult::Largest(masked.collect()) }
-        }
         Input::Client { id, request: Request::V3(request) } => {
             let NodeRequest::Write(write) = &**request else { return None };
             let proposal = redactor.proposal(&write.proposal)?;
             let write = WriteRequest { proposal, ..write.clone() };
             Input::Client { id: *id, request: Request::V3(NodeRequest::Write(write).into()) }
-        }
-        Input::Computed { call, result: TaskResult::Encoded(bytes) } => {
-            Input::Computed { call: *call, result: TaskResult::Encoded(zeros(bytes.len())) }
-        }
-        Input::Computed { call, result: TaskResult::Piece(chunk) } => {
-            Input::Computed { call: *call, result: TaskResult::Piece(chunk.zeroed()) }
-        }
-        Input::Computed { call, result: TaskResult::Decoded(Ok(state)) } => {
-            let state = StateSnapshot::decode(&state.encode_redacted(redactor));
-            Input::Computed { call: *call, result: TaskResult::Decoded(state) }
         }
         _ => return None,
     })

@@ -1,25 +1,22 @@
-//! The files of a recording.
+//! The framing of a recording file: writes frames, and reads a file back.
 
 use alloc::format;
 use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 
 use bytes::{Buf as _, BufMut as _, Bytes};
-use serde::de::DeserializeOwned;
 use thiserror::Error;
 
 use super::{RecordedEvent, RecordingHeader};
 
-/// The first line.
 const MAGIC: &[u8] = b"quorate recording 4\n";
 
-/// How the first line begins, whatever the layout of the members in it.
+/// The start of the first line, which is the same in all layouts.
 const MAGIC_PREFIX: &[u8] = b"quorate recording ";
 
 /// The length and the CRC before each frame.
 const HEADER_LEN: usize = 8;
 
-/// The kinds of frames.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum FrameKind {
     Head = 1,
@@ -28,61 +25,61 @@ pub(super) enum FrameKind {
     Events = 4,
 }
 
-/// A recording as it was read from a file. It can end at any place, because the process may have been
-/// killed.
+/// A recording that was read from a file. It may be truncated anywhere, because the process may
+/// have been killed.
 #[derive(Clone, Debug)]
 pub struct Recording {
-    /// What it says about itself.
+    /// The metadata of the recording.
     pub head: RecordingHeader,
     pub(super) state: Bytes,
     pub(super) member: Bytes,
     events: Vec<Bytes>,
-    /// How many bytes at the end are no whole frame.
+    /// The number of trailing bytes that do not form a valid frame.
     pub cut: usize,
 }
 
-/// Why a file is no recording that can be replayed.
+/// Why a file cannot be replayed.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum RecordingError {
-    /// It does not begin like one.
+    /// The file does not start with the magic line.
     #[error("it is no recording")]
     Foreign,
-    /// It ends before its first event.
+    /// The file ends before its first event.
     #[error("it ends before its first event")]
     Short,
-    /// Another release has written it.
+    /// The file was written by another release.
     #[error("it was written by another release of quorate: {0}")]
     Release(String),
-    /// Its content cannot be read.
+    /// The content cannot be decoded.
     #[error("it is damaged: {0}")]
     Damaged(String),
 }
 
-/// Starts a file.
 pub(super) fn write_magic(out: &mut Vec<u8>) {
     out.extend_from_slice(MAGIC);
 }
 
-/// Adds a frame.
+/// Appends a frame.
 pub(super) fn push(out: &mut Vec<u8>, kind: FrameKind, content: &[u8]) {
     let start = out.len();
     out.put_bytes(0, HEADER_LEN);
     out.put_u8(kind as u8);
     out.put_slice(content);
     let frame = &out[start + HEADER_LEN..];
-    let (len, crc) = (u32::try_from(frame.len()), crc32fast::hash(frame));
-    let len = len.expect("the state of a member is shorter than 4 GiB");
+    let len = u32::try_from(frame.len()).expect("the state of a member is shorter than 4 GiB");
+    let crc = crc32fast::hash(frame);
     out[start..start + 4].copy_from_slice(&len.to_le_bytes());
     out[start + 4..start + HEADER_LEN].copy_from_slice(&crc.to_le_bytes());
 }
 
-/// Takes a whole and undamaged frame: its kind and its content.
+/// Removes the next frame from `rest`, if it is complete and intact. Returns its kind and content.
 fn take_frame(rest: &mut Bytes) -> Option<(u8, Bytes)> {
     let mut cursor = rest.clone();
     if cursor.len() <= HEADER_LEN {
         return None;
     }
-    let (len, crc) = (cursor.get_u32_le() as usize, cursor.get_u32_le());
+    let len = cursor.get_u32_le() as usize;
+    let crc = cursor.get_u32_le();
     if len == 0 || len > cursor.len() {
         return None;
     }
@@ -95,7 +92,7 @@ fn take_frame(rest: &mut Bytes) -> Option<(u8, Bytes)> {
 }
 
 impl Recording {
-    /// Reads a file. `release` is this one.
+    /// Parses a file. `release` is the version of this binary.
     ///
     /// # Errors
     /// The file cannot be replayed.
@@ -112,12 +109,13 @@ impl Recording {
             Some((found, content)) if found == kind as u8 => Ok(content),
             _ => Err(RecordingError::Short),
         };
-        let head: RecordingHeader =
-            decode(&expect(FrameKind::Head)?).map_err(RecordingError::Damaged)?;
+        let head: RecordingHeader = postcard::from_bytes(&expect(FrameKind::Head)?)
+            .map_err(|error| RecordingError::Damaged(error.to_string()))?;
         if head.release != release {
             return Err(RecordingError::Release(head.release));
         }
-        let (state, member) = (expect(FrameKind::State)?, expect(FrameKind::Member)?);
+        let state = expect(FrameKind::State)?;
+        let member = expect(FrameKind::Member)?;
         let mut events = Vec::new();
         while let Some((_, content)) = take_frame(&mut file) {
             events.push(content);
@@ -125,7 +123,7 @@ impl Recording {
         Ok(Self { head, state, member, events, cut: file.len() })
     }
 
-    /// The events, in their order. After an error there are no more.
+    /// Iterates over the events in order, and stops after an error.
     pub fn events(&self) -> impl Iterator<Item = Result<RecordedEvent, RecordingError>> {
         let mut frames = self.events.iter();
         let mut rest: &[u8] = &[];
@@ -133,23 +131,19 @@ impl Recording {
             while rest.is_empty() {
                 rest = frames.next()?;
             }
-            let read = postcard::take_from_bytes(rest);
-            Some(match read {
+            Some(match postcard::take_from_bytes(rest) {
                 Ok((event, after)) => {
                     rest = after;
                     Ok(event)
                 }
                 Err(error) => {
-                    (frames, rest) = ([].iter(), &[]);
+                    frames = [].iter();
+                    rest = &[];
                     Err(RecordingError::Damaged(error.to_string()))
                 }
             })
         })
     }
-}
-
-fn decode<T: DeserializeOwned>(content: &[u8]) -> Result<T, String> {
-    postcard::from_bytes(content).map_err(|error| error.to_string())
 }
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
-//! Writes a recording.
+//! Records the inputs of a running member.
 //!
-//! The loop of a member only writes down its inputs. All that takes long is left to another thread: it
-//! gets [pieces](Piece), and turns them into the content of a file.
+//! The member's loop only buffers its inputs. The slow work is left to another thread, which turns
+//! [chunks](RecordingChunk) into the content of a file.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -16,7 +16,7 @@ use crate::interface::{Input, Output, TaskResult};
 use crate::node::MemberCopy;
 use crate::raft::{Body, Message};
 
-/// Writes down what happens to a member.
+/// Buffers the inputs of a member, and the digest of its outputs.
 #[derive(Debug)]
 pub struct Recorder {
     redactor: Redactor,
@@ -26,26 +26,31 @@ pub struct Recorder {
     chunks: Vec<RecordingChunk>,
 }
 
-/// A part of a recording that is not in its final form yet.
+/// A part of a recording that is not yet framed or fully redacted.
 #[derive(Debug)]
 pub enum RecordingChunk {
     /// The beginning of a file.
     Start(Box<(RecordingHeader, MemberCopy)>),
-    /// Events.
+    /// Encoded events.
     Events(Vec<u8>),
-    /// An input that is large, or takes long to write.
+    /// An input that is large, or slow to encode.
     Large(Box<Input>),
 }
 
 impl Recorder {
     /// Begins with a copy of the member, which must be taken at the end of a turn.
     pub fn begin(head: RecordingHeader, copy: MemberCopy, redactor: Redactor) -> Self {
-        let (now, digest) = (Now::default(), Digest::default());
         let chunks = Vec::from([RecordingChunk::Start(Box::new((head, copy)))]);
-        Self { redactor, events: Vec::new(), now, digest, chunks }
+        Self {
+            redactor,
+            events: Vec::new(),
+            now: Now::default(),
+            digest: Digest::default(),
+            chunks,
+        }
     }
 
-    /// Writes down an input, before the member handles it.
+    /// Records an input, before the member handles it.
     pub fn input(&mut self, now: Now, input: &Input) {
         if self.now != now {
             self.now = now;
@@ -60,9 +65,9 @@ impl Recorder {
         }
     }
 
-    /// Takes note of what the member did then.
+    /// Adds the outputs of the last input to the digest.
     pub fn outputs(&mut self, outputs: &[Output]) {
-        outputs.iter().for_each(|output| digest::add(&mut self.digest, output));
+        digest::add(&mut self.digest, outputs);
     }
 
     /// Ends a turn.
@@ -70,12 +75,12 @@ impl Recorder {
         EventRef::Turn(self.digest.value() as u32).write(&mut self.events);
     }
 
-    /// How many bytes of events wait to be taken.
+    /// The number of bytes of buffered events.
     pub fn waiting(&self) -> usize {
         self.events.len()
     }
 
-    /// Takes all that was written since the last time.
+    /// Removes and returns everything recorded since the last call.
     pub fn take(&mut self) -> Vec<RecordingChunk> {
         self.flush_events();
         core::mem::take(&mut self.chunks)
@@ -106,7 +111,7 @@ fn is_large(input: &Input) -> bool {
 }
 
 impl RecordingChunk {
-    /// About how many bytes it takes in memory, besides what it shares with the member.
+    /// The approximate memory usage in bytes, without the data shared with the member.
     pub fn len(&self) -> usize {
         match self {
             Self::Events(events) => events.len(),
@@ -118,18 +123,18 @@ impl RecordingChunk {
         }
     }
 
-    /// Whether it takes no memory of its own.
+    /// Whether [`len`](Self::len) is zero.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// Adds the piece to the content of a file. This can take long.
+    /// Redacts and frames the chunk, and appends it to `out`. This can be slow.
     pub fn write(self, redactor: &Redactor, out: &mut Vec<u8>) {
         let mut events = match self {
             Self::Start(start) => {
                 let (head, mut copy) = *start;
                 frame::write_magic(out);
-                let head = postcard::to_allocvec(&head).expect("a head has only text and numbers");
+                let head = postcard::to_allocvec(&head).expect("a header is always serializable");
                 frame::push(out, FrameKind::Head, &head);
                 frame::push(out, FrameKind::State, &copy.state().encode_redacted(redactor));
                 copy.redact(redactor);

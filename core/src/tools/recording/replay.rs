@@ -1,4 +1,4 @@
-//! Runs a member again, from a recording.
+//! Replays a recording on a copy of the member, and detects where the two diverge.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -14,7 +14,7 @@ use crate::interface::Output;
 use crate::node::{MemberCopy, Node};
 use crate::storage::dump::{StateSnapshot, V3State};
 
-/// A member that does again what was recorded.
+/// A member that is driven by recorded inputs.
 #[derive(Debug)]
 pub struct Replayer {
     node: Node,
@@ -25,30 +25,30 @@ pub struct Replayer {
     turns: u64,
 }
 
-/// The replay has not done what the member did. That is a bug, or the program is another one.
+/// The replay differs from the recording. That indicates a bug, or a different binary.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum Divergence {
-    /// Something else happened in a turn.
+    /// The outputs of a turn differ.
     #[error("in turn {turn}, the outputs have the digest {found:08x} and not {recorded:08x}")]
     Outputs {
         /// The turn, counted from the start of the replay.
         turn: u64,
         /// The digest of the recording.
         recorded: u32,
-        /// That of the replay.
+        /// The digest of the replay.
         found: u32,
     },
-    /// The member is another one at the start of the next file.
+    /// The replayed member differs from the copy at the start of the next file.
     #[error("after turn {turn}, the member differs from the recorded one: {part}")]
     Member {
         /// The turn, counted from the start of the replay.
         turn: u64,
-        /// What differs.
+        /// A description of the difference.
         part: String,
     },
 }
 
-/// What stays equal in a state if its keys get other names.
+/// The properties of a state that redacting its keys does not change.
 fn state_summary(state: &StateSnapshot) -> impl PartialEq + Debug + use<> {
     let keys = state.v3.as_ref().map(|V3State { keys, users, .. }| {
         (keys.revision(), keys.compacted(), keys.len(), users.version())
@@ -62,31 +62,32 @@ fn decode_member(recording: &Recording) -> Result<MemberCopy, RecordingError> {
 }
 
 impl Replayer {
-    /// The member as it was at the start of a recording.
+    /// Restores the member as it was at the start of a recording.
     ///
     /// # Errors
     /// The recording is damaged.
     pub fn begin(recording: &Recording) -> Result<Self, RecordingError> {
         let node = decode_member(recording)?.into();
-        let (now, digest) = (recording.head.began, Digest::default());
-        Ok(Self { node, now, digest, outputs: Vec::new(), inputs: 0, turns: 0 })
+        let now = recording.head.began;
+        Ok(Self { node, now, digest: Digest::default(), outputs: Vec::new(), inputs: 0, turns: 0 })
     }
 
-    /// Goes on with the next recording, if the member is now what it was then.
+    /// Continues with the next file of a recording.
     ///
     /// # Errors
-    /// It differs.
+    /// The replayed member differs from the copy at the start of that file.
     pub fn resume(&mut self, recording: &Recording) -> Result<(), Divergence> {
         self.digest = Digest::default();
         let differs = |part: &str| Divergence::Member { turn: self.turns, part: part.into() };
-        // The member could be copied then, so it can be copied now.
+        // The recorded member was copyable at this point, so the replayed one must be too.
         let mut replayed = self.node.copy().ok_or_else(|| differs("it cannot be copied now"))?;
         let state = replayed.state();
         if recording.head.hides_values {
-            // Other names have another order, which shows in the form of the state.
+            // Redacted keys sort differently, which changes the encoding of the state.
             let recorded = StateSnapshot::decode(&recording.state);
             let recorded = recorded.map_err(|_| differs("the recorded one is damaged"))?;
-            let (recorded, found) = (state_summary(&recorded), state_summary(&state));
+            let recorded = state_summary(&recorded);
+            let found = state_summary(&state);
             if recorded != found {
                 return Err(differs(&first_difference(&recorded, &found)));
             }
@@ -102,10 +103,10 @@ impl Replayer {
         Ok(())
     }
 
-    /// Does what the next event says.
+    /// Replays the next event.
     ///
     /// # Errors
-    /// The member did something else then.
+    /// The outputs of the turn differ from the recorded ones.
     pub fn play(&mut self, event: RecordedEvent) -> Result<(), Divergence> {
         self.outputs.clear();
         match event {
@@ -113,7 +114,7 @@ impl Replayer {
             RecordedEvent::Input(input) => {
                 self.inputs += 1;
                 self.node.handle(self.now, *input, &mut self.outputs);
-                self.outputs.iter().for_each(|output| digest::add(&mut self.digest, output));
+                digest::add(&mut self.digest, &self.outputs);
             }
             RecordedEvent::Turn(recorded) => {
                 self.turns += 1;
@@ -126,7 +127,7 @@ impl Replayer {
         Ok(())
     }
 
-    /// What the member did at the last event.
+    /// The outputs of the last event.
     pub fn outputs(&self) -> &[Output] {
         &self.outputs
     }

@@ -1,4 +1,4 @@
-//! The data that the page draws. Times are in microseconds since its beginning.
+//! The data model of a timeline. Times are in microseconds since the start of the chart.
 
 use alloc::collections::BTreeMap;
 use alloc::string::String;
@@ -11,28 +11,28 @@ use serde::{Serialize, Serializer};
 pub struct Chart {
     /// The heading.
     pub title: String,
-    /// More about what is drawn, in lines.
+    /// A description, which may have several lines.
     pub about: String,
-    /// When it ends.
+    /// The end time.
     pub end: u64,
     /// When the liveness phase of a simulation began.
     pub calm: Option<u64>,
-    /// What went wrong.
+    /// The invariant violation, if any.
     pub violation: Option<Violation>,
     /// The members, in their order on the page.
     pub members: Vec<ChartMember>,
-    /// Cuts of the network.
+    /// Network partitions.
     pub cuts: Vec<Span>,
     /// The messages between members.
     pub messages: Vec<ChartMessage>,
     /// The requests of each client.
     pub clients: Vec<Vec<ChartOperation>>,
-    /// Texts, which messages and operations refer to by number.
+    /// The strings that messages and operations refer to by number.
     pub words: StringTable,
 }
 
 impl Chart {
-    /// Counts all times from `first` on.
+    /// Shifts all times so that `first` becomes zero.
     pub fn since(&mut self, first: u64) {
         let Self { end, calm, violation, members, cuts, messages, clients, .. } = self;
         let mut times: Vec<&mut u64> = Vec::from([end]);
@@ -49,70 +49,72 @@ impl Chart {
         times.extend(
             clients.iter_mut().flatten().flat_map(|request| [&mut request.0, &mut request.1]),
         );
-        times.into_iter().for_each(|time| *time = time.saturating_sub(first));
+        for time in times {
+            *time = time.saturating_sub(first);
+        }
     }
 }
 
-/// A broken promise.
+/// A violated invariant.
 #[derive(Clone, Debug, Serialize)]
 pub struct Violation {
-    /// When.
+    /// The time of the violation.
     pub at: u64,
-    /// The member that broke it, if it was one.
+    /// The lane of the member at fault, if there is one.
     pub member: Option<usize>,
-    /// What happened.
+    /// A description of the violation.
     pub text: String,
 }
 
 /// The lane of a member.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct ChartMember {
-    /// Its name.
+    /// The member's name.
     pub name: String,
-    /// `up`, `paused`, `full`, `isolated`.
+    /// The intervals of the kinds `up`, `paused`, `full` and `isolated`.
     pub spans: Vec<Span>,
-    /// When it led.
+    /// The intervals in which the member was the leader.
     pub leads: Vec<LeaderSpan>,
-    /// What happened at one moment.
+    /// The point events.
     pub marks: Vec<ChartMark>,
-    /// Up to which index it had applied the log, and when.
+    /// The applied index over time, as (time, index).
     pub applied: Vec<(u64, u64)>,
-    /// The same for committed entries.
+    /// The commit index over time, as (time, index).
     pub committed: Vec<(u64, u64)>,
 }
 
 /// An interval.
 #[derive(Clone, Debug, Serialize)]
 pub struct Span {
-    /// What it is, in one of the words that the page knows.
+    /// The kind of interval, from the keywords of the page's script.
     pub kind: &'static str,
-    /// Its beginning.
+    /// The start time.
     pub from: u64,
-    /// Its end.
+    /// The end time.
     pub to: u64,
-    /// More about it.
+    /// A description.
     pub text: String,
 }
 
-/// The time of one leader.
+/// An interval in which a member was the leader.
 #[derive(Clone, Debug, Serialize)]
 pub struct LeaderSpan {
-    /// Its beginning.
+    /// The start time.
     pub from: u64,
-    /// Its end.
+    /// The end time.
     pub to: u64,
     /// The term.
     pub term: u64,
 }
 
-/// A single moment.
+/// A point event.
 #[derive(Clone, Debug, Serialize)]
 pub struct ChartMark {
-    /// What it is, in one of the words that the page knows.
+    /// The kind of event, from the keywords of the page's script.
     pub kind: &'static str,
-    /// When.
+    /// The time of the event.
     pub at: u64,
-    /// More about it.
+    /// A description.
     pub text: String,
 }
 
@@ -128,18 +130,18 @@ pub struct ChartMessage(
     pub usize,
 );
 
-/// A request of a client: start, end, outcome, member, texts of the request and of the answer.
+/// A client request: start, end, outcome, member, and the texts of the request and the response.
 #[derive(Clone, Debug, Serialize)]
 pub struct ChartOperation(pub u64, pub u64, pub &'static str, pub usize, pub usize, pub usize);
 
-/// Texts, each stored once.
+/// Interned strings.
 #[derive(Clone, Debug, Default)]
 pub struct StringTable {
     numbers: BTreeMap<String, usize>,
 }
 
 impl StringTable {
-    /// The number of this text.
+    /// Interns a string, and returns its number.
     pub fn number(&mut self, text: String) -> usize {
         let next = self.numbers.len();
         *self.numbers.entry(text).or_insert(next)

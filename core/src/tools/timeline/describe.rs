@@ -1,12 +1,12 @@
-//! Messages in words.
+//! Describes Raft messages as text, for timelines and traces.
 
 use alloc::format;
 use alloc::string::String;
 use core::fmt::Write as _;
 
-use crate::raft::{Body, Entry, Message};
+use crate::raft::{Body, Message};
 
-/// The kind of a message, in the terms of the papers on Raft.
+/// The kind of a message, in the terms of the Raft papers.
 pub const fn message_kind(body: &Body) -> &'static str {
     match body {
         Body::Propose { .. } => "propose",
@@ -35,9 +35,12 @@ pub fn describe_message(message: &Message) -> String {
     let _ = match &message.body {
         Body::Propose { entries } => write!(text, " of {} entries", entries.len()),
         Body::Append { prev, entries, commit } => {
-            let last = entries.last().map_or(prev.index, |entry: &Entry| entry.index);
-            let (index, term) = (prev.index, prev.term);
-            write!(text, " after {index} of term {term} up to {last}, commit {commit}")
+            let last = entries.last().map_or(prev.index, |entry| entry.index);
+            write!(
+                text,
+                " after {} of term {} up to {last}, commit {commit}",
+                prev.index, prev.term
+            )
         }
         Body::Appended { index } | Body::Held { index } => write!(text, " up to {index}"),
         Body::AppendRejected { index, hint } => {
@@ -50,9 +53,13 @@ pub fn describe_message(message: &Message) -> String {
         Body::VoteResponse { granted, .. } => {
             write!(text, " {}", if *granted { "granted" } else { "refused" })
         }
-        Body::Snapshot(s) => {
-            let (index, term, bytes) = (s.last.index, s.last.term, s.data.len());
-            write!(text, " of {index} of term {term}, {bytes} bytes")
+        Body::Snapshot(snapshot) => {
+            let bytes = snapshot.data.len();
+            write!(
+                text,
+                " of {} of term {}, {bytes} bytes",
+                snapshot.last.index, snapshot.last.term
+            )
         }
         Body::Heartbeat { commit, .. } => write!(text, ", commit {commit}"),
         Body::ReadIndexResponse { index, .. } => write!(text, " {index}"),

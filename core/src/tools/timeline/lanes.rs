@@ -1,4 +1,4 @@
-//! Draws what happens to members, one event after the other. All times are in microseconds, and ascend.
+//! Builds a chart from a stream of events. Times are in microseconds, and must not decrease.
 
 use alloc::borrow::ToOwned as _;
 use alloc::format;
@@ -11,15 +11,15 @@ use crate::base::note::Note;
 use crate::raft;
 use crate::raft::Body;
 
-/// A chart that is being drawn.
+/// Builds a [`Chart`] with one lane per member.
 #[derive(Clone, Debug)]
 pub struct ChartBuilder {
-    /// What was drawn so far.
+    /// The chart so far.
     pub chart: Chart,
     open: Vec<OpenSpans>,
 }
 
-/// What has begun for a member and has not ended yet.
+/// The intervals of a member that have begun, but not ended.
 #[derive(Clone, Debug, Default)]
 struct OpenSpans {
     up: Option<(u64, String)>,
@@ -55,22 +55,22 @@ impl ChartBuilder {
         self.open.is_empty()
     }
 
-    /// Adds something that lasts.
+    /// Adds an interval.
     pub fn span(&mut self, member: usize, kind: &'static str, from: u64, to: u64, text: String) {
         self.chart.members[member].spans.push(Span { kind, from, to, text });
     }
 
-    /// Adds a moment.
+    /// Adds a point event.
     pub fn mark(&mut self, member: usize, at: u64, kind: &'static str, text: String) {
         self.chart.members[member].marks.push(ChartMark { kind, at, text });
     }
 
-    /// A process begins.
+    /// Records that the member's process has started.
     pub fn began(&mut self, member: usize, at: u64, process: String) {
         self.open[member].up = Some((at, process));
     }
 
-    /// The process ends.
+    /// Records that the member's process has exited.
     pub fn ended(&mut self, member: usize, at: u64) {
         self.resumed(member, at);
         self.close_leader_span(member, at);
@@ -79,19 +79,19 @@ impl ChartBuilder {
         }
     }
 
-    /// The process is paused.
+    /// Records that the member's process is paused.
     pub fn paused(&mut self, member: usize, at: u64) {
         self.open[member].paused = Some(at);
     }
 
-    /// It goes on.
+    /// Records that the member's process has resumed.
     pub fn resumed(&mut self, member: usize, at: u64) {
         if let Some(from) = self.open[member].paused.take() {
             self.span(member, "paused", from, at, "the process is paused".to_owned());
         }
     }
 
-    /// The member leads from now on.
+    /// Records that the member has become the leader.
     pub fn leads(&mut self, member: usize, at: u64, term: u64) {
         self.close_leader_span(member, at);
         self.open[member].leading = Some((at, term));
@@ -103,7 +103,7 @@ impl ChartBuilder {
         }
     }
 
-    /// The member has made a note.
+    /// Records a log event of the member.
     pub fn note(&mut self, member: usize, at: u64, note: &Note) {
         let kind = match note {
             Note::Applied { last, .. } => {
@@ -146,27 +146,32 @@ impl ChartBuilder {
         self.mark(member, at, kind, format!("{note:?}"));
     }
 
-    /// A message, with the times when it was sent and when it arrived or was lost.
+    /// Records a message. `lanes` is its sender and receiver, and `times` is when it was sent and
+    /// when it arrived or was lost.
     pub fn message(
         &mut self,
         message: &raft::Message,
-        (from, to): (usize, usize),
-        (sent, at): (u64, u64),
+        lanes: (usize, usize),
+        times: (u64, u64),
         lost: bool,
     ) {
+        let (from, to) = lanes;
+        let (sent, at) = times;
         let text = self.chart.words.number(describe_message(message));
         let kind = message_group(&message.body);
         self.chart.messages.push(ChartMessage(kind, from, to, sent, at, lost, text));
     }
 
-    /// Ends everything that still lasts.
+    /// Closes all open intervals, and returns the chart.
     pub fn finish(mut self, end: u64) -> Chart {
-        (0..self.open.len()).for_each(|member| self.ended(member, end));
+        for member in 0..self.len() {
+            self.ended(member, end);
+        }
         self.chart
     }
 }
 
-/// The group of a message. Readers can show each group separately.
+/// The group of a message. The page can show or hide each group.
 const fn message_group(body: &Body) -> &'static str {
     match body {
         Body::Append { .. } => "append",

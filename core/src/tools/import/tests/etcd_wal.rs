@@ -1,4 +1,4 @@
-//! Segments of etcd's log, made up record by record.
+//! Builds synthetic segments of etcd's WAL, record by record.
 
 use alloc::format;
 use alloc::string::String;
