@@ -1,12 +1,12 @@
 //! Writes JSON text exactly as Go's `encoding/json` does.
 //!
-//! Clients compare and hash answers, so the exact text matters: no blanks, fields in a fixed order,
-//! and Go's escapes, which also make the text safe inside HTML.
+//! Clients compare and hash responses, so the exact text matters: no whitespace, fields in a fixed
+//! order, and Go's escapes, which also make the text safe inside HTML.
 
 pub mod go;
 
 use alloc::vec::Vec;
-use core::fmt;
+use core::fmt::{self, Write as _};
 
 use bytes::Bytes;
 use serde::Serialize;
@@ -18,43 +18,55 @@ pub(crate) struct JsonWriter {
 }
 
 impl JsonWriter {
-    /// A writer that writes into `text`, which is empty, and gets room for `capacity` bytes.
+    /// Creates a writer that appends to `text`, and reserves `capacity` more bytes.
     pub(crate) fn with_buffer(mut text: Vec<u8>, capacity: usize) -> Self {
         text.reserve(capacity);
         Self { text }
     }
 
-    /// The text, and a line feed, in its buffer.
+    pub(crate) fn len(&self) -> usize {
+        self.text.len()
+    }
+
+    pub(crate) fn into_buffer(self) -> Vec<u8> {
+        self.text
+    }
+
+    /// Appends a line feed, and returns the buffer.
     pub(crate) fn finish_buffer(mut self) -> Vec<u8> {
         self.text.push(b'\n');
         self.text
     }
 
-    /// The text.
     pub(crate) fn finish(self) -> Bytes {
         self.text.into()
     }
 
-    /// The text, and a line feed.
+    /// Appends a line feed, and returns the text.
     pub(crate) fn finish_line(self) -> Bytes {
         self.finish_buffer().into()
     }
 
-    /// An object with the fields that `fields` writes.
+    /// Appends `text` unescaped.
+    #[inline]
+    pub(crate) fn raw(&mut self, text: &str) {
+        self.text.extend_from_slice(text.as_bytes());
+    }
+
     pub(crate) fn object(&mut self, fields: impl FnOnce(&mut ObjectWriter<'_>)) {
         self.text.push(b'{');
         fields(&mut ObjectWriter { writer: self, first: true });
         self.text.push(b'}');
     }
 
-    /// An object with each field on a line of its own, as Go's `expvar` prints it.
+    /// Writes an object with each field on its own line, as Go's `expvar` does.
     pub(crate) fn expvar_object(&mut self, fields: impl FnOnce(&mut ExpvarWriter<'_>)) {
         self.text.extend_from_slice(b"{\n");
         fields(&mut ExpvarWriter { writer: self, first: true });
         self.text.extend_from_slice(b"\n}");
     }
 
-    /// An array with one element, which `element` writes, for each of `items`.
+    /// Writes an array, calling `element` for each item.
     pub(crate) fn array<T>(
         &mut self,
         items: impl IntoIterator<Item = T>,
@@ -70,9 +82,26 @@ impl JsonWriter {
         self.text.push(b']');
     }
 
-    /// A string. Each byte that is not UTF-8 becomes U+FFFD.
+    /// Writes a string. Each byte that is not UTF-8 becomes U+FFFD.
     pub(crate) fn string(&mut self, bytes: &[u8]) {
-        if go::is_plain(bytes) {
+        self.write_string(bytes);
+    }
+
+    /// Writes a string. If it is not UTF-8, also writes a field `hex_name` with the exact bytes.
+    pub(crate) fn lossless_string(&mut self, bytes: &[u8], hex_name: &str) {
+        if !self.write_string(bytes) && str::from_utf8(bytes).is_err() {
+            self.display(format_args!(",\"{hex_name}\":\""));
+            for byte in bytes {
+                write!(self, "{byte:02x}").expect("writes to memory succeed");
+            }
+            self.raw("\"");
+        }
+    }
+
+    /// Returns true if the string needed no escapes, which implies that it is UTF-8.
+    fn write_string(&mut self, bytes: &[u8]) -> bool {
+        let is_plain = go::is_plain(bytes);
+        if is_plain {
             self.text.reserve(bytes.len() + 2);
             self.text.push(b'"');
             self.text.extend_from_slice(bytes);
@@ -80,50 +109,39 @@ impl JsonWriter {
         } else {
             go::write_string(self, bytes).expect("writes to memory succeed");
         }
+        is_plain
     }
 
-    /// A string that needs no escapes.
+    /// Writes a string that needs no escapes.
     pub(crate) fn plain_string(&mut self, value: impl fmt::Display) {
         self.text.push(b'"');
         self.display(value);
         self.text.push(b'"');
     }
 
-    /// A number.
-    pub(crate) fn uint(&mut self, mut number: u64) {
-        const MAX_DIGITS: usize = 20;
-        let mut digits = [0; MAX_DIGITS];
-        let mut start = MAX_DIGITS;
-        loop {
-            start -= 1;
-            digits[start] = b'0' + (number % 10) as u8;
-            number /= 10;
-            if number == 0 {
-                break;
-            }
-        }
-        self.text.extend_from_slice(&digits[start..]);
+    pub(crate) fn uint(&mut self, number: u64) {
+        self.raw(itoa::Buffer::new().format(number));
     }
 
-    /// A value that describes itself.
+    /// Writes a value with `serde_json`.
     pub(crate) fn serialize(&mut self, value: &impl Serialize) {
-        let text = serde_json::to_vec(value).expect("it has only text, numbers and lists");
+        let text = serde_json::to_vec(value).expect("the value is representable as JSON");
         self.text.extend_from_slice(&text);
     }
 
     fn display(&mut self, value: impl fmt::Display) {
-        fmt::Write::write_fmt(self, format_args!("{value}")).expect("writes to memory succeed");
+        write!(self, "{value}").expect("writes to memory succeed");
     }
 }
 
 impl fmt::Write for JsonWriter {
     fn write_str(&mut self, text: &str) -> fmt::Result {
-        self.text.extend_from_slice(text.as_bytes());
+        self.raw(text);
         Ok(())
     }
 }
 
-/// The fields of an object, in the order in which they are written. Names are not escaped.
+/// Writes the fields of an object in call order. Names are not escaped.
 #[derive(Debug)]
 pub(crate) struct ObjectWriter<'a> {
     writer: &'a mut JsonWriter,
@@ -131,7 +149,7 @@ pub(crate) struct ObjectWriter<'a> {
 }
 
 impl ObjectWriter<'_> {
-    /// A field whose value `value` writes.
+    /// Writes a field name, then calls `value` to write its value.
     pub(crate) fn value(&mut self, name: &str, value: impl FnOnce(&mut JsonWriter)) {
         if !self.first {
             self.writer.text.push(b',');
@@ -143,54 +161,46 @@ impl ObjectWriter<'_> {
         value(self.writer);
     }
 
-    /// A string.
     pub(crate) fn string(&mut self, name: &str, value: &[u8]) {
         self.value(name, |writer| writer.string(value));
     }
 
-    /// An array of strings.
     pub(crate) fn strings<'s>(&mut self, name: &str, values: impl IntoIterator<Item = &'s str>) {
         self.value(name, |writer| writer.array(values, |w, s| w.string(s.as_bytes())));
     }
 
-    /// A string that needs no escapes.
+    /// Writes a string that needs no escapes.
     pub(crate) fn plain_string(&mut self, name: &str, value: impl fmt::Display) {
         self.value(name, |writer| writer.plain_string(value));
     }
 
-    /// A number.
     pub(crate) fn uint(&mut self, name: &str, value: u64) {
         self.value(name, |writer| writer.uint(value));
     }
 
-    /// A number that may be negative.
     pub(crate) fn int(&mut self, name: &str, value: i64) {
         self.value(name, |writer| writer.display(value));
     }
 
-    /// A number that may have a fraction. It must be neither tiny nor huge, because Go writes those
-    /// with an exponent.
+    /// Writes a float. It must be neither tiny nor huge, because Go would use an exponent.
     pub(crate) fn float(&mut self, name: &str, value: f64) {
         self.value(name, |writer| writer.display(value));
     }
 
-    /// `null`
     pub(crate) fn null(&mut self, name: &str) {
-        self.value(name, |writer| writer.text.extend_from_slice(b"null"));
+        self.value(name, |writer| writer.raw("null"));
     }
 
-    /// `false` or `true`
     pub(crate) fn bool(&mut self, name: &str, value: bool) {
         self.value(name, |writer| writer.display(value));
     }
 
-    /// `true`
     pub(crate) fn set_true(&mut self, name: &str) {
-        self.value(name, |writer| writer.text.extend_from_slice(b"true"));
+        self.value(name, |writer| writer.raw("true"));
     }
 }
 
-/// The fields of an object, each on a line of its own.
+/// Writes the fields of an object, each on its own line.
 #[derive(Debug)]
 pub(crate) struct ExpvarWriter<'a> {
     writer: &'a mut JsonWriter,
@@ -198,7 +208,7 @@ pub(crate) struct ExpvarWriter<'a> {
 }
 
 impl ExpvarWriter<'_> {
-    /// A field whose value `value` writes.
+    /// Writes a field name, then calls `value` to write its value.
     pub(crate) fn value(&mut self, name: &str, value: impl FnOnce(&mut JsonWriter)) {
         if !self.first {
             self.writer.text.extend_from_slice(b",\n");

@@ -1,8 +1,7 @@
-//! Authorization: users, roles, and the permissions of roles.
+//! Users, roles and permissions of the v2 API.
 //!
-//! They are stored where etcd has them, below `/2` of the store. So they are replicated and
-//! snapshotted like any key, and members of etcd understand them. [`Auth`] is what a member has
-//! read from there. Readers get it with the view, and need not touch the store.
+//! As in etcd, they are stored below `/2`, so they are replicated like any key and etcd members
+//! understand them. [`Auth`] is their parsed form, which readers get with the view.
 
 mod http_auth;
 mod identity;
@@ -21,24 +20,22 @@ pub use record::{RoleForm, UserForm, V2Permissions, V2Role, V2User};
 
 use crate::state::v2::store::StoreImage;
 
-/// The directory of all of it.
+/// The store directory of all auth data.
 pub(crate) const AUTH_DIR: &str = "/2";
-/// The directory of users.
 pub(crate) const USERS_DIR: &str = "/2/users";
-/// The directory of roles.
 pub(crate) const ROLES_DIR: &str = "/2/roles";
-/// `true` or `false`
+/// Holds `true` or `false`.
 pub(crate) const ENABLED_KEY: &str = "/2/enabled";
 
-/// The user that may do everything, and the role that permits it. The role is not stored.
+/// The name of the administrator, and of the role that permits everything. The role is not stored.
 pub const ROOT_NAME: &str = "root";
 /// The role of clients that send no credentials.
 pub const GUEST: &str = "guest";
 
-/// Users and roles at one moment.
+/// The parsed v2 users and roles at one store index.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Auth {
-    /// Whether requests are checked at all.
+    /// Whether auth is enabled.
     pub enabled: bool,
     pub(crate) users: BTreeMap<String, Versioned<V2User>>,
     pub(crate) roles: BTreeMap<String, Versioned<V2Role>>,
@@ -62,7 +59,7 @@ pub enum Access<'a> {
     Root,
     /// Read or write keys.
     Keys {
-        /// The key as it stands in the path, decoded and not cleaned.
+        /// The key from the URL path, percent-decoded but not cleaned.
         key: &'a str,
         /// Whether the request includes everything below the key.
         recursive: bool,
@@ -72,7 +69,7 @@ pub enum Access<'a> {
 }
 
 impl Auth {
-    /// Reads users and roles from the store. A record that cannot be read counts as absent.
+    /// Reads the users and roles from the store, and skips malformed records.
     pub fn from_image(image: &StoreImage) -> Self {
         let enabled = image.file(ENABLED_KEY);
         Self {
@@ -84,12 +81,12 @@ impl Auth {
         }
     }
 
-    /// The user of this name.
+    /// Looks up a user by name.
     pub fn user(&self, name: &str) -> Option<&V2User> {
         self.users.get(name).map(|stored| &stored.value)
     }
 
-    /// The role of this name.
+    /// Looks up a role by name.
     pub fn role(&self, name: &str) -> Option<V2Role> {
         if name == ROOT_NAME {
             return Some(V2Role::all(ROOT_NAME));
@@ -97,38 +94,37 @@ impl Auth {
         self.roles.get(name).map(|stored| stored.value.clone())
     }
 
-    /// Whether a user has a permission. Roles that no longer exist count for nothing.
+    /// Whether a user has a permission. Roles that no longer exist are ignored.
     pub fn allows(&self, user: &V2User, access: Access<'_>) -> bool {
         let mut roles = user.roles.iter().flatten();
         match access {
             Access::Root => roles.any(|role| role == ROOT_NAME),
             Access::Keys { key, recursive, write } => roles.any(|role| {
-                role == ROOT_NAME
-                    || self
-                        .roles
-                        .get(role)
-                        .is_some_and(|role| role.value.permissions.allows(key, recursive, write))
+                let allows = |granted: &V2Permissions| granted.allows(key, recursive, write);
+                role == ROOT_NAME || self.permissions(role).is_some_and(allows)
             }),
         }
     }
 
-    /// Whether clients without credentials have a permission. As in etcd, their patterns are
-    /// checked as if the request did not include anything below the key.
+    /// Whether clients without credentials have a permission. As in etcd, `recursive` is ignored.
     pub fn allows_guests(&self, access: Access<'_>) -> bool {
         let Access::Keys { key, write, .. } = access else { return false };
-        let guest = self.roles.get(GUEST);
-        guest.is_some_and(|role| role.value.permissions.allows(key, false, write))
+        self.permissions(GUEST).is_some_and(|guest| guest.allows(key, false, write))
     }
 
-    /// Whether a client without credentials may write keys, and this path of the store is that of a key.
+    /// Whether a guest may write any key at all, and `path` is outside the auth directory.
     pub(crate) fn allows_guest_write(&self, path: &str) -> bool {
-        // Patterns match the key as the client wrote it, which the path no longer tells.
-        let guest = self.roles.get(GUEST).map(|role| &role.value.permissions);
+        // Patterns match the key as the client sent it, which the cleaned path no longer shows.
+        let guest = self.permissions(GUEST);
         !is_auth_path(path) && (!self.enabled || guest.is_some_and(V2Permissions::allows_writes))
+    }
+
+    fn permissions(&self, role: &str) -> Option<&V2Permissions> {
+        self.roles.get(role).map(|role| &role.value.permissions)
     }
 }
 
-/// Whether a path of the store belongs to users and roles.
+/// Whether a store path is [`AUTH_DIR`] or below it.
 pub(crate) fn is_auth_path(path: &str) -> bool {
     path.strip_prefix(AUTH_DIR).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
 }

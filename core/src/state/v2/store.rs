@@ -1,9 +1,8 @@
 //! The v2 store: a tree of keys, one index for all its changes, and a history of the last events.
 //!
-//! It is a state machine: the same commands in the same order make the same store on every member,
-//! down to each index, since clients compare indexes across members. The semantics are those of
-//! etcd, including its quirks, wherever a client or an etcd peer could see a difference. Watchers
-//! are local to a member, and are outside the store, in [`WatchHub`].
+//! [`Store`] is a deterministic state machine, down to each index, since clients compare indexes
+//! across members. It has etcd's semantics, including the quirks that a client or an etcd peer
+//! could observe. Watchers are local to a member, and live outside the store in a [`WatchHub`].
 
 pub mod apply;
 pub mod error;
@@ -34,44 +33,43 @@ pub use write::{Precondition, Ttl};
 use tree::Subtree;
 
 /// The directories that always exist and cannot be written: `/0` for the cluster, `/1` for the
-/// keys. `/2`, for auth, comes with the first write to it.
+/// keys. The auth directory `/2` is created by the first write to it.
 const NAMESPACES: [&str; 2] = ["/0", "/1"];
 
-/// The store of a member.
+/// The mutable v2 store of a member.
 #[derive(Clone, Debug)]
 pub struct Store {
     image: StoreImage,
 }
 
 impl Store {
-    /// The store of a new cluster.
+    /// Creates the store of a new cluster.
     pub fn new() -> Self {
         Self { image: StoreImage::initial() }
     }
 
-    /// A store that continues from an image.
+    /// Creates a store that continues from `image`.
     pub fn from_image(image: StoreImage) -> Self {
         Self { image }
     }
 
-    /// The store as it is now. O(1); later writes to the store do not change the image.
+    /// Returns an image of the current state in O(1). Later writes do not affect it.
     pub fn image(&self) -> StoreImage {
         self.image.clone()
     }
 
-    /// Sets the cluster's identity, beyond what etcd knows of it, in any form. It is replicated and
-    /// part of the dump, but it is not a key: it takes no index and makes no event.
+    /// Sets the opaque cluster identity that Quorate adds to etcd's state. It is replicated and
+    /// included in snapshots, but it is not a key: it takes no index and creates no event.
     pub fn set_identity(&mut self, identity: Bytes) {
         self.image.state_mut().identity = identity;
     }
 
-    /// Sets what the leader has last written about its clock for times to live. Like the identity,
-    /// it is replicated and part of the dump.
+    /// Sets the last logged reading of the leader's TTL clock. It is stored like the identity.
     pub fn set_leader_clock(&mut self, clock: LeaderClock) {
         self.image.state_mut().clock = clock;
     }
 
-    /// The store as it is now, for reading in place.
+    /// Borrows the current state.
     pub fn as_image(&self) -> &StoreImage {
         &self.image
     }
@@ -83,16 +81,16 @@ impl Default for Store {
     }
 }
 
-/// What a write has done.
+/// The result of a successful write, to be passed to the [`WatchHub`].
 #[derive(Clone)]
 pub struct StoreChange {
     event: Arc<StoreEvent>,
-    /// What was removed with a directory.
+    /// The removed subtree, if a directory was deleted.
     removed: Option<Subtree>,
 }
 
 impl StoreChange {
-    /// The event of the change.
+    /// Returns the event of the change.
     pub fn event(&self) -> &StoreEvent {
         &self.event
     }
@@ -100,7 +98,7 @@ impl StoreChange {
 
 impl fmt::Debug for StoreChange {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("Change").field(&self.event).finish()
+        f.debug_tuple("StoreChange").field(&self.event).finish()
     }
 }
 

@@ -1,4 +1,4 @@
-//! Decides whether the credentials of a request are sufficient.
+//! Authorizes HTTP requests by basic authentication or client certificate.
 
 use alloc::string::String;
 
@@ -14,56 +14,50 @@ use crate::state::v3::auth;
 /// Whether a request is allowed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AuthVerdict {
-    /// It is allowed.
+    /// The request is allowed.
     Granted,
-    /// It is not allowed.
+    /// The request is denied.
     Refused,
-    /// It depends on a password, which must be verified first.
+    /// The decision depends on a password, which the caller must verify.
     Password {
         /// The user that the client claims to be.
         user: String,
-        /// The password that it gave.
+        /// The password that the client sent.
         password: String,
         /// The stored hash.
         hash: String,
-        /// Whether the request is allowed if the password is right.
+        /// Whether the request is allowed if the password is correct.
         granted: bool,
     },
 }
 
-/// Judges a request. `common_name` is that of the client's certificate, if one was required and
-/// verified. It counts only if the request has no credentials. If no user has that name, the client
-/// is a guest.
+/// Authorizes a v2 request. `common_name` comes from a required and verified client certificate,
+/// and is used only without an `Authorization` header. If it names no user, the client is a guest.
 pub fn authorize(
     auth: &Auth,
     head: &RequestHead,
     common_name: Option<&str>,
     access: Access<'_>,
 ) -> AuthVerdict {
-    let granted = |granted| if granted { AuthVerdict::Granted } else { AuthVerdict::Refused };
     if !auth.enabled {
         return AuthVerdict::Granted;
     }
     let header = head.header("authorization").unwrap_or_default();
     if header.is_empty() {
-        return granted(match common_name.and_then(|name| auth.user(name)) {
+        return verdict(match common_name.and_then(|name| auth.user(name)) {
             Some(user) => auth.allows(user, access),
             None => auth.allows_guests(access),
         });
     }
     let Some((name, password)) = parse_basic_auth(header) else { return AuthVerdict::Refused };
     let Some(user) = auth.user(&name) else { return AuthVerdict::Refused };
-    AuthVerdict::Password {
-        granted: auth.allows(user, access),
-        user: name,
-        password,
-        hash: user.password.clone(),
-    }
+    let granted = auth.allows(user, access);
+    AuthVerdict::Password { granted, user: name, password, hash: user.password.clone() }
 }
 
-/// Judges a request to a member that has users of both APIs. Those of the v3 API do not count for keys
-/// of the v2 API. But if only the v3 API has authentication on, its administrators alone may change or
-/// copy what belongs to the whole cluster. Otherwise its users could be passed by.
+/// Authorizes a v2 request, considering the users of both APIs. v3 users have no effect on v2 keys.
+/// But if auth is enabled only for v3, requests that need root require a v3 administrator.
+/// Otherwise, the v2 API could be used to bypass v3 auth.
 pub fn authorize_both_apis(
     auth: &Auth,
     users: &auth::UsersImage,
@@ -77,8 +71,7 @@ pub fn authorize_both_apis(
     authorize_v3_root(users, head, common_name)
 }
 
-/// Judges an HTTP request that needs a user of the v3 API with the role `root`, if that API has
-/// authentication on.
+/// Authorizes an HTTP request that needs the v3 role `root`, if auth is enabled for v3.
 pub fn authorize_v3_root(
     users: &auth::UsersImage,
     head: &RequestHead,
@@ -94,21 +87,24 @@ pub fn authorize_v3_root(
     };
     let header = head.header("authorization").unwrap_or_default();
     if header.is_empty() {
-        let granted = common_name.is_some_and(is_admin);
-        return if granted { AuthVerdict::Granted } else { AuthVerdict::Refused };
+        return verdict(common_name.is_some_and(is_admin));
     }
     let Some((user, password)) = parse_basic_auth(header) else { return AuthVerdict::Refused };
     let Ok(hash) = users.password_hash(&user) else { return AuthVerdict::Refused };
     AuthVerdict::Password { granted: is_admin(&user), hash: hash.into(), user, password }
 }
 
-/// The text after `Basic` in a header for basic authentication.
+const fn verdict(is_granted: bool) -> AuthVerdict {
+    if is_granted { AuthVerdict::Granted } else { AuthVerdict::Refused }
+}
+
+/// Returns the encoded credentials of an `Authorization: Basic` header.
 pub(super) fn basic_payload(header: &str) -> Option<&str> {
     let (scheme, encoded) = header.split_once(' ')?;
     scheme.eq_ignore_ascii_case("basic").then_some(encoded)
 }
 
-/// The name and password in a header `Basic …`.
+/// Returns the user name and password of an `Authorization: Basic` header.
 pub(super) fn parse_basic_auth(header: &str) -> Option<(String, String)> {
     let decoded = STANDARD.decode(basic_payload(header)?).ok()?;
     let (name, password) = decoded.split_at(decoded.iter().position(|byte| *byte == b':')?);
@@ -156,7 +152,7 @@ mod tests {
             assert_eq!(check(&users, Some(header), None, Access::Root), expected);
         }
         let keys = Access::Keys { key: "/a", recursive: false, write: true };
-        assert_eq!(check(&users, None, None, keys), AuthVerdict::Granted, "it has other keys");
+        assert_eq!(check(&users, None, None, keys), AuthVerdict::Granted, "v2 keys are separate");
     }
 
     #[test]

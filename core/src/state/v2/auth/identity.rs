@@ -1,8 +1,8 @@
-//! Clients of the v3 API, as the users and roles of the v2 API see them.
+//! Authorizes v3 clients by v2 users and roles, while auth is enabled only for the v2 API.
 //!
-//! The rules are those for requests of the v2 API ([`judge`](super::judge)): a password counts, then
-//! the certificate, and any other client has the role `guest`. The v3 API has other keys, so a role
-//! must permit all keys to count there.
+//! As for [v2 requests](super::authorize), a password takes precedence over a certificate, and all
+//! other clients are guests. The APIs have separate keys, so only a role that covers all keys
+//! counts.
 
 use alloc::borrow::ToOwned as _;
 use alloc::string::String;
@@ -14,17 +14,16 @@ use crate::state::v3::auth::{AuthError, UserPermissions};
 /// The path that stands for all keys.
 const ALL_KEYS: &str = "/";
 
-/// What a client shows to be a user of the v2 API.
+/// The credentials that a client presents for the v2 API.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub struct V2Credentials<'a> {
-    /// The header `authorization`. It counts only if it is for basic authentication: a client may
-    /// send the token of a login to the v3 API there.
+    /// The `Authorization` header. Only basic authentication is used, since it may hold a v3 token.
     pub authorization: Option<&'a str>,
-    /// The common name of its certificate, if one was demanded. It counts only without a password.
+    /// The common name of a required client certificate. It is used only without a password.
     pub common_name: Option<&'a str>,
 }
 
-/// A password that must fit a hash.
+/// A password that must be verified against a hash.
 #[derive(Clone, PartialEq, Eq)]
 pub struct PasswordClaim {
     /// The user.
@@ -37,26 +36,26 @@ pub struct PasswordClaim {
 
 impl core::fmt::Debug for PasswordClaim {
     fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
-        f.debug_struct("Claim").field("user", &self.user).finish_non_exhaustive()
+        f.debug_struct("PasswordClaim").field("user", &self.user).finish_non_exhaustive()
     }
 }
 
-/// Who a client is in the v2 API.
+/// The identity of a client in the v2 API.
 #[derive(Clone, Debug, Default)]
 pub enum V2Identity {
-    /// It has shown nothing.
+    /// The client presented no credentials.
     #[default]
     Guest,
-    /// Its certificate names this user. If there is none, the client is a guest.
+    /// The client's certificate names this user. If no such user exists, the client is a guest.
     Certified(String),
-    /// Its password was verified, and is not kept. It counts until the user gets another one.
+    /// The password was verified and discarded. The identity is valid until the password changes.
     Verified(PasswordClaim),
-    /// Its password is wrong, or was not verified.
+    /// The password is wrong, or has not been verified.
     Unknown,
 }
 
 impl V2Credentials<'_> {
-    /// Who the client is, as long as no password was verified.
+    /// Returns the identity of the client before any password is verified.
     pub fn identity(self) -> V2Identity {
         match (self.authorization.and_then(basic_payload), self.common_name) {
             (Some(_), _) => V2Identity::Unknown,
@@ -65,8 +64,7 @@ impl V2Credentials<'_> {
         }
     }
 
-    /// The password to verify. `None` if the client shows none, if there is no such user, or if nobody
-    /// needs a password.
+    /// Returns the password to verify, if auth is enabled and the client sent one for a known user.
     pub fn claim(self, auth: &Auth) -> Option<PasswordClaim> {
         let header = self.authorization.filter(|_| auth.enabled)?;
         let (user, password) = parse_basic_auth(header)?;
@@ -76,10 +74,10 @@ impl V2Credentials<'_> {
 }
 
 impl V2Identity {
-    /// What the client may do in the v3 API by the users and roles of the v2 API.
+    /// Returns the v3 permissions that follow from the client's v2 roles.
     ///
     /// # Errors
-    /// Its password does not fit, or not any more.
+    /// The password is wrong, or has changed since it was verified.
     pub fn rights(&self, auth: &Auth) -> Result<UserPermissions<'static>, AuthError> {
         let user = match self {
             Self::Guest => None,
@@ -93,7 +91,7 @@ impl V2Identity {
         if user.is_some_and(|user| auth.allows(user, Access::Root)) {
             return Ok(UserPermissions::ALL);
         }
-        let guest = auth.roles.get(GUEST).map(|role| &role.value.permissions);
+        let guest = auth.permissions(GUEST);
         let [read, write] = [false, true].map(|write| match user {
             Some(user) => auth.allows(user, Access::Keys { key: ALL_KEYS, recursive: true, write }),
             None => guest.is_some_and(|guest| guest.allows(ALL_KEYS, true, write)),

@@ -1,7 +1,7 @@
-//! A new password for root, which the owner of a data directory leaves there.
+//! Resets a lost root password through a file that the operator places in the data directory.
 //!
-//! The file holds the hash and not the password, so it gives no access elsewhere. The member reads
-//! it at its start, and writes root's record through the log.
+//! The file holds only the hash, so it grants no access elsewhere. The member reads it at startup,
+//! and writes root's record through the log.
 
 use alloc::borrow::ToOwned as _;
 use alloc::string::String;
@@ -17,21 +17,18 @@ const FILE: SmallFile = SmallFile { path: PATH, magic: b"QUORROOT", version: 1 }
 /// The path of the file in the data directory.
 pub const PATH: &str = "quorate/new-root";
 
-/// The file that gives root this password. `salt` is random bytes.
+/// Returns the content of the file for a new password. `salt` must be random.
 pub fn file(password: &str, salt: [u8; 16]) -> Bytes {
     FILE.encode(password::hash(password, salt).as_bytes())
 }
 
-/// Reads the hash from the file.
-///
-/// # Errors
-/// The file is damaged, or written by a later release.
+/// Reads the hash from the file. Fails if it is damaged or was written by a later release.
 pub(crate) fn decode(file: &[u8]) -> Result<String, Refusal> {
     let hash = str::from_utf8(FILE.decode(file)?).ok().filter(|hash| password::is_hash(hash));
     hash.map(str::to_owned).ok_or_else(|| FILE.damaged())
 }
 
-/// The record of root with this hash and the role of the same name. `None` if it is stored already.
+/// Returns root's record with `hash` and the role `root`, or `None` if it is already stored.
 pub(crate) fn record(auth: &Auth, hash: &str) -> Option<V2User> {
     let stored = auth.user(ROOT_NAME);
     let mut root = stored.cloned().unwrap_or_default();
@@ -73,7 +70,7 @@ mod tests {
                 let value = V2User { user: "root".to_owned(), password: "old".to_owned(), roles };
                 auth.users.insert("root".to_owned(), Versioned { value, index: 1 });
             }
-            let root = record(&auth, "new").expect("it has another password");
+            let root = record(&auth, "new").expect("the password differs");
             assert_eq!((root.password.as_str(), &root.roles), ("new", &expected));
             auth.users.insert("root".to_owned(), Versioned { value: root, index: 2 });
             assert_eq!(record(&auth, "new"), None);

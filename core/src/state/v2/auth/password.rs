@@ -1,6 +1,6 @@
-//! Hashes of passwords, as etcd stores them: bcrypt, by default with the cost of Go's library.
+//! Password hashes as etcd stores them: bcrypt, by default with the cost of Go's library.
 //!
-//! A hash takes long on purpose. So it is computed outside the loop.
+//! Hashing is deliberately slow, so it runs outside the node's event loop.
 
 use alloc::format;
 use alloc::string::String;
@@ -10,22 +10,21 @@ use base64::Engine as _;
 use base64::alphabet::BCRYPT;
 use base64::engine::general_purpose::{GeneralPurpose, NO_PAD};
 
-/// The default cost of new hashes: the exponent of a power of two.
+/// The default bcrypt cost, which is the base-2 logarithm of the number of rounds.
 pub const DEFAULT_COST: u32 = 10;
-/// The lowest cost that bcrypt has.
+/// The lowest cost that bcrypt supports.
 pub const COST_MIN: u32 = 4;
-/// The highest cost that is accepted. With a higher one in the store, a check would take for ever.
+/// The highest accepted cost. A stored hash with a higher one would take too long to verify.
 pub const COST_MAX: u32 = 16;
-/// Characters of the salt, and of salt and hash together. They follow the cost.
+/// The encoded length of the salt, and of salt and hash together.
 const SALT_CHARS: usize = 22;
 const TEXT_CHARS: usize = SALT_CHARS + 31;
 /// bcrypt computes 24 bytes, and the last is never written.
 const HASH_BYTES: usize = 23;
-/// How many bytes of a password bcrypt uses. etcd ignores the rest silently, too.
+/// bcrypt uses only this many bytes of a password. etcd silently ignores the rest, too.
 const PASSWORD_BYTES: usize = 72;
 
-/// Marks a password that is not UTF-8: each character after it stands for one byte. Unicode reserves it for
-/// internal use.
+/// A Unicode noncharacter that marks a non-UTF-8 password. Each character after it is one byte.
 const BINARY_MARKER: char = '\u{fdd0}';
 
 const BCRYPT_BASE64: GeneralPurpose = GeneralPurpose::new(&BCRYPT, NO_PAD);
@@ -35,7 +34,7 @@ pub fn hash(password: &str, salt: [u8; 16]) -> String {
     hash_with_cost(DEFAULT_COST, password, salt)
 }
 
-/// The same with another cost, from [`COST_MIN`] to [`COST_MAX`].
+/// Like [`hash`], with a cost that is clamped to [`COST_MIN`] and [`COST_MAX`].
 pub fn hash_with_cost(cost: u32, password: &str, salt: [u8; 16]) -> String {
     let cost = cost.clamp(COST_MIN, COST_MAX);
     let text = compute_hash(password, cost, salt);
@@ -47,7 +46,7 @@ pub fn verify(password: &str, stored: &str) -> bool {
     let Some((cost, text)) = parse_hash(stored) else { return false };
     let Some(salt) = decode_salt(&text[..SALT_CHARS]) else { return false };
     let computed = compute_hash(password, cost, salt);
-    // Compare every character, so that the time does not show where the first difference is.
+    // Compare every character, so that the timing does not reveal the first difference.
     let differences = computed.bytes().zip(text.bytes()).map(|(one, other)| one ^ other);
     differences.fold(0, |all, difference| all | difference) == 0
 }
@@ -57,12 +56,12 @@ pub(crate) fn is_hash(stored: &str) -> bool {
     parse_hash(stored).is_some()
 }
 
-/// The part of a password that bcrypt uses, and maybe a few bytes more. The rest need not be kept.
+/// Truncates a password at the first character boundary after the bytes that bcrypt uses.
 fn significant_prefix(password: &str) -> &str {
     &password[..password.ceil_char_boundary(PASSWORD_BYTES)]
 }
 
-/// A password of any bytes as text, which is hashed as etcd hashes those bytes.
+/// Converts a password of arbitrary bytes to a string that hashes as those bytes do in etcd.
 pub(crate) fn from_bytes(password: &[u8]) -> String {
     match str::from_utf8(password) {
         Ok(text) if !text.starts_with(BINARY_MARKER) => significant_prefix(text).into(),
@@ -79,7 +78,7 @@ fn to_bytes(password: &str) -> Vec<u8> {
     binary.unwrap_or_else(|| password.into())
 }
 
-/// Splits a stored hash into the cost, and salt and hash.
+/// Splits a stored hash into the cost and the encoded salt and hash.
 fn parse_hash(stored: &str) -> Option<(u32, &str)> {
     let rest = stored.strip_prefix("$2")?;
     let (minor, rest) = rest.split_once('$')?;
@@ -136,7 +135,7 @@ mod tests {
         }
         let long = "x".repeat(72);
         let stored = hash(&long, [1; 16]);
-        assert!(verify(&format!("{long}y"), &stored), "cut as etcd cuts it");
+        assert!(verify(&format!("{long}y"), &stored), "truncated as in etcd");
         assert_eq!(significant_prefix(&format!("{long}yz")), long);
         for short in ["", "secret", "é"] {
             assert_eq!(significant_prefix(short), short);
@@ -144,7 +143,7 @@ mod tests {
         let multibyte = format!("x{}", "é".repeat(40));
         assert!(
             verify(significant_prefix(&multibyte), &hash(&multibyte, [1; 16])),
-            "a character stands on the border"
+            "a character straddles the limit"
         );
     }
 
@@ -154,6 +153,6 @@ mod tests {
             assert!(!verify("secret", stored), "{stored}");
         }
         let stored = hash("secret", [9; 16]);
-        assert!(!verify("secret", &stored.replace("$10$", "$31$")), "it would take for ever");
+        assert!(!verify("secret", &stored.replace("$10$", "$31$")), "the cost is too high");
     }
 }

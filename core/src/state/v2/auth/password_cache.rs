@@ -1,28 +1,25 @@
-//! Remembers verified passwords, so that not every request costs a hash.
+//! Caches verified passwords, so that not every request costs a bcrypt hash.
 //!
-//! An entry is valid only while the store has the hash that verified the password. So a changed
-//! password or a deleted user ends it. Only a digest of the password is kept, made with a key that
-//! nothing else knows.
+//! An entry is tied to the stored hash, so changing the password or deleting the user invalidates
+//! it. The cache keeps only a digest of the password, made with a secret key.
 
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::string::String;
 
 use sha2::{Digest as _, Sha256};
 
-/// Users whose passwords are remembered.
 const MAX_USERS: usize = 16 << 10;
-/// Wrong passwords that are remembered. A client with an outdated password sends it again and
-/// again.
+/// Wrong passwords are cached too, because a client with an outdated one keeps sending it.
 const MAX_WRONG_PASSWORDS: usize = 4 << 10;
 
-/// The passwords that were verified.
+/// A cache of the results of password verification.
 #[derive(Clone, Debug)]
 pub struct PasswordCache {
     key: [u8; 32],
     entries: BTreeMap<String, VerifiedPassword>,
-    /// Counts the passwords that were remembered.
+    /// Orders the entries by age, for eviction.
     next_sequence: u64,
-    /// Digests of wrong passwords, in order of arrival. They take no room from right ones.
+    /// Digests of wrong passwords, oldest first. They are separate, so they evict no correct ones.
     wrong: VecDeque<[u8; 32]>,
 }
 
@@ -34,12 +31,12 @@ struct VerifiedPassword {
 }
 
 impl PasswordCache {
-    /// Without any passwords yet. `key` is random bytes from the platform's entropy.
+    /// Creates an empty cache. `key` is random bytes from the platform's entropy.
     pub const fn new(key: [u8; 32]) -> Self {
         Self { key, entries: BTreeMap::new(), next_sequence: 0, wrong: VecDeque::new() }
     }
 
-    /// Whether this hash has verified this password.
+    /// Whether `password` is known to match the user's `hash`.
     pub fn knows(&self, user: &str, password: &str, hash: &str) -> bool {
         let known = self.entries.get(user);
         known.is_some_and(|known| known.hash == hash && known.digest == self.digest(password))
@@ -50,7 +47,7 @@ impl PasswordCache {
         !self.wrong.is_empty() && self.wrong.contains(&self.digest_with_hash(password, hash))
     }
 
-    /// Remembers that the hash has verified the password.
+    /// Records that `password` matches the user's `hash`.
     pub fn remember(&mut self, user: String, password: &str, hash: String) {
         if self.entries.len() >= MAX_USERS && !self.entries.contains_key(&user) {
             let oldest = self.entries.iter().min_by_key(|(_, known)| known.sequence);
@@ -63,7 +60,7 @@ impl PasswordCache {
         self.entries.insert(user, VerifiedPassword { digest, hash, sequence: self.next_sequence });
     }
 
-    /// Remembers that the password is wrong for the hash.
+    /// Records that `password` does not match `hash`.
     pub fn remember_wrong(&mut self, password: &str, hash: &str) {
         if self.refuses(password, hash) {
             return;
@@ -120,12 +117,12 @@ mod tests {
             assert!(cache.knows(&number.to_string(), "pw", "h"));
         }
         assert_eq!(cache.entries.len(), MAX_USERS);
-        assert!(!cache.knows("9", "pw", "h") && cache.knows("10", "pw", "h"), "the oldest go");
+        assert!(!cache.knows("9", "pw", "h") && cache.knows("10", "pw", "h"), "oldest first");
         for number in 0..MAX_WRONG_PASSWORDS + 10 {
             cache.remember_wrong(&number.to_string(), "h");
         }
         assert_eq!(cache.wrong.len(), MAX_WRONG_PASSWORDS);
         assert!(!cache.refuses("9", "h") && cache.refuses("10", "h"));
-        assert!(cache.knows("10", "pw", "h"), "wrong ones push out no right one");
+        assert!(cache.knows("10", "pw", "h"), "wrong passwords evict no correct one");
     }
 }

@@ -1,4 +1,4 @@
-//! Users and roles as JSON: as they are stored, and as clients send them.
+//! The JSON forms of v2 users and roles, in the store and in requests.
 
 use alloc::borrow::ToOwned as _;
 use alloc::collections::BTreeSet;
@@ -6,10 +6,11 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
+use bytes::Bytes;
+
 use super::ROOT_NAME;
 use crate::base::json::go::read::{self, FieldMut, GoObject};
 use crate::base::json::{JsonWriter, ObjectWriter};
-use bytes::Bytes;
 
 /// A user.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -18,8 +19,7 @@ pub struct V2User {
     pub user: String,
     /// The hash of the password.
     pub password: String,
-    /// The roles. Like etcd, this keeps `null` apart from an empty list, because replies show what
-    /// was stored.
+    /// The roles. As in etcd, `null` differs from an empty list, because responses show it.
     pub roles: Option<Vec<String>>,
 }
 
@@ -28,11 +28,11 @@ pub struct V2User {
 pub struct V2Role {
     /// The name.
     pub role: String,
-    /// What it permits.
+    /// The permissions.
     pub permissions: V2Permissions,
 }
 
-/// What is permitted.
+/// The key patterns that a role may read and write.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct V2Permissions {
     kv: KvPermissions,
@@ -44,7 +44,7 @@ struct KvPermissions {
     write: Option<Vec<String>>,
 }
 
-/// What a client sends for a user: a whole one, or changes to one.
+/// The body of a request that creates or updates a user.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct UserForm {
     /// The name.
@@ -56,7 +56,7 @@ pub struct UserForm {
     revoke: Option<Vec<String>>,
 }
 
-/// What a client sends for a role: a whole one, or changes to one.
+/// The body of a request that creates or updates a role.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RoleForm {
     /// The name.
@@ -133,22 +133,22 @@ impl V2User {
         read::decode_first(text).ok()
     }
 
-    /// The stored form.
+    /// Returns the stored form.
     pub(crate) fn encode(&self) -> Bytes {
-        self.json(true).finish()
+        self.json(&self.password).finish()
     }
 
-    /// The form for clients, without the password.
+    /// Returns the form for clients, without the password hash.
     pub(crate) fn public_json(&self) -> Bytes {
-        self.json(false).finish_line()
+        self.json("").finish_line()
     }
 
-    fn json(&self, password: bool) -> JsonWriter {
+    fn json(&self, hash: &str) -> JsonWriter {
         let mut text = JsonWriter::default();
         text.object(|fields| {
             fields.string("user", self.user.as_bytes());
-            if password && !self.password.is_empty() {
-                fields.string("password", self.password.as_bytes());
+            if !hash.is_empty() {
+                fields.string("password", hash.as_bytes());
             }
             nullable(fields, "roles", self.roles.as_deref());
         });
@@ -157,7 +157,7 @@ impl V2User {
 }
 
 impl V2Role {
-    /// A role that permits everything.
+    /// Creates a role that permits everything.
     pub(crate) fn all(name: &str) -> Self {
         let all = || Some(Vec::from(["/*".to_owned()]));
         let permissions = V2Permissions { kv: KvPermissions { read: all(), write: all() } };
@@ -168,7 +168,7 @@ impl V2Role {
         read::decode_first(text).ok()
     }
 
-    /// The stored form.
+    /// Returns the stored form.
     pub(crate) fn encode(&self) -> Bytes {
         let mut text = JsonWriter::default();
         self.write(&mut text);
@@ -178,23 +178,19 @@ impl V2Role {
     /// Writes the form for clients.
     pub(crate) fn write(&self, text: &mut JsonWriter) {
         let KvPermissions { read, write } = &self.permissions.kv;
+        let kv = |fields: &mut ObjectWriter<'_>| {
+            nullable(fields, "read", read.as_deref());
+            nullable(fields, "write", write.as_deref());
+        };
+        let permissions =
+            |fields: &mut ObjectWriter<'_>| fields.value("kv", |text| text.object(kv));
         text.object(|fields| {
             fields.string("role", self.role.as_bytes());
-            fields.value("permissions", |text| {
-                text.object(|fields| {
-                    fields.value("kv", |text| {
-                        text.object(|fields| {
-                            nullable(fields, "read", read.as_deref());
-                            nullable(fields, "write", write.as_deref());
-                        });
-                    });
-                });
-            });
+            fields.value("permissions", |text| text.object(permissions));
         });
     }
 }
 
-/// A list, or `null`.
 fn nullable(fields: &mut ObjectWriter<'_>, name: &str, list: Option<&[String]>) {
     match list {
         Some(list) => fields.strings(name, list.iter().map(String::as_str)),
@@ -219,7 +215,7 @@ impl V2Permissions {
     }
 
     fn is_empty(&self) -> bool {
-        [&self.kv.read, &self.kv.write].into_iter().flatten().all(Vec::is_empty)
+        is_empty(&self.kv.read) && is_empty(&self.kv.write)
     }
 }
 
@@ -227,26 +223,23 @@ fn is_empty<T>(list: &Option<Vec<T>>) -> bool {
     list.as_ref().is_none_or(Vec::is_empty)
 }
 
-/// Why a change is refused: the HTTP status, and the words after `auth: `.
+/// A rejected change: the HTTP status, and the message after the prefix `auth: `.
 pub(crate) type AuthRefusal = (u16, String);
 
 impl UserForm {
-    /// Reads the body of a request.
     pub(crate) fn decode(text: &[u8]) -> Option<Self> {
         read::decode_first(text).ok()
     }
 
-    /// Whether it grants or revokes roles.
     pub(crate) fn changes_roles(&self) -> bool {
         !is_empty(&self.grant) || !is_empty(&self.revoke)
     }
 
-    /// Whether it lists the roles of the user.
     pub(crate) fn has_roles(&self) -> bool {
         !is_empty(&self.roles)
     }
 
-    /// Makes a new user. `root` always gets the role of that name.
+    /// Builds a new user. `root` always gets the role `root`.
     pub(crate) fn build(&self, hash: String) -> V2User {
         let mut roles = self.roles.clone();
         if self.user == ROOT_NAME && !roles.iter().flatten().any(|role| role == ROOT_NAME) {
@@ -255,7 +248,7 @@ impl UserForm {
         V2User { user: self.user.clone(), password: hash, roles }
     }
 
-    /// Applies the changes to a user. `hash` is that of the new password, if there is one.
+    /// Applies the changes to a user. `hash` is the hash of the new password, if there is one.
     pub(crate) fn apply_to(
         &self,
         old: &V2User,
@@ -279,28 +272,23 @@ impl UserForm {
 }
 
 impl RoleForm {
-    /// Reads the body of a request.
     pub(crate) fn decode(text: &[u8]) -> Option<Self> {
         read::decode_first(text).ok()
     }
 
-    /// Whether it grants or revokes permissions.
     pub(crate) fn changes_permissions(&self) -> bool {
         [&self.grant, &self.revoke].into_iter().flatten().any(|part| !part.is_empty())
     }
 
-    /// Whether it lists the permissions of the role.
     pub(crate) fn has_permissions(&self) -> bool {
         self.permissions.as_ref().is_some_and(|permissions| !permissions.is_empty())
     }
 
-    /// Makes a new role.
     pub(crate) fn build(&self) -> V2Role {
         let permissions = self.permissions.clone().unwrap_or_default();
         V2Role { role: self.role.clone(), permissions }
     }
 
-    /// Applies the changes to a role.
     pub(crate) fn apply_to(&self, old: &V2Role) -> Result<V2Role, AuthRefusal> {
         let KvPermissions { mut read, mut write } = old.permissions.kv.clone();
         if let Some(V2Permissions { kv }) = &self.grant {

@@ -115,7 +115,7 @@ fn certificate_is_used_without_authorization_header() {
         (None, "/a", AuthVerdict::Refused),
     ] {
         assert_eq!(check(None, name, key), verdict, "{name:?} {key}");
-        assert_eq!(check(Some(""), name, key), verdict, "an empty header says nothing");
+        assert_eq!(check(Some(""), name, key), verdict, "an empty header is ignored");
     }
     assert_eq!(check(Some("Bearer x"), Some("bob"), "/a"), AuthVerdict::Refused);
     let AuthVerdict::Password { user, granted, .. } = check(Some("Basic Ym9iOnB3"), None, "/a")

@@ -1,4 +1,4 @@
-//! Commands from the log, and how the store applies them.
+//! The commands of the v2 API, and how the store applies them from the log.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -8,20 +8,19 @@ use serde::{Deserialize, Serialize};
 
 use super::{Precondition, Store, StoreChange, StoreError, StoreEvent, Ttl};
 
-/// A request for the store. It has this form from the client's connection through the log to the
-/// store of every member.
+/// A v2 request, in the form that travels from the client's connection through the log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Command {
-    /// Unique in the cluster. The member that proposes the command draws it, and finds the waiting
-    /// client by it. The store ignores it.
+    /// A cluster-wide unique ID, by which the proposer finds the waiting client. The store ignores
+    /// it.
     pub id: u64,
-    /// What to do.
+    /// The operation.
     pub verb: Verb,
     /// The full store path: `/1/…` for keys, `/0/…` for the records of the cluster.
     pub path: String,
     /// The value to write.
     pub value: Bytes,
-    /// Whether a directory is meant.
+    /// Whether the node is a directory.
     pub dir: bool,
     /// The value that the file must have; empty for any.
     pub prev_value: Bytes,
@@ -31,12 +30,12 @@ pub struct Command {
     pub prev_exist: Option<bool>,
     /// When the node expires.
     pub expiry: Expiry,
-    /// Whether a deletion or read takes everything below.
+    /// Whether a deletion or read includes all descendants.
     pub recursive: bool,
-    /// Whether a read should be sorted. It always is.
+    /// Whether the client asked for a sorted listing. Listings are always sorted.
     pub sorted: bool,
-    /// Whether only the expiry changes, and no watcher is told. Absent, false and true are three
-    /// different texts in the log.
+    /// Whether to change only the expiry, without notifying watchers. `None`, false and true are
+    /// encoded differently in the log.
     pub refresh: Option<bool>,
     /// For [`Verb::Sync`]: nodes expire up to this time. For a write on its way to the leader: the
     /// time from which [`Command::expiry`] was counted. In Unix nanoseconds.
@@ -46,7 +45,7 @@ pub struct Command {
 /// The verbs of commands.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Verb {
-    /// Read at this place in the log.
+    /// A quorum read at this position in the log.
     Get,
     /// Set, create, update or compare and swap, depending on the conditions.
     Put,
@@ -54,7 +53,7 @@ pub enum Verb {
     Post,
     /// Delete, or compare and delete.
     Delete,
-    /// Remove what has expired.
+    /// Remove expired nodes.
     Sync,
     /// Data that members of Quorate exchange. The store ignores it.
     Quorate,
@@ -74,12 +73,12 @@ pub enum Expiry {
 }
 
 impl Expiry {
-    /// The expiry as it is in the log, where 0 stands for never.
+    /// Converts the expiry in a log entry, where 0 means never.
     pub const fn at(unix_nanos: i64) -> Self {
         if unix_nanos == 0 { Self::Never } else { Self::At(unix_nanos) }
     }
 
-    /// The time to live that a client asked for, in seconds.
+    /// Returns the TTL that the client requested, in seconds.
     pub const fn seconds(self) -> Option<u64> {
         match self {
             Self::After(seconds) => Some(seconds),
@@ -91,14 +90,14 @@ impl Expiry {
 /// The result of a command.
 #[derive(Clone, Debug)]
 pub struct CommandResult {
-    /// The answer for the client; `None` for verbs that no client uses.
+    /// The response for the client, or `None` for internal verbs.
     pub result: Option<Result<StoreEvent, StoreError>>,
     /// The changes to the store, in order. They must be passed to the watch hub.
     pub changes: Vec<StoreChange>,
 }
 
 impl Command {
-    /// A command without any parameters.
+    /// Creates a command with default parameters.
     pub fn new(verb: Verb, path: impl Into<String>) -> Self {
         Self {
             id: 0,
@@ -117,8 +116,8 @@ impl Command {
         }
     }
 
-    /// When the node expires, in Unix nanoseconds; 0 for never. A sum that overflows wraps around.
-    /// As in etcd, such a key then expires at once or never.
+    /// Returns the expiry time in Unix nanoseconds, or 0 for never. An overflow wraps around, so as
+    /// in etcd, such a key expires at once or never.
     pub const fn expiration(&self) -> i64 {
         match self.expiry {
             Expiry::Never => 0,
@@ -138,7 +137,7 @@ impl Command {
         Ttl { expires, refresh: self.refresh == Some(true) }
     }
 
-    /// The value of the file to write; `None` for a directory, whose value is dropped.
+    /// Returns the value to write, or `None` for a directory.
     fn file_value(&self) -> Option<&[u8]> {
         (!self.dir).then_some(&*self.value)
     }
@@ -167,17 +166,14 @@ impl Store {
                 return CommandResult { result: None, changes: Vec::new() };
             }
         };
-        match result {
-            Ok(change) => CommandResult {
-                result: Some(Ok(change.event().clone())),
-                changes: alloc::vec![change],
-            },
-            Err(error) => CommandResult { result: Some(Err(error)), changes: Vec::new() },
-        }
+        let response = result.as_ref().map(|change| change.event().clone()).map_err(Clone::clone);
+        CommandResult { result: Some(response), changes: Vec::from_iter(result) }
     }
 
     fn put(&mut self, command: &Command) -> Result<StoreChange, StoreError> {
-        let (path, ttl, condition) = (&command.path, command.ttl(), command.condition());
+        let path = &command.path;
+        let ttl = command.ttl();
+        let condition = command.condition();
         match command.prev_exist {
             Some(false) => self.create(path, command.file_value(), ttl.expires),
             Some(true) if condition.is_empty() => self.update(path, &command.value, ttl),

@@ -1,4 +1,4 @@
-//! Refusals of the store.
+//! The errors of the v2 store.
 
 use alloc::string::String;
 
@@ -23,7 +23,7 @@ pub enum StoreErrorCode {
     EventIndexCleared,
 }
 
-/// Why the store refused a request.
+/// An error from a v2 store operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StoreError {
     /// The code.

@@ -1,11 +1,11 @@
-//! Events: what a change did to one node of the tree, and what a read saw there.
+//! The events of the v2 store, which describe a change to a node or the result of a read.
 
 use alloc::string::String;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-/// What happened.
+/// The kind of an event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Action {
     /// A read.
@@ -22,7 +22,7 @@ pub enum Action {
     Delete,
     /// Removed after a comparison.
     CompareAndDelete,
-    /// Removed because its time to live had ended.
+    /// Removed because its TTL expired.
     Expire,
 }
 
@@ -38,7 +38,7 @@ impl Action {
         Self::Expire,
     ];
 
-    /// The name in the v2 API.
+    /// Returns the name in the v2 API.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Get => "get",
@@ -60,15 +60,15 @@ impl Action {
 /// A change of the tree, or the result of a read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StoreEvent {
-    /// What happened.
+    /// The kind of event.
     pub action: Action,
     /// The node as it is now.
     pub node: NodeView,
     /// The node before the change, if it existed. Reads have none.
     pub prev: Option<NodeView>,
-    /// The store index when it happened; for a read, the store index that was read.
+    /// The store index of the change, or the index at which a read was served.
     pub index: u64,
-    /// A change of the time to live only: no watcher is told, and history scans skip it.
+    /// Whether only the TTL changed. Watchers are not notified, and history scans skip the event.
     pub refresh: bool,
 }
 

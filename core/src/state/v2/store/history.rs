@@ -1,4 +1,4 @@
-//! The last events of the whole store, for watchers that come late.
+//! The recent events of the v2 store, for watches that start at a past index.
 
 use alloc::collections::VecDeque;
 use alloc::format;
@@ -7,58 +7,54 @@ use alloc::vec::Vec;
 
 use super::{Action, StoreError, StoreErrorCode, StoreEvent, path};
 
-/// How many events are kept. etcd cannot read a dump with another capacity.
+/// The maximum number of events. etcd cannot read a dump with another capacity.
 pub(crate) const CAPACITY: u64 = 1000;
 
-/// The most bytes of paths and values in the events that are kept. The quota does not count them, so without
-/// this a thousand writes of one large key could exhaust the memory. All members must use the same number.
+/// The maximum size of the paths and values in the events, which the quota does not count. Without
+/// it, 1000 writes of one large key could exhaust the memory. All members must use the same limit.
 const CAPACITY_BYTES: usize = 64 << 20;
 
-/// How many events are shared in one piece.
 const CHUNK_EVENTS: usize = 16;
 
-/// The last 1000 events of the store, or fewer large ones: of all keys, silent refreshes included. Part of the
-/// replicated state. Cloning is O(1).
+/// The last 1000 events of the store, or fewer if they are large, including refreshes. The history
+/// is replicated state, and has exactly one event per store index. Cloning is O(1).
 ///
-/// Each index of the store has one event, so the event of an index is found by arithmetic.
-///
-/// Readers get nearly every version of the store, so nearly every event is added to a history that
-/// is shared with them. The history is kept in pieces, so that only the last, short one must be
-/// copied.
+/// Readers share nearly every version of the history. So it is stored in chunks, and an append has
+/// to copy only the short last chunk.
 #[derive(Clone)]
 pub struct StoreHistory {
-    /// Full pieces, oldest first. Some events of the first piece may be too old to count.
+    /// Oldest first. The first chunk may begin with events before `start`.
     full_chunks: Arc<VecDeque<Arc<Vec<Arc<StoreEvent>>>>>,
-    /// The events after those.
     tail: Arc<Vec<Arc<StoreEvent>>>,
-    /// Index of the first event in the first piece.
+    /// The index of the first event in the first chunk.
     first: u64,
-    /// Index of the oldest event that is kept; one more than `last` if there is none.
+    /// The index of the oldest retained event, or `last + 1` if there is none.
     start: u64,
-    /// Index of the latest event, kept or not.
+    /// The index of the latest event, retained or not.
     last: u64,
-    /// The [`event_bytes`] of those that are kept.
+    /// The total [`event_bytes`] of the retained events.
     bytes: usize,
 }
 
 impl StoreHistory {
-    /// An empty history for a store at index `last`.
+    /// Creates an empty history for a store at index `last`.
     pub(crate) fn empty_at(last: u64) -> Self {
-        let (full, tail) = (Arc::default(), Arc::default());
-        Self { full_chunks: full, tail, first: last + 1, start: last + 1, last, bytes: 0 }
+        let (full_chunks, tail) = Default::default();
+        Self { full_chunks, tail, first: last + 1, start: last + 1, last, bytes: 0 }
     }
 
-    /// Index of the oldest event that is kept; one more than [`last`](Self::last) if none is.
+    /// Returns the index of the oldest retained event, or [`last`](Self::last) + 1 if there is
+    /// none.
     pub fn start(&self) -> u64 {
         self.start
     }
 
-    /// Index of the latest event.
+    /// Returns the index of the latest event.
     pub fn last(&self) -> u64 {
         self.last
     }
 
-    /// The event with this index, if it is kept.
+    /// Returns the event with this index, if it is retained.
     pub fn event(&self, index: u64) -> Option<&Arc<StoreEvent>> {
         if index < self.start || index > self.last {
             return None;
@@ -67,16 +63,15 @@ impl StoreHistory {
         self.full_chunks.get(at / CHUNK_EVENTS).unwrap_or(&self.tail).get(at % CHUNK_EVENTS)
     }
 
-    /// The events that are kept, in their order.
+    /// Returns the retained events in order.
     pub(crate) fn events(&self) -> impl Iterator<Item = &Arc<StoreEvent>> {
         let skipped = usize::try_from(self.start - self.first).unwrap_or(usize::MAX);
         self.full_chunks.iter().chain([&self.tail]).flat_map(|chunk| chunk.iter()).skip(skipped)
     }
 
-    /// All slots where etcd has them. The event of index `i` is in slot `(i - 1) % CAPACITY`.
+    /// Returns the slots of etcd's ring buffer, where index `i` is in slot `(i - 1) % CAPACITY`.
     pub(crate) fn slots(&self) -> impl Iterator<Item = Option<&Arc<StoreEvent>>> {
-        // The slots up to that of the last event hold events of this round. The slots after it
-        // still hold events of the round before.
+        // The slots after that of the last event still hold events of the previous round.
         let round = self.last.saturating_sub(1) / CAPACITY * CAPACITY;
         (round + 1..=round + CAPACITY).map(move |index| {
             let before = index.checked_sub(CAPACITY).filter(|_| index > self.last);
@@ -84,12 +79,10 @@ impl StoreHistory {
         })
     }
 
-    /// The first event at or after index `since` that matches a watch of a clean path; `None` if
-    /// there is none yet.
+    /// Returns the first event at or after `since` that matches a watch of the clean `path`.
     ///
-    /// The rules are those of etcd for its history, which match more than those for live events:
-    /// hidden keys count, and the removal of a directory matches every path that begins with the
-    /// same text.
+    /// As in etcd, the history matches more than live notification does: hidden keys match, and the
+    /// removal of a directory matches every path with that textual prefix.
     ///
     /// # Errors
     /// 401 if events at or after `since` are no longer kept.
@@ -99,22 +92,23 @@ impl StoreHistory {
         recursive: bool,
         since: u64,
     ) -> Result<Option<Arc<StoreEvent>>, StoreError> {
-        if since < self.start && !planted!(SkipCleared) {
+        if planted!(SkipCleared) {
+            // The scan starts at the oldest retained event.
+        } else if since < self.start {
             return Err(self.cleared_error(since));
         }
-        let since = since + u64::from(planted!(MissFirstEvent));
+        let since = if planted!(MissFirstEvent) { since + 1 } else { since };
         let events = (since..=self.last).filter_map(|index| self.event(index));
         Ok(events.filter(|event| matches_watch(event, path, recursive)).map(Arc::clone).next())
     }
 
-    /// The error for a watch that needs events which are no longer kept.
+    /// Returns the error for a watch that needs events which are no longer retained.
     pub(crate) fn cleared_error(&self, since: u64) -> StoreError {
         let cause = format!("the requested history has been cleared [{}/{since}]", self.start);
         StoreError { code: StoreErrorCode::EventIndexCleared, cause, index: self.last }
     }
 
-    /// # Panics
-    /// If the event does not follow the last one.
+    /// Appends an event. Panics if its index does not follow the last one.
     pub(crate) fn push(&mut self, event: Arc<StoreEvent>) {
         assert!(event.index == self.last + 1, "each index has one event");
         self.bytes += event_bytes(&event);
@@ -150,7 +144,7 @@ fn event_bytes(event: &StoreEvent) -> usize {
     nodes.map(|node| node.path.len() + node.value.as_ref().map_or(0, |value| value.len())).sum()
 }
 
-/// The slot of the event with this index.
+/// Returns the ring buffer slot of the event with this index.
 pub(crate) fn slot(index: u64) -> usize {
     usize::try_from(index.wrapping_sub(1) % CAPACITY).unwrap_or(0)
 }

@@ -1,10 +1,10 @@
-//! A version of the store, for readers and for snapshots.
+//! An immutable version of the v2 store, for reads and snapshots.
 
 mod decode;
 mod difference;
 mod digest;
 mod encode;
-mod json;
+mod reader;
 
 use alloc::format;
 use alloc::string::String;
@@ -18,24 +18,22 @@ pub use difference::StoreDiff;
 pub(crate) use encode::StoreEncoder;
 
 use super::stats::ReadCounters;
-use super::tree::{LookupError, NODE_OVERHEAD, NodeTree, NodeVisitor, TreeNode, node_bytes};
+use super::tree::{LookupError, NODE_OVERHEAD, NodeTree, TreeNode, node_bytes};
 use super::{
     Action, NodeView, StoreError, StoreErrorCode, StoreEvent, StoreHistory, StoreStats, path,
 };
 
-/// How many levels of directories a recursive read lists. Deeper levels are left out, because the
-/// nested answer is built, written and dropped by recursive code.
+/// The maximum depth of a recursive read. Deeper levels are omitted, because the nested response is
+/// built, encoded and dropped recursively.
 const MAX_LISTED_LEVELS: u32 = 512;
 
-/// Bytes that a listed node takes besides its path and value, as a structure and as JSON.
+/// The overhead of a listed node in bytes, as a struct and as JSON.
 const LISTED_NODE_BYTES: usize = 300;
 
-/// A version of the store: the tree, its index, its event history and its counters, structurally
-/// shared with the store that it was taken from. It never changes. Cloning is O(1).
+/// An immutable version of a store: its tree, index, event history and counters. Cloning is O(1).
 #[derive(Clone)]
 pub struct StoreImage(Arc<StoreState>);
 
-/// The content of an image.
 #[derive(Clone)]
 pub(super) struct StoreState {
     pub(super) tree: NodeTree,
@@ -44,21 +42,21 @@ pub(super) struct StoreState {
     pub(super) stats: StoreStats,
     pub(super) identity: Bytes,
     pub(super) clock: LeaderClock,
-    /// Plain reads of this store, from any of its images.
+    /// Counts the local reads of all images of this store.
     reads: Arc<ReadCounters>,
 }
 
-/// What the leader has last written about the clock that counts times to live.
+/// The last logged reading of the leader's TTL clock.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LeaderClock {
-    /// Its time, in Unix nanoseconds; 0 before a leader has written one.
+    /// The time in Unix nanoseconds, or 0 until a leader has logged one.
     pub time: i64,
-    /// How far it was ahead of the leader's wall clock, in nanoseconds.
+    /// The offset from the leader's wall clock, in nanoseconds. Positive if the TTL clock is ahead.
     pub distance: i64,
 }
 
 impl StoreImage {
-    /// The store of a new cluster: empty directories `/0` and `/1`, index 0.
+    /// Creates the store of a new cluster: empty directories `/0` and `/1`, at index 0.
     pub(super) fn initial() -> Self {
         let mut tree = NodeTree::new();
         for namespace in super::NAMESPACES {
@@ -76,19 +74,18 @@ impl StoreImage {
         &self.0
     }
 
-    /// The state, for writing in place. If other images share it, it is copied first.
+    /// Copies the state first if another image shares it.
     pub(super) fn state_mut(&mut self) -> &mut StoreState {
         Arc::make_mut(&mut self.0)
     }
 
-    /// The store index: how many changes led here.
+    /// Returns the store index, which counts all changes.
     pub fn index(&self) -> u64 {
         self.0.index
     }
 
-    /// Reads a node and counts the read. A directory comes with its children, in bytewise order
-    /// and without hidden ones; with `recursive` so do the directories below it, down to 512
-    /// levels. The path need not be clean.
+    /// Reads a node, and counts the read. A directory lists its children in bytewise order, except
+    /// hidden ones. A `recursive` read lists up to 512 levels. The path need not be clean.
     ///
     /// # Errors
     /// 100 and 104, with the path up to the component that fails.
@@ -98,13 +95,13 @@ impl StoreImage {
         result
     }
 
-    /// The value and the modified index of a file, hidden or not. Not counted as a read.
+    /// Returns the value and modified index of a file, hidden or not. Not counted as a read.
     pub(crate) fn file(&self, path: &str) -> Option<(&[u8], u64)> {
         let node = self.lookup(path).ok()?;
         Some((node.value()?, node.modified))
     }
 
-    /// Whether there is a directory. Not counted as a read.
+    /// Whether `path` is a directory. Not counted as a read.
     pub(crate) fn has_directory(&self, path: &str) -> bool {
         self.lookup(path).is_ok_and(|node| node.directory().is_some())
     }
@@ -112,11 +109,11 @@ impl StoreImage {
     /// Whether a directory has any entry, hidden or not. Not counted as a read.
     pub(crate) fn has_children(&self, directory: &str) -> bool {
         let directory = self.lookup(directory).ok().and_then(TreeNode::directory);
-        directory.is_some_and(|id| self.0.tree.children(id).iter().next().is_some())
+        directory.is_some_and(|id| self.0.tree.children(id).len() > 0)
     }
 
-    /// The files in a directory, hidden or not: name, value and modified index. Not counted as a
-    /// read.
+    /// Returns the name, value and modified index of all files in a directory, hidden or not. Not
+    /// counted as a read.
     pub(crate) fn files(&self, directory: &str) -> impl Iterator<Item = (&str, &[u8], u64)> {
         let directory = self.lookup(directory).ok().and_then(TreeNode::directory);
         let children = directory.map(|id| self.0.tree.children(id).iter());
@@ -124,7 +121,7 @@ impl StoreImage {
         children.filter_map(|node| Some((node.name(), node.value()?, node.modified)))
     }
 
-    /// The counters, with the plain reads of this store so far.
+    /// Returns the counters, including this member's local reads.
     pub fn stats(&self) -> StoreStats {
         let mut stats = self.0.stats;
         let plain = self.0.reads.load();
@@ -133,42 +130,36 @@ impl StoreImage {
         stats
     }
 
-    /// The last events.
+    /// Returns the recent events.
     pub fn history(&self) -> &StoreHistory {
         &self.0.history
     }
 
-    /// The last value of [`Store::set_identity`](super::Store::set_identity); empty before.
+    /// Returns the value of [`Store::set_identity`](super::Store::set_identity), initially empty.
     pub fn identity(&self) -> &Bytes {
         &self.0.identity
     }
 
-    /// The last value of [`Store::set_leader_clock`](super::Store::set_leader_clock).
+    /// Returns the value of [`Store::set_leader_clock`](super::Store::set_leader_clock).
     pub fn leader_clock(&self) -> LeaderClock {
         self.0.clock
     }
 
-    /// About how many bytes of memory the keys take, with their values. Equal on all members.
+    /// Returns the approximate memory of the keys and values. It is equal on all members.
     pub fn bytes(&self) -> u64 {
         self.0.tree.bytes()
     }
 
-    /// Shows the path of each file, with the bytes of memory that it takes.
-    pub(crate) fn visit_files(&self, visit: impl FnMut(&str, u64)) {
-        struct FileVisitor<F>(F);
-        impl<F: FnMut(&str, u64)> NodeVisitor for FileVisitor<F> {
-            fn enter(&mut self, _: &str, path: &str, node: &TreeNode, _: bool) {
-                if !node.is_directory() {
-                    (self.0)(path, node_bytes(node));
-                }
+    /// Visits the path and the approximate memory of each file.
+    pub(crate) fn visit_files(&self, mut visit: impl FnMut(&str, u64)) {
+        self.0.tree.for_each_node(|path, node| {
+            if !node.is_directory() {
+                visit(path, node_bytes(node));
             }
-
-            fn leave(&mut self) {}
-        }
-        self.0.tree.walk(&mut FileVisitor(visit));
+        });
     }
 
-    /// How much [`bytes`](Self::bytes) grows if a file gets this value, whether or not it exists.
+    /// Returns how much [`bytes`](Self::bytes) grows if `value` is written to `path`.
     pub(crate) fn growth(&self, path: &str, value: &[u8]) -> u64 {
         let path = path::clean(path);
         let old_len = self.lookup(&path).ok().and_then(TreeNode::value).map(<[u8]>::len);
@@ -178,50 +169,47 @@ impl StoreImage {
         }
     }
 
-    /// The most that [`growth`](Self::growth) can be for a path and a value of these lengths.
+    /// Returns an upper bound of [`growth`](Self::growth), given the path and value lengths.
     pub(crate) const fn max_growth(path: usize, value: usize) -> u64 {
-        // A path may lack the slash at its beginning.
+        // The path may lack its leading slash.
         NODE_OVERHEAD + 1 + (path + value) as u64
     }
 
-    /// Whether any key has a time to live, so that there may be something to expire.
+    /// Whether any key has a TTL.
     pub fn has_ttl(&self) -> bool {
         self.0.tree.has_expiring()
     }
 
-    /// Equal for equal replicated state, and almost surely different otherwise: a checksum of the
-    /// tree, the index, the history, the counters and the identity. Plain reads are left out, and
-    /// so is the leader's clock, which a snapshot of an earlier release lacks. Takes time in
-    /// proportion to the size of the store.
+    /// Returns a checksum of the replicated state, in linear time: the tree, index, history,
+    /// counters and identity. It omits local reads, and the leader's clock, which snapshots of
+    /// earlier releases lack.
     pub fn digest(&self) -> u64 {
         digest::digest(&self.0)
     }
 
-    /// The first thing in which the replicated state of another version differs; `None` if the two
-    /// are equal. The keys are compared first, and all else after them. Takes time and memory in
-    /// proportion to the size of both.
+    /// Returns the first difference in the replicated state, comparing the keys first. Takes time
+    /// and memory linear in the size of both stores.
     pub fn difference(&self, other: &Self) -> Option<StoreDiff> {
         difference::difference(&self.0, &other.0)
     }
 
-    /// The JSON dump of the store, as etcd writes it into a snapshot. etcd can read it. It depends
-    /// only on the replicated state.
+    /// Encodes the store as etcd's JSON dump, which depends only on the replicated state.
     ///
-    /// JSON cannot hold a value that is not UTF-8. etcd replaces invalid bytes by U+FFFD, and loses
-    /// them. This dump does so too, but adds the bytes in hexadecimal, in a member that etcd
-    /// ignores: `ValueHex` for a node of the tree, `valueHex` for a node of an event. The identity,
-    /// if there is one, is a member `Quorate` at the top, which etcd ignores too. So is the leader's
-    /// clock, in a member `QuorateClock`: the time, a space and the distance.
+    /// The dump has these additional fields, which etcd ignores:
+    /// - `ValueHex` in a node, or `valueHex` in an event, holds a value that is not UTF-8. The
+    ///   regular field has U+FFFD for each invalid byte, as in etcd.
+    /// - `Quorate` holds the identity, if there is one.
+    /// - `QuorateClock` holds the leader's clock: the time, a space and the distance.
     pub fn encode(&self) -> Bytes {
         let mut out = Vec::with_capacity(usize::try_from(self.bytes()).unwrap_or(0));
         StoreEncoder::default().write(self, None, usize::MAX, &mut out);
         out.into()
     }
 
-    /// Reads a dump, of this program or of etcd.
+    /// Decodes a dump that Quorate or etcd has written.
     ///
     /// # Errors
-    /// If it is not a dump: a description of the problem.
+    /// Returns a message if the dump is malformed.
     pub fn decode(dump: &[u8]) -> Result<Self, String> {
         decode::decode(dump).map_err(|malformed| format!("not a dump of the store: {malformed}"))
     }
@@ -230,18 +218,18 @@ impl StoreImage {
     pub(crate) fn get(&self, path: &str, recursive: bool) -> Result<StoreEvent, StoreError> {
         let path = path::clean(path);
         let node = self.lookup(&path)?;
-        let mut view = node_view(&*path, node);
-        view.nodes = self.list(&path, node, recursive, MAX_LISTED_LEVELS);
+        let nodes = self.list(&path, node, recursive, MAX_LISTED_LEVELS);
+        let node = NodeView { nodes, ..node_view(&*path, node) };
         Ok(StoreEvent {
             action: Action::Get,
-            node: view,
+            node,
             prev: None,
             index: self.0.index,
             refresh: false,
         })
     }
 
-    /// Bytes of memory for the response to a read. Counting stops above `limit`.
+    /// Estimates the memory of the response to a read, in bytes. Counting stops above `limit`.
     pub(crate) fn listing_cost(&self, path: &str, recursive: bool, limit: usize) -> usize {
         let path = path::clean(path);
         let Ok(top) = self.0.tree.lookup(&path) else { return 0 };
@@ -253,7 +241,7 @@ impl StoreImage {
                     return cost;
                 }
                 let path_len = parent_len + 1 + node.name().len();
-                // The path is in the node and in the JSON, and the buffer for that doubles.
+                // The path is in the node, and in the JSON buffer, which grows by doubling.
                 cost += LISTED_NODE_BYTES + 3 * path_len + 2 * node.value().map_or(0, <[u8]>::len);
                 stack.extend(node.directory().filter(|_| recursive).map(|id| (id, path_len)));
             }
@@ -296,11 +284,11 @@ impl StoreImage {
 
 impl fmt::Debug for StoreImage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Image").field("index", &self.0.index).finish_non_exhaustive()
+        f.debug_struct("StoreImage").field("index", &self.0.index).finish_non_exhaustive()
     }
 }
 
-/// A node without its children.
+/// Returns the view of a node, without its children.
 pub(super) fn node_view(path: impl Into<String>, node: &TreeNode) -> NodeView {
     NodeView {
         path: path.into(),

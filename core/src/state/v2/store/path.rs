@@ -1,4 +1,4 @@
-//! Store paths: `/` and components that are separated by single slashes.
+//! Helpers for the slash-separated paths of the v2 store.
 
 use alloc::borrow::Cow;
 use alloc::string::String;
@@ -6,42 +6,30 @@ use alloc::vec::Vec;
 
 use crate::base::scan;
 
-/// The path in its one canonical form: absolute, without empty, `.` and `..` components and
-/// without a slash at the end. `..` stops at the root.
+/// Returns the canonical form of a path: absolute, without a trailing slash, and without empty, `.`
+/// or `..` components. `..` stops at the root.
 pub fn clean(path: &str) -> Cow<'_, str> {
     if is_clean(path) {
         return Cow::Borrowed(path);
     }
-    let mut names = Vec::new();
+    let mut names = Vec::with_capacity(8);
+    names.push("");
     for component in split_slashes(path) {
         match component {
             "" | "." => {}
-            ".." => {
-                names.pop();
-            }
+            ".." => names.truncate((names.len() - 1).max(1)),
             name => names.push(name),
         }
     }
-    let mut cleaned = String::with_capacity(path.len() + 1);
-    for name in &names {
-        cleaned.push('/');
-        cleaned.push_str(name);
-    }
-    if names.is_empty() {
-        cleaned.push('/');
-    }
-    Cow::Owned(cleaned)
+    Cow::Owned(if names.len() == 1 { "/".into() } else { names.join("/") })
 }
 
 fn is_clean(path: &str) -> bool {
-    path == "/"
-        || path
-            .strip_prefix('/')
-            .is_some_and(|rest| split_slashes(rest).all(|name| !matches!(name, "" | "." | "..")))
+    let is_name = |name: &str| !matches!(name, "" | "." | "..");
+    path == "/" || path.strip_prefix('/').is_some_and(|rest| split_slashes(rest).all(is_name))
 }
 
-/// Splits a path at its slashes. This happens all the time, and the parts are short, so it uses
-/// `scan`.
+/// Splits a path at its slashes. This is a hot path with short components, so it uses `scan`.
 fn split_slashes(path: &str) -> impl Iterator<Item = &str> {
     let mut rest = Some(path);
     core::iter::from_fn(move || {
@@ -53,29 +41,24 @@ fn split_slashes(path: &str) -> impl Iterator<Item = &str> {
     })
 }
 
-/// The components of a clean path. The root has none.
+/// Returns the components of a clean path. The root has none.
 pub(crate) fn components(path: &str) -> impl Iterator<Item = &str> {
     split_slashes(path).filter(|name| !name.is_empty())
 }
 
-/// The parent directory and the name of a clean path; `None` for the root.
+/// Splits a clean path into its parent and name. Returns `None` for the root.
 pub(crate) fn split(path: &str) -> Option<(&str, &str)> {
     let (parent, name) = path.rsplit_once('/')?;
     let parent = if parent.is_empty() { "/" } else { parent };
     (!name.is_empty()).then_some((parent, name))
 }
 
-/// The clean path of a name in a directory.
 pub(crate) fn join(directory: &str, name: &str) -> String {
     let directory = if directory == "/" { "" } else { directory };
-    let mut path = String::with_capacity(directory.len() + 1 + name.len());
-    path.push_str(directory);
-    path.push('/');
-    path.push_str(name);
-    path
+    [directory, "/", name].concat()
 }
 
-/// A clean path and all directories above it, the root first.
+/// Returns all directories above a clean path, root first, and then the path itself.
 pub(crate) fn ancestors(path: &str) -> impl Iterator<Item = &str> {
     let below = path.match_indices('/').skip(1).filter_map(move |(at, _)| path.get(..at));
     let itself = (path != "/").then_some(path);
@@ -84,10 +67,8 @@ pub(crate) fn ancestors(path: &str) -> impl Iterator<Item = &str> {
 
 /// Whether `path` is below the directory `ancestor`. A directory is not below itself.
 pub(crate) fn is_below(path: &str, ancestor: &str) -> bool {
-    match path.strip_prefix(ancestor) {
-        Some(rest) => rest.starts_with('/') || (ancestor == "/" && !rest.is_empty()),
-        None => false,
-    }
+    let rest = path.strip_prefix(ancestor);
+    rest.is_some_and(|rest| rest.starts_with('/') || (ancestor == "/" && !rest.is_empty()))
 }
 
 /// Whether a name is left out of listings.
@@ -95,8 +76,7 @@ pub(crate) fn is_hidden(name: &str) -> bool {
     name.starts_with('_')
 }
 
-/// Whether a component of `path` below its ancestor `watched` is hidden, so that a watcher there
-/// is not told.
+/// Whether `path` has a hidden component below `watched`, so that a watcher there is not notified.
 pub(crate) fn is_hidden_from(path: &str, watched: &str) -> bool {
     path.strip_prefix(watched).is_some_and(|below| components(below).any(is_hidden))
 }

@@ -1,4 +1,4 @@
-//! Counters of the requests to the store, as `/v2/stats/store` shows them.
+//! The operation counters of the v2 store, as reported by `/v2/stats/store`.
 
 use core::sync::atomic::{AtomicU64, Ordering};
 
@@ -13,68 +13,55 @@ pub struct StoreStats {
     pub deletes: OpCounts,
     /// `updateSuccess`
     pub updates: OpCounts,
-    /// `createSuccess`; creation in order included.
+    /// `createSuccess`, including in-order keys.
     pub creates: OpCounts,
     /// `compareAndSwapSuccess`
     pub swaps: OpCounts,
     /// `compareAndDeleteSuccess`
     pub compared_deletes: OpCounts,
-    /// `expireCount`: nodes that were removed when their time to live ended.
+    /// `expireCount`: the nodes that were removed when their TTL expired.
     pub expired: u64,
 }
 
 /// How often one operation succeeded, and how often it failed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct OpCounts {
-    /// Carried out.
+    /// Successful requests.
     pub success: u64,
-    /// Refused.
+    /// Failed requests.
     pub fail: u64,
 }
 
 impl StoreStats {
-    /// The counters under etcd's names, in etcd's order. They lack `watchers`, the last one of
-    /// `/v2/stats/store`: only the watch hub knows it.
+    /// Returns the counters under etcd's names, in etcd's order. The final `watchers` counter of
+    /// `/v2/stats/store` is missing, because only the watch hub knows it.
     pub fn named(&self) -> [(&'static str, u64); 15] {
-        [
-            ("getsSuccess", self.gets.success),
-            ("getsFail", self.gets.fail),
-            ("setsSuccess", self.sets.success),
-            ("setsFail", self.sets.fail),
-            ("deleteSuccess", self.deletes.success),
-            ("deleteFail", self.deletes.fail),
-            ("updateSuccess", self.updates.success),
-            ("updateFail", self.updates.fail),
-            ("createSuccess", self.creates.success),
-            ("createFail", self.creates.fail),
-            ("compareAndSwapSuccess", self.swaps.success),
-            ("compareAndSwapFail", self.swaps.fail),
-            ("compareAndDeleteSuccess", self.compared_deletes.success),
-            ("compareAndDeleteFail", self.compared_deletes.fail),
-            ("expireCount", self.expired),
-        ]
+        let mut copy = *self;
+        copy.named_mut().map(|(name, count)| (name, *count))
     }
 
-    /// The counter of that name.
     pub(crate) fn counter_mut(&mut self, name: &str) -> Option<&mut u64> {
-        Some(match name {
-            "getsSuccess" => &mut self.gets.success,
-            "getsFail" => &mut self.gets.fail,
-            "setsSuccess" => &mut self.sets.success,
-            "setsFail" => &mut self.sets.fail,
-            "deleteSuccess" => &mut self.deletes.success,
-            "deleteFail" => &mut self.deletes.fail,
-            "updateSuccess" => &mut self.updates.success,
-            "updateFail" => &mut self.updates.fail,
-            "createSuccess" => &mut self.creates.success,
-            "createFail" => &mut self.creates.fail,
-            "compareAndSwapSuccess" => &mut self.swaps.success,
-            "compareAndSwapFail" => &mut self.swaps.fail,
-            "compareAndDeleteSuccess" => &mut self.compared_deletes.success,
-            "compareAndDeleteFail" => &mut self.compared_deletes.fail,
-            "expireCount" => &mut self.expired,
-            _ => return None,
-        })
+        self.named_mut().into_iter().find_map(|(known, count)| (known == name).then_some(count))
+    }
+
+    fn named_mut(&mut self) -> [(&'static str, &mut u64); 15] {
+        [
+            ("getsSuccess", &mut self.gets.success),
+            ("getsFail", &mut self.gets.fail),
+            ("setsSuccess", &mut self.sets.success),
+            ("setsFail", &mut self.sets.fail),
+            ("deleteSuccess", &mut self.deletes.success),
+            ("deleteFail", &mut self.deletes.fail),
+            ("updateSuccess", &mut self.updates.success),
+            ("updateFail", &mut self.updates.fail),
+            ("createSuccess", &mut self.creates.success),
+            ("createFail", &mut self.creates.fail),
+            ("compareAndSwapSuccess", &mut self.swaps.success),
+            ("compareAndSwapFail", &mut self.swaps.fail),
+            ("compareAndDeleteSuccess", &mut self.compared_deletes.success),
+            ("compareAndDeleteFail", &mut self.compared_deletes.fail),
+            ("expireCount", &mut self.expired),
+        ]
     }
 }
 
@@ -85,8 +72,7 @@ impl OpCounts {
     }
 }
 
-/// Reads that did not go through the log. They are not part of the replicated state. All images of
-/// one store share these counters, from any thread.
+/// Counts local reads, which are not replicated. All images of a store share it across threads.
 #[derive(Debug, Default)]
 pub(crate) struct ReadCounters {
     success: AtomicU64,

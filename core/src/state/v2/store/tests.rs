@@ -1,4 +1,4 @@
-//! Tests of the whole store: against recorded answers of etcd, a naive model, and itself.
+//! Generators and helpers for the tests of the v2 store.
 
 mod dump;
 mod model;
@@ -14,7 +14,7 @@ use proptest::prelude::*;
 
 use super::*;
 
-/// A moment of 2023 in Unix nanoseconds, at which the tests take place.
+/// The start time of the tests: a moment in 2023, in Unix nanoseconds.
 const BASE_TIME: i64 = 1_700_000_000_000_000_000;
 
 const SECOND: i64 = 1_000_000_000;

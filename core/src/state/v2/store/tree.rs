@@ -1,13 +1,12 @@
-//! The tree of files and directories. Old versions of it are cheap to keep.
+//! The persistent tree of files and directories in the v2 store.
 //!
-//! Cloning a tree is O(1). A write copies only the nodes on its path, and only those that a clone
-//! shares. Directories are not nested in memory: they are stored side by side under IDs. So
-//! dropping, dumping and deleting need no recursion, however deep a path is.
+//! Cloning is O(1), and a write copies only the shared nodes on its path. Directories are stored in
+//! a flat map by ID, so dropping, encoding and deleting need no recursion, however deep a path is.
 
 mod node;
-mod subtree;
 mod walk;
 
+use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -18,21 +17,19 @@ use rpds::{RedBlackTreeMap, RedBlackTreeSet};
 use super::path;
 use crate::state::tree::{self, TreeEntry};
 pub(crate) use node::{NodeContent, NodeDraft, TreeNode};
-pub(crate) use subtree::Subtree;
-pub(crate) use walk::{ChildrenBuilder, NodeVisitor, TreeBuilder, WalkCursor};
+pub(crate) use walk::{NodeVisitor, TreeBuilder, WalkCursor};
 
-/// The memory that a node counts for besides its name and its value, in bytes. It takes less, but all
-/// members must count the same, also those of earlier releases.
+/// The accounted overhead of a node, in bytes. The real overhead is lower, but all members must
+/// count alike, including those of earlier releases.
 pub(crate) const NODE_OVERHEAD: u64 = 256;
 
-/// The memory that a time to live takes besides the path, in bytes.
+/// The overhead of a TTL besides the copy of the path, in bytes.
 const EXPIRY_OVERHEAD: u64 = 128;
 
-/// Files and directories from the root down, and which of them expire.
+/// The files and directories of a store, with an index of their expiry times.
 ///
-/// Invariants: the root is a directory that never expires; every directory that a node names is
-/// in `directories` and belongs to that node alone; `expiring` has exactly the nodes with an
-/// expiry; `bytes` is the sum of what all nodes below the root take.
+/// Invariants: the root is a directory that never expires; each directory node has its own entry in
+/// `directories`; `expiring` has exactly the nodes with a TTL; `bytes` sums up all but the root.
 #[derive(Clone)]
 pub(crate) struct NodeTree {
     root: TreeNode,
@@ -42,8 +39,7 @@ pub(crate) struct NodeTree {
     bytes: u64,
 }
 
-/// The ID of a directory, for as long as it exists. It is local to a process: two trees with the
-/// same content may have different IDs.
+/// The process-local ID of a directory. Two trees with equal content may have different IDs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct DirectoryId(u64);
 
@@ -51,25 +47,41 @@ pub(crate) struct DirectoryId(u64);
 #[derive(Clone)]
 pub(crate) struct Children(tree::Tree<TreeNode>);
 
-/// Why a path cannot be followed. `end` is the length of the path up to the part that fails.
+/// A failed lookup. `end` is the length of the path up to and including the failing component.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum LookupError {
-    /// That part does not exist, but everything before it does.
-    NotFound {
-        /// Its length.
-        end: usize,
-    },
-    /// That part is a file.
-    NotADirectory {
-        /// Its length.
-        end: usize,
-    },
-    /// The path is that of a directory, which is never replaced.
+    /// The component does not exist.
+    NotFound { end: usize },
+    /// The component is a file.
+    NotADirectory { end: usize },
+    /// The path names a directory, which a write never replaces.
     IsDirectory,
 }
 
+/// A removed directory and its descendants. Watchers below it are notified if their path existed.
+#[derive(Clone)]
+pub(crate) struct Subtree {
+    path: Arc<str>,
+    top: DirectoryId,
+    directories: BTreeMap<DirectoryId, Children>,
+}
+
+impl Subtree {
+    /// Whether the clean `path` was part of the subtree.
+    pub(crate) fn contains(&self, path: &str) -> bool {
+        let Some(below) = path.strip_prefix(&*self.path) else { return false };
+        if !below.is_empty() && !path::is_below(path, &self.path) {
+            return false;
+        }
+        let descend = |directory: Option<DirectoryId>, name| {
+            Some(self.directories.get(&directory?)?.get(name)?.directory())
+        };
+        path::components(below).try_fold(Some(self.top), descend).is_some()
+    }
+}
+
 impl Children {
-    fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self(tree::Tree::new())
     }
 
@@ -85,8 +97,8 @@ impl Children {
         self.0.iter()
     }
 
-    /// Adds a node, or replaces and returns the one of that name.
-    fn insert(&mut self, node: TreeNode) -> Option<TreeNode> {
+    /// Inserts a node, and returns the node of the same name that it replaces.
+    pub(crate) fn insert(&mut self, node: TreeNode) -> Option<TreeNode> {
         self.0.insert(node)
     }
 
@@ -96,7 +108,6 @@ impl Children {
 }
 
 impl NodeTree {
-    /// An empty root directory.
     pub(crate) fn new() -> Self {
         let mut directories = RedBlackTreeMap::new_with_ptr_kind();
         directories.insert_mut(DirectoryId(0), Children::new());
@@ -110,9 +121,10 @@ impl NodeTree {
         }
     }
 
-    /// The node at a clean path.
+    /// Returns the node at a clean path.
     pub(crate) fn lookup(&self, path: &str) -> Result<&TreeNode, LookupError> {
-        let (mut node, mut end) = (&self.root, 0);
+        let mut node = &self.root;
+        let mut end = 0;
         for name in path::components(path) {
             let id = node.directory().ok_or(LookupError::NotADirectory { end })?;
             end += 1 + name.len();
@@ -121,16 +133,12 @@ impl NodeTree {
         Ok(node)
     }
 
-    /// The children of a directory of this tree.
     pub(crate) fn children(&self, id: DirectoryId) -> &Children {
         self.directories.get(&id).expect("every directory that a node names exists")
     }
 
-    /// Puts a new file at a clean path other than the root, or a new directory if there is no
-    /// value. Creates missing parents. Returns the new node, and the file that it replaces.
-    ///
-    /// # Panics
-    /// If the path is the root.
+    /// Inserts a file, or a directory if there is no value, and creates missing parents. Returns
+    /// the new node and the replaced file. `path` must be clean; the root panics.
     pub(crate) fn insert(
         &mut self,
         path: &str,
@@ -149,7 +157,7 @@ impl NodeTree {
         };
         let node = NodeDraft { created: index, modified: index, expires, content }.build(name);
         let replaced = self.children_mut(parent).insert(node.clone());
-        // Writes to a directory are rare. So it is cheaper to put it back than to look first.
+        // Writing over a directory is rare, so undoing it is cheaper than checking first.
         if let Some(directory) = replaced.as_ref().filter(|replaced| replaced.is_directory()) {
             self.children_mut(parent).insert(directory.clone());
             return Err(LookupError::IsDirectory);
@@ -160,11 +168,8 @@ impl NodeTree {
         Ok((node, replaced))
     }
 
-    /// Gives the node at a clean path a new expiry, and returns it. A file also gets a new value and the
-    /// modified index `index`; a directory keeps its index.
-    ///
-    /// # Panics
-    /// If there is no such node, or it is the root.
+    /// Sets the expiry of a node, and returns the node. A file also gets `value` and the modified
+    /// index `index`. Panics if the clean `path` does not exist or is the root.
     pub(crate) fn rewrite(
         &mut self,
         path: &str,
@@ -172,9 +177,7 @@ impl NodeTree {
         index: u64,
         expires: Option<i64>,
     ) -> TreeNode {
-        let (parent, name) = path::split(path).expect("the root is never rewritten");
-        let parent = self.lookup(parent).ok().and_then(TreeNode::directory);
-        let parent = parent.expect("a rewritten node has a parent");
+        let (parent, name) = self.parent_and_name(path);
         let before = self.children(parent).get(name).expect("a rewritten node exists").clone();
         let (modified, content) = match before.directory() {
             Some(id) => (before.modified, NodeContent::Directory(id)),
@@ -187,39 +190,36 @@ impl NodeTree {
         node
     }
 
-    /// Removes the node at a clean path, with everything below it. Returns what was removed if the
-    /// node is a directory.
-    ///
-    /// # Panics
-    /// If there is no such node, or it is the root.
+    /// Removes a node, and returns its subtree if it is a directory. Panics if the clean `path`
+    /// does not exist or is the root.
     pub(crate) fn remove(&mut self, path: &str) -> Option<Subtree> {
-        let (parent, name) = path::split(path).expect("the root is never removed");
-        let parent = self.lookup(parent).ok().and_then(TreeNode::directory);
-        let parent = parent.expect("a removed node has a parent");
+        let (parent, name) = self.parent_and_name(path);
         let node = self.children_mut(parent).remove(name).expect("a removed node exists");
         self.bytes -= node_bytes(&node);
         self.reschedule(path, node.expires, None);
         node.directory().map(|id| self.remove_subtree(path, id))
     }
 
-    /// The path of the node that expires first, if it expires by `until`. Of several that expire at
-    /// the same time, it is the first in bytewise order.
+    /// Returns the path that expires first, if it expires by `until`. Ties go by bytewise order.
     pub(crate) fn next_expired(&self, until: i64) -> Option<Arc<str>> {
         self.expiring.first().filter(|(time, _)| *time <= until).map(|(_, path)| path.clone())
     }
 
-    /// About how many bytes of memory everything below the root takes.
+    /// Returns the approximate memory of all nodes below the root.
     pub(crate) fn bytes(&self) -> u64 {
         self.bytes
     }
 
-    /// Whether any node expires at all.
     pub(crate) fn has_expiring(&self) -> bool {
         !self.expiring.is_empty()
     }
 
-    /// The directory at a clean path. It is created if it is missing, with its parents. On failure,
-    /// nothing is created.
+    fn parent_and_name<'a>(&self, path: &'a str) -> (DirectoryId, &'a str) {
+        let (parent, name) = path::split(path).expect("the root is read-only");
+        (self.lookup(parent).ok().and_then(TreeNode::directory).expect("the parent exists"), name)
+    }
+
+    /// Returns the directory at a clean path, creating it if needed. A failure creates nothing.
     fn ensure_directory(&mut self, path: &str, index: u64) -> Result<DirectoryId, LookupError> {
         let mut id = self.root.directory().expect("the root is a directory");
         let mut end = 0;
@@ -268,9 +268,8 @@ impl NodeTree {
         }
     }
 
-    /// Removes the directory `id` and all below it from the tree.
     fn remove_subtree(&mut self, path: &str, id: DirectoryId) -> Subtree {
-        let mut subtree = Subtree::new(path, id);
+        let mut subtree = Subtree { path: path.into(), top: id, directories: BTreeMap::new() };
         let mut stack: Vec<(String, DirectoryId)> = alloc::vec![(path.into(), id)];
         while let Some((path, id)) = stack.pop() {
             let children = self.children(id).clone();
@@ -286,13 +285,13 @@ impl NodeTree {
                     stack.push((path, id));
                 }
             }
-            subtree.push(id, children);
+            subtree.directories.insert(id, children);
         }
         subtree
     }
 }
 
-/// The memory that a node counts for, without its children and its time to live.
+/// Returns the accounted memory of a node, without its children and its TTL.
 pub(crate) fn node_bytes(node: &TreeNode) -> u64 {
     NODE_OVERHEAD + node.key().len() as u64 + node.value().map_or(0, <[u8]>::len) as u64
 }
@@ -303,38 +302,26 @@ mod tests {
 
     use super::*;
 
-    /// What the invariants require of a tree, found by walking it.
-    struct TreeTotals {
-        directories: BTreeSet<DirectoryId>,
-        expiring: BTreeSet<(i64, Arc<str>)>,
-        bytes: u64,
-    }
-
-    impl NodeVisitor for TreeTotals {
-        fn enter(&mut self, _: &str, path: &str, node: &TreeNode, _: bool) {
-            if path != "/" {
-                self.bytes += node_bytes(node);
-                self.bytes += node.expires.map_or(0, |_| EXPIRY_OVERHEAD + path.len() as u64);
-            }
-            if let Some(id) = node.directory() {
-                assert!(self.directories.insert(id), "{path} has its children for itself");
-            }
-            self.expiring.extend(node.expires.map(|time| (time, path.into())));
-        }
-
-        fn leave(&mut self) {}
-    }
-
     impl NodeTree {
         /// Checks all invariants.
         pub(crate) fn check_invariants(&self) {
             assert!(self.root.directory().is_some() && self.root.expires.is_none());
-            let (directories, expiring) = (BTreeSet::new(), BTreeSet::new());
-            let mut found = TreeTotals { directories, expiring, bytes: 0 };
-            self.walk(&mut found);
-            assert_eq!(found.bytes, self.bytes, "all bytes are counted");
-            assert!(found.directories.iter().eq(self.directories.keys()), "no directory is lost");
-            assert!(found.expiring.iter().eq(self.expiring.iter()), "what expires is scheduled");
+            let mut directories = BTreeSet::new();
+            let mut expiring = BTreeSet::<(i64, Arc<str>)>::new();
+            let mut bytes = 0;
+            self.for_each_node(|path, node| {
+                if path != "/" {
+                    bytes += node_bytes(node);
+                    bytes += node.expires.map_or(0, |_| EXPIRY_OVERHEAD + path.len() as u64);
+                }
+                if let Some(id) = node.directory() {
+                    assert!(directories.insert(id), "{path} shares its directory ID");
+                }
+                expiring.extend(node.expires.map(|time| (time, path.into())));
+            });
+            assert_eq!(bytes, self.bytes, "all bytes are counted");
+            assert!(directories.iter().eq(self.directories.keys()), "no directory is leaked");
+            assert!(expiring.iter().eq(self.expiring.iter()), "every TTL is scheduled");
         }
     }
 
@@ -342,7 +329,7 @@ mod tests {
     fn removed_subtree_contains_exactly_its_paths() {
         let mut tree = NodeTree::new();
         for path in ["/d/sub/k", "/d/k", "/dx/k"] {
-            tree.insert(path, Some(b""), 1, None).expect("a place");
+            tree.insert(path, Some(b""), 1, None).unwrap();
         }
         let removed = tree.remove("/d").expect("a directory");
         for path in ["/d", "/d/k", "/d/sub", "/d/sub/k"] {

@@ -1,8 +1,7 @@
-//! The watchers, and the changes that they wait for.
+//! The watchers of the v2 API, which are local to a member and not replicated.
 //!
-//! Watchers are found by path. So a change costs one look-up for each directory above it, however
-//! many watchers there are elsewhere. They belong to the clients of one member, and are not part of
-//! the replicated state.
+//! Watchers are indexed by path. So a change costs one lookup for each directory above it,
+//! regardless of the number of other watchers.
 
 use alloc::collections::BTreeMap;
 use alloc::format;
@@ -15,26 +14,26 @@ use serde::{Deserialize, Serialize};
 
 use super::{Action, StoreChange, StoreError, StoreEvent, StoreHistory, path};
 
-/// What a watcher waits for.
+/// The parameters of a v2 watch.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Watch {
     /// The full store path. It need not exist.
     pub path: String,
-    /// Whether changes of everything below count too.
+    /// Whether changes to descendants match too.
     pub recursive: bool,
-    /// Whether it goes on after its first event.
+    /// Whether the watch continues after its first event.
     pub stream: bool,
-    /// The index of the first event that counts; 0 for the next one.
+    /// The index of the first event to match, or 0 for the next event.
     pub since: u64,
 }
 
-/// How a watch begins.
+/// The result of registering a watch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum WatchStart {
-    /// The hub has the watch; its events come with [`WatchHub::notify`].
+    /// The watch is registered, and gets its events from [`WatchHub::notify`].
     Waiting,
-    /// The event has already happened, and the hub does not have the watch. It gets no other event:
-    /// as in etcd, a stream stays open after it, but silent.
+    /// The event was found in the history, and the watch is not registered. As in etcd, a stream
+    /// stays open after this event, but gets no further ones.
     Found(Arc<StoreEvent>),
 }
 
@@ -54,36 +53,38 @@ struct Watcher {
 }
 
 impl<W: Copy + Ord> WatchHub<W> {
-    /// A hub without watchers.
+    /// Creates a hub without watchers.
     pub fn new() -> Self {
         Self { by_path: BTreeMap::new(), paths: BTreeMap::new() }
     }
 
-    /// Gives all watched paths other names.
+    /// Renames all watched paths.
     pub(crate) fn map_paths(&mut self, name: impl Fn(&str) -> String) {
         let by_path = core::mem::take(&mut self.by_path);
         self.by_path = by_path.into_iter().map(|(path, all)| (name(&path).into(), all)).collect();
-        self.paths.values_mut().for_each(|path| *path = name(path).into());
+        for path in self.paths.values_mut() {
+            *path = name(path).into();
+        }
     }
 
-    /// How many watchers wait.
+    /// Returns the number of watchers.
     pub fn len(&self) -> usize {
         self.paths.len()
     }
 
-    /// Whether no watcher waits.
+    /// Whether there are no watchers.
     pub fn is_empty(&self) -> bool {
         self.paths.is_empty()
     }
 
-    /// Begins a watch. If a matching event has already happened, it comes first. `history` must be
-    /// that of the store after the last change that the hub was told.
+    /// Registers a watch, unless `history` already has a matching event. `history` must end with
+    /// the last change that the hub was notified of.
     ///
     /// # Errors
     /// 401 if the watch needs events that are no longer kept.
     ///
     /// # Panics
-    /// If `id` is already waiting.
+    /// If `id` is already registered.
     pub fn register(
         &mut self,
         id: W,
@@ -106,7 +107,7 @@ impl<W: Copy + Ord> WatchHub<W> {
         Ok(WatchStart::Waiting)
     }
 
-    /// Ends a watch, if it is still waiting.
+    /// Cancels a watch, if it is still registered.
     pub fn cancel(&mut self, id: W) {
         let Some(path) = self.paths.remove(&id) else { return };
         if let Some(watchers) = self.by_path.get_mut(&path) {
@@ -117,26 +118,26 @@ impl<W: Copy + Ord> WatchHub<W> {
         }
     }
 
-    /// Ends all watches.
+    /// Cancels all watches, and calls `on_cancel` for each.
     pub fn clear(&mut self, on_cancel: impl FnMut(W)) {
         self.by_path.clear();
         core::mem::take(&mut self.paths).into_keys().for_each(on_cancel);
     }
 
-    /// Passes a change to each watcher that waits for it. `send` gets the watcher, the event, and
-    /// whether it is the watcher's last. Refreshes are not passed on.
+    /// Notifies the matching watchers of a change, unless it is a refresh. `send` gets the watcher,
+    /// the event, and whether it is the watcher's last event.
     pub fn notify(&mut self, change: &StoreChange, mut send: impl FnMut(W, &StoreEvent, bool)) {
         let removed = change.removed.as_ref();
         let was_removed = |path: &str| removed.is_some_and(|removed| removed.contains(path));
         self.deliver(change.event(), removed.is_some(), was_removed, &mut send);
     }
 
-    /// Passes on the events that watchers missed when a later store replaced theirs, as with a
-    /// snapshot from the leader. `old_index` is the index of the old store, `history` is that of the new
-    /// one. A watcher that missed events which are no longer kept gets an error (401) and ends.
+    /// Delivers the events that watchers missed when a snapshot replaced the store. `old_index`
+    /// belongs to the old store, and `history` to the new one. A watcher whose missed events are no
+    /// longer retained gets error 401 and is canceled.
     ///
-    /// If a directory was removed in the meantime, it is unknown what was below it. So all watchers
-    /// below it get the event.
+    /// The content of a directory removed in the meantime is unknown, so all watchers below it
+    /// match.
     pub fn catch_up(
         &mut self,
         old_index: u64,
@@ -159,16 +160,15 @@ impl<W: Copy + Ord> WatchHub<W> {
         }
     }
 
-    /// The watchers that wait for events from before an index, and the first index of each.
+    /// Returns the ID and start index of each watcher that starts before `index`.
     fn waiting_before(&self, index: u64) -> Vec<(W, u64)> {
         let watchers = self.by_path.values().flatten();
         let waiting = watchers.filter(|(_, watcher)| watcher.since < index);
         waiting.map(|(id, watcher)| (*id, watcher.since)).collect()
     }
 
-    /// Delivers an event: first to the watchers at and above its path, from the root down. If the
-    /// event removed a directory, it then goes to the watchers of the paths that are `was_removed` with
-    /// it.
+    /// Delivers an event to the watchers at and above its path, from the root down. If it removed a
+    /// directory, also delivers it to the watchers below for whose path `was_removed` is true.
     fn deliver(
         &mut self,
         event: &StoreEvent,
@@ -202,8 +202,8 @@ impl<W: Copy + Ord> WatchHub<W> {
     ) {
         let Some(watchers) = self.by_path.get_mut(path) else { return };
         watchers.retain(|id, watcher| {
-            let early = event.index < watcher.since && !planted!(EventBeforeAsked);
-            if early || !filter(watcher) {
+            let since = if planted!(EventBeforeAsked) { 0 } else { watcher.since };
+            if event.index < since || !filter(watcher) {
                 return true;
             }
             send(*id, event, !watcher.stream);
@@ -217,10 +217,10 @@ impl<W: Copy + Ord> WatchHub<W> {
         }
     }
 
-    /// The watched paths below a directory. In bytewise order they are one range, because `0`
-    /// follows the slash.
+    /// Returns the watched paths below a directory. They form one range, since `0` follows `/`.
     fn paths_below(&self, directory: &str) -> Vec<Arc<str>> {
-        let (first, end) = (format!("{directory}/"), format!("{directory}0"));
+        let first = format!("{directory}/");
+        let end = format!("{directory}0");
         let below = (Bound::Excluded(&*first), Bound::Excluded(&*end));
         self.by_path.range::<str, _>(below).map(|(path, _)| path.clone()).collect()
     }

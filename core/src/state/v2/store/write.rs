@@ -1,7 +1,7 @@
-//! The operations that change the store.
+//! The write operations of the v2 store.
 //!
-//! Each returns the change it made, or an error if nothing has changed. A change takes exactly one
-//! store index and has exactly one event.
+//! A successful write takes exactly one store index and has exactly one event. A failed write
+//! changes only the counters.
 
 use alloc::format;
 use alloc::string::String;
@@ -13,23 +13,24 @@ use bytes::Bytes;
 use super::image::node_view;
 use super::tree::{Subtree, TreeNode};
 use super::{
-    Action, NAMESPACES, NodeView, Store, StoreChange, StoreError, StoreErrorCode, StoreEvent, path,
+    Action, NAMESPACES, NodeView, OpCounts, Store, StoreChange, StoreError, StoreErrorCode,
+    StoreEvent, StoreStats, path,
 };
 
-/// The beginning of the year 2000 in Unix nanoseconds. An earlier expiry comes from a time to live
-/// that overflowed, and a node created with it is permanent.
+/// The start of the year 2000 in Unix nanoseconds. An earlier expiry results from a TTL that
+/// overflowed, and a node created with it is permanent.
 const YEAR_2000: i64 = 946_684_800_000_000_000;
 
-/// How a write changes the time to live.
+/// The TTL parameters of a write.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Ttl {
     /// When the node expires, in Unix nanoseconds; `None` makes it permanent.
     pub expires: Option<i64>,
-    /// Whether only the expiry changes: the value stays, and no watcher is told.
+    /// Whether only the expiry changes: the value stays, and watchers are not notified.
     pub refresh: bool,
 }
 
-/// What a conditional write requires of a file.
+/// The condition of a compare-and-swap or compare-and-delete.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Precondition {
     /// The required value; empty for any.
@@ -44,12 +45,13 @@ impl Precondition {
         self.value.is_empty() && self.index == 0
     }
 
-    /// What does not match, in etcd's words; `None` if everything matches.
+    /// Returns etcd's description of the failed comparisons, or `None` if the condition holds.
     fn mismatch(&self, value: &[u8], index: u64) -> Option<String> {
         let text = String::from_utf8_lossy;
         let by_value = (!self.value.is_empty() && self.value != value)
             .then(|| format!("[{} != {}]", text(&self.value), text(value)));
-        let by_index = (self.index != 0 && self.index != index && !planted!(IgnorePrevIndex))
+        let index = if planted!(IgnorePrevIndex) { self.index } else { index };
+        let by_index = (self.index != 0 && self.index != index)
             .then(|| format!("[{} != {index}]", self.index));
         match (by_value, by_index) {
             (Some(value), Some(index)) => Some(format!("{value} {index}")),
@@ -71,8 +73,7 @@ impl Store {
         ttl: Ttl,
     ) -> Result<StoreChange, StoreError> {
         let result = self.try_set(&path::clean(path), value, ttl);
-        self.image.state_mut().stats.sets.count(&result);
-        result
+        self.count(|stats| &mut stats.sets, result)
     }
 
     /// Creates a file, or a directory if there is no value.
@@ -86,8 +87,7 @@ impl Store {
         expires: Option<i64>,
     ) -> Result<StoreChange, StoreError> {
         let result = self.try_create(&path::clean(path), value, expires);
-        self.image.state_mut().stats.creates.count(&result);
-        result
+        self.count(|stats| &mut stats.creates, result)
     }
 
     /// Creates a file in a directory, or a directory if there is no value. The name is the store
@@ -101,9 +101,10 @@ impl Store {
         value: Option<&[u8]>,
         expires: Option<i64>,
     ) -> Result<StoreChange, StoreError> {
-        let (mut number, next) = (itoa::Buffer::new(), self.next_index());
+        let next = self.next_index();
         let next = if planted!(InsertUnderOneName) { next & !1 } else { next };
-        let number = number.format(next);
+        let mut buffer = itoa::Buffer::new();
+        let number = buffer.format(next);
         let zeros = &"00000000000000000000"[number.len()..];
         self.create(&[directory, "/", zeros, number].concat(), value, expires)
     }
@@ -119,9 +120,14 @@ impl Store {
         value: &[u8],
         ttl: Ttl,
     ) -> Result<StoreChange, StoreError> {
-        let result = self.try_update(&path::clean(path), value, ttl);
-        self.image.state_mut().stats.updates.count(&result);
-        result
+        let path = &*path::clean(path);
+        let result = self.lookup_writable(path).and_then(|prev| {
+            if prev.is_directory() && !value.is_empty() {
+                return Err(self.image.error(StoreErrorCode::NotAFile, path));
+            }
+            Ok(self.overwrite(Action::Update, path, &prev, value, ttl))
+        });
+        self.count(|stats| &mut stats.updates, result)
     }
 
     /// Gives a file a new value and expiry if it meets the condition.
@@ -136,12 +142,14 @@ impl Store {
         value: &[u8],
         ttl: Ttl,
     ) -> Result<StoreChange, StoreError> {
-        let result = self.try_compare_and_swap(&path::clean(path), condition, value, ttl);
-        self.image.state_mut().stats.swaps.count(&result);
-        result
+        let path = &*path::clean(path);
+        let prev = self.refuse_root(path).and_then(|()| self.compare(path, condition));
+        let result =
+            prev.map(|prev| self.overwrite(Action::CompareAndSwap, path, &prev, value, ttl));
+        self.count(|stats| &mut stats.swaps, result)
     }
 
-    /// Removes a file; with `dir` also an empty directory, with `recursive` any.
+    /// Removes a file. `dir` also allows an empty directory, and `recursive` allows any directory.
     ///
     /// # Errors
     /// 107 for the root, 100 if the node does not exist, 104 below a file, 102 for a directory
@@ -152,9 +160,15 @@ impl Store {
         dir: bool,
         recursive: bool,
     ) -> Result<StoreChange, StoreError> {
-        let result = self.try_delete(&path::clean(path), dir || recursive, recursive);
-        self.image.state_mut().stats.deletes.count(&result);
-        result
+        let path = &*path::clean(path);
+        let result = self.lookup_writable(path).and_then(|prev| match prev.directory() {
+            Some(_) if !dir && !recursive => Err(self.image.error(StoreErrorCode::NotAFile, path)),
+            Some(id) if !recursive && self.image.state().tree.children(id).len() > 0 => {
+                Err(self.image.error(StoreErrorCode::DirectoryNotEmpty, path))
+            }
+            _ => Ok(self.remove(Action::Delete, path, &prev)),
+        });
+        self.count(|stats| &mut stats.deletes, result)
     }
 
     /// Removes a file if it meets the condition.
@@ -167,9 +181,10 @@ impl Store {
         path: &str,
         condition: &Precondition,
     ) -> Result<StoreChange, StoreError> {
-        let result = self.try_compare_and_delete(&path::clean(path), condition);
-        self.image.state_mut().stats.compared_deletes.count(&result);
-        result
+        let path = &*path::clean(path);
+        let prev = self.compare(path, condition);
+        let result = prev.map(|prev| self.remove(Action::CompareAndDelete, path, &prev));
+        self.count(|stats| &mut stats.compared_deletes, result)
     }
 
     /// Removes everything that expires at or before `until`, in Unix nanoseconds. The order is by
@@ -194,8 +209,11 @@ impl Store {
         self.refuse_root(path)?;
         let existing = if ttl.refresh { Some(self.image.lookup(path)?.clone()) } else { None };
         let value = value.map(|value| existing.as_ref().and_then(TreeNode::value).unwrap_or(value));
-        let old = planted!(KeepOldExpiry).then(|| self.image.lookup(path).ok()?.expires).flatten();
-        let (node, prev) = self.insert_node(path, value, ttl.expires.or(old))?;
+        let mut expires = ttl.expires;
+        if planted!(KeepOldExpiry) {
+            expires = expires.or_else(|| self.image.lookup(path).ok()?.expires);
+        }
+        let (node, prev) = self.insert_node(path, value, expires)?;
         let prev = prev.map(|prev| node_view(path, &prev));
         Ok(self.commit(Action::Set, node, prev, ttl.refresh, None))
     }
@@ -214,58 +232,19 @@ impl Store {
         Ok(self.commit(Action::Create, node, None, false, None))
     }
 
-    fn try_update(
+    /// Counts the success or failure of a write, and passes its result on.
+    fn count(
         &mut self,
-        path: &str,
-        value: &[u8],
-        ttl: Ttl,
+        counter: impl FnOnce(&mut StoreStats) -> &mut OpCounts,
+        result: Result<StoreChange, StoreError>,
     ) -> Result<StoreChange, StoreError> {
-        self.refuse_root(path)?;
-        let prev = self.image.lookup(path)?.clone();
-        if prev.directory().is_some() && !value.is_empty() {
-            return Err(self.image.error(StoreErrorCode::NotAFile, path));
-        }
-        Ok(self.overwrite(Action::Update, path, &prev, value, ttl))
+        counter(&mut self.image.state_mut().stats).count(&result);
+        result
     }
 
-    fn try_compare_and_swap(
-        &mut self,
-        path: &str,
-        condition: &Precondition,
-        value: &[u8],
-        ttl: Ttl,
-    ) -> Result<StoreChange, StoreError> {
+    fn lookup_writable(&self, path: &str) -> Result<TreeNode, StoreError> {
         self.refuse_root(path)?;
-        let prev = self.compare(path, condition)?;
-        Ok(self.overwrite(Action::CompareAndSwap, path, &prev, value, ttl))
-    }
-
-    fn try_delete(
-        &mut self,
-        path: &str,
-        dir: bool,
-        recursive: bool,
-    ) -> Result<StoreChange, StoreError> {
-        self.refuse_root(path)?;
-        let prev = self.image.lookup(path)?.clone();
-        if let Some(id) = prev.directory() {
-            if !dir {
-                return Err(self.image.error(StoreErrorCode::NotAFile, path));
-            }
-            if !recursive && self.image.state().tree.children(id).len() > 0 {
-                return Err(self.image.error(StoreErrorCode::DirectoryNotEmpty, path));
-            }
-        }
-        Ok(self.remove(Action::Delete, path, &prev))
-    }
-
-    fn try_compare_and_delete(
-        &mut self,
-        path: &str,
-        condition: &Precondition,
-    ) -> Result<StoreChange, StoreError> {
-        let prev = self.compare(path, condition)?;
-        Ok(self.remove(Action::CompareAndDelete, path, &prev))
+        self.image.lookup(path).cloned()
     }
 
     fn refuse_root(&self, path: &str) -> Result<(), StoreError> {
@@ -275,7 +254,7 @@ impl Store {
         Ok(())
     }
 
-    /// The file at `path`, if it meets the condition.
+    /// Returns the file at `path`, if it meets the condition.
     fn compare(&self, path: &str, condition: &Precondition) -> Result<TreeNode, StoreError> {
         let node = self.image.lookup(path)?;
         let Some(value) = node.value() else {
@@ -287,10 +266,8 @@ impl Store {
         }
     }
 
-    /// Writes a new node. Returns it, and the file that it replaces.
-    ///
-    /// The value is copied. It is part of a whole message or request, which would otherwise stay in
-    /// memory as long as the key.
+    /// Writes a new node, and returns it with the file that it replaces. The value is copied, so
+    /// that the key does not keep the whole request in memory.
     fn insert_node(
         &mut self,
         path: &str,
@@ -304,8 +281,7 @@ impl Store {
         Ok((node_view(path, &node), replaced))
     }
 
-    /// Changes a node in place. As in etcd, the event has the new index even for a directory, which
-    /// itself keeps its old one.
+    /// Updates a node. As in etcd, a directory keeps its index, but the event has the new one.
     fn overwrite(
         &mut self,
         action: Action,
@@ -316,26 +292,26 @@ impl Store {
     ) -> StoreChange {
         let index = if planted!(SwapKeepsIndex) { prev.modified } else { self.next_index() };
         let value = if ttl.refresh { prev.value().unwrap_or_default() } else { value };
-        let lost = planted!(RefreshLosesValue) && ttl.refresh;
-        let written = if lost { &[] } else { value };
-        let written = self.image.state_mut().tree.rewrite(path, written, index, ttl.expires);
-        let mut node = NodeView { modified_index: index, ..node_view(path, &written) };
-        if lost {
-            node.value = prev.shared_value();
-        }
+        let tree = &mut self.image.state_mut().tree;
+        let written = if planted!(RefreshLosesValue) && ttl.refresh {
+            let emptied = tree.rewrite(path, &[], index, ttl.expires);
+            NodeView { value: prev.shared_value(), ..node_view(path, &emptied) }
+        } else {
+            node_view(path, &tree.rewrite(path, value, index, ttl.expires))
+        };
+        let node = NodeView { modified_index: index, ..written };
         self.commit(action, node, Some(node_view(path, prev)), ttl.refresh, None)
     }
 
     fn remove(&mut self, action: Action, path: &str, prev: &TreeNode) -> StoreChange {
-        let keeps_key = planted!(DeleteKeepsKey) && action == Action::Delete;
-        let removed = if keeps_key { None } else { self.image.state_mut().tree.remove(path) };
-        let prev = node_view(path, prev);
-        let node = NodeView {
-            value: None,
-            expiration: None,
-            modified_index: self.next_index(),
-            ..prev.clone()
+        let removed = if planted!(DeleteKeepsKey) && action == Action::Delete {
+            None
+        } else {
+            self.image.state_mut().tree.remove(path)
         };
+        let prev = node_view(path, prev);
+        let modified_index = self.next_index();
+        let node = NodeView { value: None, expiration: None, modified_index, ..prev.clone() };
         self.commit(action, node, Some(prev), false, removed)
     }
 

@@ -1,40 +1,40 @@
-//! Reads the dump.
+//! Decodes the JSON dump of the v2 store.
 //!
-//! Dumps come from peers and from disk. Whatever they contain, reading them neither panics nor
-//! recurses, and takes memory in proportion to their length.
+//! Dumps come from peers and from disk. Decoding never panics or recurses, and its memory is linear
+//! in the length of the input.
 
 use alloc::borrow::Cow;
 use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use super::LeaderClock;
-use super::encode::ZERO_TIME;
-use super::json::{DumpReader, ParseError};
-use crate::base::time::rfc3339;
-use crate::state::v2::store::history::CAPACITY;
-use crate::state::v2::store::tree::{
-    ChildrenBuilder, NodeContent, NodeDraft, NodeTree, TreeBuilder,
-};
-use crate::state::v2::store::{Action, NodeView, StoreEvent, StoreHistory, StoreImage, StoreStats};
 use bytes::Bytes;
 
-/// The highest valid store index. It leaves room for later ones; a higher one is damage.
+use super::LeaderClock;
+use super::encode::ZERO_TIME;
+use super::reader::{DumpReader, ParseError};
+use crate::base::time::rfc3339;
+use crate::state::v2::store::history::CAPACITY;
+use crate::state::v2::store::tree::{Children, NodeContent, NodeDraft, NodeTree, TreeBuilder};
+use crate::state::v2::store::{Action, NodeView, StoreEvent, StoreHistory, StoreImage, StoreStats};
+
+/// The highest valid store index. It is low enough that later writes cannot overflow.
 const MAX_INDEX: u64 = u64::MAX / 2;
 
 pub(super) fn decode(dump: &[u8]) -> Result<StoreImage, ParseError> {
     let mut json = DumpReader::new(dump)?;
-    let (mut tree, mut index, mut events, mut stats) =
-        (None, None, Vec::new(), StoreStats::default());
-    let (mut identity, mut clock) = (Bytes::new(), LeaderClock::default());
-    json.expect(b'{', "expected an object")?;
-    let mut first = true;
-    while let Some(name) = json.next_member(core::mem::take(&mut first))? {
-        match &*name {
-            "Root" => tree = Some(read_tree(&mut json)?),
-            "WatcherHub" => events = read_hub(&mut json)?,
+    let mut tree = None;
+    let mut index = None;
+    let mut events = Vec::new();
+    let (mut stats, mut identity, mut clock) = Default::default();
+    read_members(&mut json, |json, name| {
+        match name {
+            "Root" => tree = Some(read_tree(json)?),
+            "WatcherHub" => {
+                read_nested_events(json, &["EventHistory", "Queue", "Events"], &mut events)?;
+            }
             "CurrentIndex" => index = Some(json.number()?),
-            "Stats" => stats = read_stats(&mut json)?,
+            "Stats" => stats = read_stats(json)?,
             "Quorate" => identity = into_bytes(json.string()?),
             "QuorateHex" => identity = json.hex()?.into(),
             "QuorateClock" => {
@@ -43,14 +43,16 @@ pub(super) fn decode(dump: &[u8]) -> Result<StoreImage, ParseError> {
             }
             _ => json.skip()?,
         }
-    }
+        Ok(())
+    })?;
     json.end()?;
     let tree = tree.ok_or_else(|| json.malformed("\"Root\" is missing"))?;
     let index = index.filter(|index| *index <= MAX_INDEX);
     let index = index.ok_or_else(|| json.malformed("\"CurrentIndex\" is missing or too large"))?;
     let mut image = StoreImage::new(tree, index, build_history(index, events), stats);
     let state = image.state_mut();
-    (state.identity, state.clock) = (identity, clock);
+    state.identity = identity;
+    state.clock = clock;
     Ok(image)
 }
 
@@ -59,9 +61,8 @@ fn read_clock(text: &str) -> Option<LeaderClock> {
     Some(LeaderClock { time: time.parse().ok()?, distance: distance.parse().ok()? })
 }
 
-/// The history of a store at `index`: the longest unbroken run of events that ends there. etcd's
-/// history never has a gap. Events before a gap are dropped, because a watcher that needs them
-/// could not be told all that it missed.
+/// Builds the history from the longest run of consecutive events that ends at `index`. etcd never
+/// writes a gap. Events before one are dropped, because a watcher would silently miss the gap.
 fn build_history(index: u64, mut events: Vec<Arc<StoreEvent>>) -> StoreHistory {
     events.sort_by_key(|event| core::cmp::Reverse(event.index));
     let run = events.iter().zip((1..=index).rev().take(CAPACITY as usize));
@@ -74,16 +75,15 @@ fn build_history(index: u64, mut events: Vec<Arc<StoreEvent>>) -> StoreHistory {
     history
 }
 
-/// A node that has not been read completely.
+/// A node that is still being parsed.
 struct PartialNode<'a> {
-    /// Its name in its directory.
     name: Cow<'a, str>,
     node: NodeDraft<'a>,
-    /// Its children so far, if it is a directory.
-    children: Option<ChildrenBuilder>,
-    /// Whether its next member is its first.
+    /// The children so far, if the node is a directory.
+    children: Option<Children>,
+    /// Whether the next JSON member is the first of its object.
     first: bool,
-    /// Whether its children are being read.
+    /// Whether the parser is inside the `Children` object.
     in_children: bool,
 }
 
@@ -120,10 +120,10 @@ fn read_tree(json: &mut DumpReader<'_>) -> Result<NodeTree, ParseError> {
                     let root = builder.finish(&top.node);
                     return root.ok_or_else(|| json.malformed("the root must be a directory"));
                 };
-                let (name, node) = (top.name, top.node);
+                let node = top.node.build(&top.name);
                 top = parent;
                 let siblings = top.children.as_mut().expect("only directories have children");
-                if let Some(duplicate) = siblings.insert(node.build(&name)) {
+                if let Some(duplicate) = siblings.insert(node) {
                     builder.discard(&duplicate);
                 }
             }
@@ -131,7 +131,7 @@ fn read_tree(json: &mut DumpReader<'_>) -> Result<NodeTree, ParseError> {
     }
 }
 
-/// Reads a member of a node. Of its children, only the beginning is read.
+/// Reads one JSON member of a node. For `Children`, it reads only the opening brace.
 fn read_member<'a>(
     json: &mut DumpReader<'a>,
     name: &str,
@@ -156,8 +156,9 @@ fn read_member<'a>(
             if top.children.is_some() {
                 return Err(json.malformed("the node has children twice"));
             }
-            top.children = Some(ChildrenBuilder::new());
-            (top.in_children, top.first) = (true, true);
+            top.children = Some(Children::new());
+            top.in_children = true;
+            top.first = true;
         }
         "Children" => {}
         _ => json.skip()?,
@@ -181,49 +182,31 @@ fn into_bytes(text: Cow<'_, str>) -> Bytes {
     }
 }
 
-/// Reads the members of an object one by one. `read` handles those that it knows, and returns
-/// whether it did.
+/// Reads an object. `read` gets the name of each member, and must consume or skip its value.
 fn read_members(
     json: &mut DumpReader<'_>,
-    mut read: impl FnMut(&mut DumpReader<'_>, &str) -> Result<bool, ParseError>,
+    mut read: impl FnMut(&mut DumpReader<'_>, &str) -> Result<(), ParseError>,
 ) -> Result<(), ParseError> {
     json.expect(b'{', "expected an object")?;
     let mut first = true;
     while let Some(name) = json.next_member(core::mem::take(&mut first))? {
-        if !read(json, &name)? {
-            json.skip()?;
-        }
+        read(json, &name)?;
     }
     Ok(())
 }
 
-/// Reads the events of the history, which is nested in etcd's watcher hub.
-fn read_hub(json: &mut DumpReader<'_>) -> Result<Vec<Arc<StoreEvent>>, ParseError> {
-    let mut events = Vec::new();
-    read_members(json, |json, name| {
-        if name != "EventHistory" {
-            return Ok(false);
-        }
-        read_members(json, |json, name| {
-            if name != "Queue" {
-                return Ok(false);
-            }
-            read_members(json, |json, name| {
-                if name != "Events" {
-                    return Ok(false);
-                }
-                events = read_events(json)?;
-                Ok(true)
-            })?;
-            Ok(true)
-        })?;
-        Ok(true)
-    })?;
-    Ok(events)
-}
-
-fn read_events(json: &mut DumpReader<'_>) -> Result<Vec<Arc<StoreEvent>>, ParseError> {
-    let mut events = Vec::new();
+/// Replaces `events` by the array that is nested in objects under the member names `path`.
+fn read_nested_events(
+    json: &mut DumpReader<'_>,
+    path: &[&str],
+    events: &mut Vec<Arc<StoreEvent>>,
+) -> Result<(), ParseError> {
+    if let Some((member, rest)) = path.split_first() {
+        return read_members(json, |json, name| {
+            if name == *member { read_nested_events(json, rest, events) } else { json.skip() }
+        });
+    }
+    events.clear();
     json.expect(b'[', "expected an array of events")?;
     let mut first = true;
     while json.next_item(core::mem::take(&mut first))? {
@@ -231,21 +214,22 @@ fn read_events(json: &mut DumpReader<'_>) -> Result<Vec<Arc<StoreEvent>>, ParseE
             events.push(Arc::new(read_event(json)?));
         }
     }
-    Ok(events)
+    Ok(())
 }
 
 fn read_event(json: &mut DumpReader<'_>) -> Result<StoreEvent, ParseError> {
-    let (mut action, mut node, mut prev, mut refresh) = (None, None, None, false);
+    let (mut action, mut node, mut prev, mut refresh) = Default::default();
     read_members(json, |json, name| {
         match name {
             "action" => action = Action::from_name(&json.string()?),
             "node" => node = Some(read_view(json)?),
             "prevNode" if json.eat_null() => prev = None,
             "prevNode" => prev = Some(read_view(json)?),
-            "refresh" => refresh = json.boolean()? && !planted!(LoseRefreshMark),
-            _ => return Ok(false),
+            "refresh" if planted!(LoseRefreshMark) => _ = json.boolean()?,
+            "refresh" => refresh = json.boolean()?,
+            _ => json.skip()?,
         }
-        Ok(true)
+        Ok(())
     })?;
     let action = action.ok_or_else(|| json.malformed("the event has no known action"))?;
     let node = node.ok_or_else(|| json.malformed("the event has no node"))?;
@@ -271,19 +255,18 @@ fn read_view(json: &mut DumpReader<'_>) -> Result<NodeView, ParseError> {
             "expiration" => view.expiration = read_expiry(json)?,
             "modifiedIndex" => view.modified_index = json.number()?,
             "createdIndex" => view.created_index = json.number()?,
-            _ => return Ok(false),
+            _ => json.skip()?,
         }
-        Ok(true)
+        Ok(())
     })?;
     Ok(view)
 }
 
 fn read_stats(json: &mut DumpReader<'_>) -> Result<StoreStats, ParseError> {
     let mut stats = StoreStats::default();
-    read_members(json, |json, name| {
-        let Some(counter) = stats.counter_mut(name) else { return Ok(false) };
-        *counter = json.number()?;
-        Ok(true)
+    read_members(json, |json, name| match stats.counter_mut(name) {
+        Some(counter) => json.number().map(|number| *counter = number),
+        None => json.skip(),
     })?;
     Ok(stats)
 }

@@ -1,4 +1,4 @@
-//! Names the first difference between two versions of the store.
+//! Finds the first difference between two versions of the v2 store, for diagnostics.
 
 use alloc::format;
 use alloc::string::{String, ToString as _};
@@ -7,16 +7,15 @@ use alloc::vec::Vec;
 use super::{StoreState, node_view};
 use crate::base::time::rfc3339::Rfc3339;
 use crate::state::v2::store::NodeView;
-use crate::state::v2::store::tree::{NodeVisitor, TreeNode};
 
-/// Something that two versions of the store do not agree on.
+/// A difference between two versions of the store.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StoreDiff {
-    /// What it is: the path of a key, or the name of a record.
+    /// The path of the differing key, or the name of the differing field.
     pub what: String,
-    /// How the one version has it.
+    /// A description of its value in the first version.
     pub one: String,
-    /// How the other version has it.
+    /// A description of its value in the second version.
     pub other: String,
 }
 
@@ -24,7 +23,7 @@ pub(super) fn difference(one: &StoreState, other: &StoreState) -> Option<StoreDi
     diff_keys(&nodes(one), &nodes(other)).or_else(|| diff_records(one, other))
 }
 
-/// The first node that differs, in the order of the tree.
+/// Returns the first differing node, in tree order.
 fn diff_keys(one: &[NodeView], other: &[NodeView]) -> Option<StoreDiff> {
     let same = one.iter().zip(other).take_while(|(one, other)| one == other).count();
     let (one, other) = match (one.get(same), other.get(same)) {
@@ -37,7 +36,7 @@ fn diff_keys(one: &[NodeView], other: &[NodeView]) -> Option<StoreDiff> {
     Some(StoreDiff { what, one: describe(one), other: describe(other) })
 }
 
-/// Compares like the order of the tree: parents before children, and children by name.
+/// Returns a key that sorts in tree order: parents before children, and children by name.
 fn sort_key(node: &NodeView) -> impl Iterator<Item = &str> {
     node.path.split('/')
 }
@@ -52,19 +51,18 @@ fn describe(node: Option<&NodeView>) -> String {
         Some(time) => format!("expires at {}", Rfc3339(time)),
         None => "never expires".into(),
     };
-    let (created, modified) = (node.created_index, node.modified_index);
+    let NodeView { created_index: created, modified_index: modified, .. } = node;
     format!("{content} (created at index {created}, modified at {modified}, {expiry})")
 }
 
-/// The first record that differs, if the keys are equal.
 fn diff_records(one: &StoreState, other: &StoreState) -> Option<StoreDiff> {
     let mut both = records(one).into_iter().zip(records(other));
     let ((what, one), (_, other)) = both.find(|(one, other)| one != other)?;
     Some(StoreDiff { what, one, other })
 }
 
-/// Names and values of everything besides the keys. The lengths of two histories differ only if
-/// their ranges do, and those come first.
+/// Returns the names and values of all state except the keys. The range of the history precedes its
+/// events, so histories of different lengths differ there first.
 fn records(state: &StoreState) -> Vec<(String, String)> {
     let identity = format!("{:?}", String::from_utf8_lossy(&state.identity));
     let mut records = Vec::from([
@@ -82,21 +80,10 @@ fn records(state: &StoreState) -> Vec<(String, String)> {
     records
 }
 
-/// All nodes, in the order of the tree.
 fn nodes(state: &StoreState) -> Vec<NodeView> {
-    let mut nodes = NodeCollector(Vec::new());
-    state.tree.walk(&mut nodes);
-    nodes.0
-}
-
-struct NodeCollector(Vec<NodeView>);
-
-impl NodeVisitor for NodeCollector {
-    fn enter(&mut self, _: &str, path: &str, node: &TreeNode, _: bool) {
-        self.0.push(node_view(path, node));
-    }
-
-    fn leave(&mut self) {}
+    let mut nodes = Vec::new();
+    state.tree.for_each_node(|path, node| nodes.push(node_view(path, node)));
+    nodes
 }
 
 #[cfg(test)]
@@ -109,7 +96,7 @@ mod tests {
     fn store(files: &[(&str, &str)]) -> Store {
         let mut store = Store::new();
         for (path, value) in files {
-            store.set(path, Some(value.as_bytes()), Ttl::default()).expect("it can be written");
+            store.set(path, Some(value.as_bytes()), Ttl::default()).unwrap();
         }
         store
     }
@@ -155,7 +142,7 @@ mod tests {
         let refused = |s: &mut Store| assert!(s.delete("/1/none", false, false).is_err());
         assert_eq!(named(&refused), named_as("the counter deleteFail"));
         let ttl = Ttl { expires: Some(1_577_836_800_000_000_000), refresh: true };
-        let extended = |s: &mut Store| drop(s.update("/1/b", b"", ttl).expect("it is there"));
+        let extended = |s: &mut Store| drop(s.update("/1/b", b"", ttl).unwrap());
         assert_eq!(named(&extended), named_as("/1/b"));
         let swapped = store(&[("/1/a", "0"), ("/1/b", "2")]);
         assert_eq!(first_diff(&one, &swapped).map(|[what, ..]| what), named_as("/1/a"));

@@ -1,10 +1,10 @@
-//! A checksum of the replicated state.
+//! Computes a checksum of the v2 store, by which members can be compared.
 
 use super::StoreState;
 use crate::state::v2::store::tree::{NodeVisitor, TreeNode};
 use crate::state::v2::store::{NodeView, StoreEvent};
 
-/// The checksum of everything that must be equal on all members.
+/// Hashes all state that must be equal on all members.
 pub(super) fn digest(state: &StoreState) -> u64 {
     let mut digest = StateHasher(0);
     digest.number(state.index);
@@ -20,8 +20,7 @@ pub(super) fn digest(state: &StoreState) -> u64 {
     digest.0
 }
 
-/// Mixes in every part with its length or presence, so that different contents never give the same
-/// input.
+/// Hashes each field with its length or presence, so that different states give different input.
 struct StateHasher(u64);
 
 impl StateHasher {

@@ -1,38 +1,35 @@
-//! Writes the dump.
+//! Encodes the v2 store as etcd's JSON dump.
 
 use alloc::borrow::Cow;
 use alloc::vec::Vec;
 
-use super::json::DumpWriter;
 use super::{LeaderClock, StoreImage, StoreState};
+use crate::base::json::JsonWriter;
 use crate::base::redact::Redact;
 use crate::base::time::rfc3339::Rfc3339;
 use crate::state::v2::store::history::{CAPACITY, slot};
 use crate::state::v2::store::tree::{NodeVisitor, TreeNode, WalkCursor};
-use crate::state::v2::store::{NodeView, StoreEvent, StoreHistory, StoreStats};
+use crate::state::v2::store::{NodeView, StoreEvent};
 
-/// How etcd writes the expiry of a node that has none.
+/// The expiry time that etcd writes for a permanent node.
 pub(super) const ZERO_TIME: &str = "0001-01-01T00:00:00Z";
 const ZERO_TIME_JSON: &str = "\"0001-01-01T00:00:00Z\"";
 
 /// The version of the dump's format, which etcd has never changed.
 const VERSION: u64 = 2;
 
-/// Writes the dump of one image, at once or in pieces.
+/// Encodes one image, at once or in chunks.
 #[derive(Clone, Default)]
 pub(crate) enum StoreEncoder {
-    /// Nothing is written yet.
     #[default]
     Start,
-    /// It is in the tree.
     Nodes(WalkCursor),
-    /// It has written so many slots of the history.
+    /// The number of history slots written so far.
     Events(usize),
 }
 
 impl StoreEncoder {
-    /// Appends whole nodes and events to `out`, until that has `limit` bytes. Returns true once the
-    /// dump is complete.
+    /// Appends whole nodes and events until `out` has `limit` bytes. Returns true when done.
     pub(crate) fn write(
         &mut self,
         image: &StoreImage,
@@ -40,7 +37,19 @@ impl StoreEncoder {
         limit: usize,
         out: &mut Vec<u8>,
     ) -> bool {
-        let (state, json) = (image.state(), &mut DumpWriter(out));
+        let mut json = JsonWriter::with_buffer(core::mem::take(out), 0);
+        let is_done = self.write_json(image.state(), redact, limit, &mut json);
+        *out = json.into_buffer();
+        is_done
+    }
+
+    fn write_json(
+        &mut self,
+        state: &StoreState,
+        redact: Option<&dyn Redact>,
+        limit: usize,
+        json: &mut JsonWriter,
+    ) -> bool {
         loop {
             *self = match self {
                 Self::Start => {
@@ -59,10 +68,10 @@ impl StoreEncoder {
                         json.raw(if *written > 0 { "," } else { "" });
                         *written += 1;
                         match slot {
-                            Some(stored) => event(json, stored, redact),
+                            Some(event) => write_event(json, event, redact),
                             None => json.raw("null"),
                         }
-                        if slot.is_some() && json.0.len() >= limit {
+                        if slot.is_some() && json.len() >= limit {
                             return false;
                         }
                     }
@@ -74,34 +83,52 @@ impl StoreEncoder {
     }
 }
 
-fn write_trailer(json: &mut DumpWriter, state: &StoreState) {
-    write_history_trailer(json, &state.history);
-    json.raw(r#"},"CurrentIndex":"#);
-    json.number(state.index);
+/// Writes everything after the array of events.
+fn write_trailer(json: &mut JsonWriter, state: &StoreState) {
+    let start = state.history.start();
+    let last = state.history.last();
+    write_uint(json, r#"],"Size":"#, last + 1 - start);
+    write_uint(json, r#","Front":"#, slot(start) as u64);
+    write_uint(json, r#","Back":"#, slot(last + 1) as u64);
+    write_uint(json, r#","Capacity":"#, CAPACITY);
+    write_uint(json, r#"},"StartIndex":"#, if last == 0 { 0 } else { start });
+    write_uint(json, r#","LastIndex":"#, last);
+    write_uint(json, r#"}},"CurrentIndex":"#, state.index);
     json.raw(r#","Stats":"#);
-    stats(json, &state.stats);
-    json.raw(r#","CurrentVersion":"#);
-    json.number(VERSION);
+    json.object(|fields| {
+        for (name, count) in state.stats.named() {
+            fields.uint(name, count);
+        }
+        // Watchers are local to a member, and not part of the replicated state.
+        fields.uint("watchers", 0);
+    });
+    write_uint(json, r#","CurrentVersion":"#, VERSION);
     if !state.identity.is_empty() {
         json.raw(r#","Quorate":"#);
-        json.value(&state.identity, r#","QuorateHex":"#);
+        json.lossless_string(&state.identity, "QuorateHex");
     }
     if state.clock != LeaderClock::default() {
         let LeaderClock { time, distance } = state.clock;
         json.raw(r#","QuorateClock":"#);
-        json.display(format_args!("{time} {distance}"));
+        json.plain_string(format_args!("{time} {distance}"));
     }
     json.raw("}");
 }
 
-/// Writes nodes nested, as they are in the tree.
-struct NodeWriter<'a, 'out> {
-    json: &'a mut DumpWriter<'out>,
+#[inline]
+fn write_uint(json: &mut JsonWriter, prefix: &str, number: u64) {
+    json.raw(prefix);
+    json.uint(number);
+}
+
+/// Writes the nodes of the tree as nested objects.
+struct NodeWriter<'a> {
+    json: &'a mut JsonWriter,
     redact: Option<&'a dyn Redact>,
     limit: usize,
 }
 
-impl NodeVisitor for NodeWriter<'_, '_> {
+impl NodeVisitor for NodeWriter<'_> {
     fn enter(&mut self, name: &str, path: &str, node: &TreeNode, first: bool) {
         let Self { json, redact, .. } = self;
         if !first {
@@ -115,18 +142,16 @@ impl NodeVisitor for NodeWriter<'_, '_> {
         }
         json.raw(r#"{"Path":"#);
         json.string(redacted.as_bytes());
-        json.raw(r#","CreatedIndex":"#);
-        json.number(node.created);
-        json.raw(r#","ModifiedIndex":"#);
-        json.number(node.modified);
+        write_uint(json, r#","CreatedIndex":"#, node.created);
+        write_uint(json, r#","ModifiedIndex":"#, node.modified);
         json.raw(r#","ExpireTime":"#);
         match node.expires {
-            Some(time) => json.display(Rfc3339(time)),
+            Some(time) => json.plain_string(Rfc3339(time)),
             None => json.raw(ZERO_TIME_JSON),
         }
         json.raw(r#","Value":"#);
         let value = node.value().unwrap_or_default();
-        json.value(&redacted_value(path, value, *redact), r#","ValueHex":"#);
+        json.lossless_string(&redacted_value(path, value, *redact), "ValueHex");
         json.raw(r#","Children":"#);
         json.raw(if node.directory().is_some() { "{" } else { "null}" });
     }
@@ -136,7 +161,7 @@ impl NodeVisitor for NodeWriter<'_, '_> {
     }
 
     fn should_pause(&self) -> bool {
-        self.json.0.len() >= self.limit
+        self.json.len() >= self.limit
     }
 }
 
@@ -148,73 +173,38 @@ fn redacted_value<'a>(path: &str, value: &'a [u8], redact: Option<&dyn Redact>) 
     redact.map_or(Cow::Borrowed(value), |redact| redact.value_at(path, value))
 }
 
-fn write_history_trailer(json: &mut DumpWriter, history: &StoreHistory) {
-    let (start, end) = (history.start(), history.last() + 1);
-    json.raw(r#"],"Size":"#);
-    json.number(end - start);
-    json.raw(r#","Front":"#);
-    json.number(slot(start) as u64);
-    json.raw(r#","Back":"#);
-    json.number(slot(end) as u64);
-    json.raw(r#","Capacity":"#);
-    json.number(CAPACITY);
-    json.raw(r#"},"StartIndex":"#);
-    json.number(if history.last() == 0 { 0 } else { start });
-    json.raw(r#","LastIndex":"#);
-    json.number(history.last());
-    json.raw("}");
-}
-
-/// An event in the format of the API, but with store paths, and without the remaining time to live,
-/// which depends on the time of the request.
-fn event(json: &mut DumpWriter, event: &StoreEvent, redact: Option<&dyn Redact>) {
-    json.raw(r#"{"action":"#);
-    json.string(event.action.name().as_bytes());
-    json.raw(r#","node":"#);
-    view(json, &event.node, redact);
-    if let Some(prev) = &event.prev {
-        json.raw(r#","prevNode":"#);
-        view(json, prev, redact);
-    }
-    if event.refresh {
-        json.raw(r#","refresh":true"#);
-    }
-    json.raw("}");
-}
-
-fn view(json: &mut DumpWriter, view: &NodeView, redact: Option<&dyn Redact>) {
-    json.raw(r#"{"key":"#);
-    json.string(redacted_path(&view.path, redact).as_bytes());
-    if let Some(value) = &view.value {
-        json.raw(r#","value":"#);
-        json.value(&redacted_value(&view.path, value, redact), r#","valueHex":"#);
-    }
-    if view.dir {
-        json.raw(r#","dir":true"#);
-    }
-    if let Some(time) = view.expiration {
-        json.raw(r#","expiration":"#);
-        json.display(Rfc3339(time));
-    }
-    for (name, index) in
-        [(r#","modifiedIndex":"#, view.modified_index), (r#","createdIndex":"#, view.created_index)]
-    {
-        if index != 0 {
-            json.raw(name);
-            json.number(index);
+/// Writes an event as the API does, but with store paths and without the time-dependent `ttl`.
+fn write_event(json: &mut JsonWriter, event: &StoreEvent, redact: Option<&dyn Redact>) {
+    json.object(|fields| {
+        fields.string("action", event.action.name().as_bytes());
+        fields.value("node", |json| write_view(json, &event.node, redact));
+        if let Some(prev) = &event.prev {
+            fields.value("prevNode", |json| write_view(json, prev, redact));
         }
-    }
-    json.raw("}");
+        if event.refresh {
+            fields.set_true("refresh");
+        }
+    });
 }
 
-fn stats(json: &mut DumpWriter, stats: &StoreStats) {
-    json.raw("{");
-    for (name, count) in stats.named() {
-        json.string(name.as_bytes());
-        json.raw(":");
-        json.number(count);
-        json.raw(",");
-    }
-    // Watchers belong to the member that dumps, not to the replicated state.
-    json.raw(r#""watchers":0}"#);
+fn write_view(json: &mut JsonWriter, view: &NodeView, redact: Option<&dyn Redact>) {
+    json.object(|fields| {
+        fields.string("key", redacted_path(&view.path, redact).as_bytes());
+        if let Some(value) = &view.value {
+            let value = redacted_value(&view.path, value, redact);
+            fields.value("value", |json| json.lossless_string(&value, "valueHex"));
+        }
+        if view.dir {
+            fields.set_true("dir");
+        }
+        if let Some(time) = view.expiration {
+            fields.plain_string("expiration", Rfc3339(time));
+        }
+        if view.modified_index != 0 {
+            fields.uint("modifiedIndex", view.modified_index);
+        }
+        if view.created_index != 0 {
+            fields.uint("createdIndex", view.created_index);
+        }
+    });
 }

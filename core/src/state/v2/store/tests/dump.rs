@@ -1,4 +1,4 @@
-//! The dump has etcd's format, loses nothing, and is checked when it is read.
+//! Tests that the v2 dump has etcd's format, is lossless, and is validated when it is decoded.
 
 use alloc::collections::BTreeSet;
 use alloc::string::ToString as _;
@@ -101,8 +101,7 @@ fn history_ring_wraps_as_in_etcd() {
     assert_eq!(events[345]["node"]["modifiedIndex"], json!(1346));
 }
 
-/// The differences in dumps of etcd: the order of members, the remaining time to live in events,
-/// time zones, and members that Quorate does not know.
+/// etcd's dumps differ in member order, TTLs in events, time zones and additional members.
 #[test]
 fn etcd_dump_is_decoded() {
     let dump = json!({
@@ -247,7 +246,7 @@ fn malformed_dump_is_refused() {
     assert!(StoreImage::decode(br#"{"Root":{"Children":{}},"CurrentIndex":1}"#).is_ok());
 }
 
-/// Each of these differs from the others in one thing that must be equal on all members.
+/// Each dump differs from the others in one replicated field.
 #[test]
 fn digest_covers_every_replicated_field() {
     let dumps = [
@@ -292,7 +291,6 @@ fn digest_covers_every_replicated_field() {
     assert_eq!(distinct.len(), digests.len());
 }
 
-/// A string is the same, whichever escapes it is written with.
 #[test]
 fn escapes_are_decoded_as_in_go() {
     let value = |escaped: &str| {
@@ -332,7 +330,8 @@ proptest! {
         prop_assert_eq!(image.digest(), store.image().digest());
         let mut restored = Store::from_image(image);
         for command in &after {
-            let (ours, theirs) = (store.apply(command), restored.apply(command));
+            let ours = store.apply(command);
+            let theirs = restored.apply(command);
             prop_assert_eq!(ours.result, theirs.result);
         }
         prop_assert_eq!(store.image().encode(), restored.image().encode());
@@ -341,7 +340,8 @@ proptest! {
     /// The checksums differ exactly if the dumps do.
     #[test]
     fn digests_are_equal_exactly_when_dumps_are(a in any_commands(8), b in any_commands(8)) {
-        let (a, b) = (store_after(&a).image(), store_after(&b).image());
+        let a = store_after(&a).image();
+        let b = store_after(&b).image();
         prop_assert_eq!(a.digest() == b.digest(), a.encode() == b.encode());
     }
 
@@ -369,7 +369,7 @@ proptest! {
         }
         if let Ok(image) = StoreImage::decode(&dump) {
             image.state().tree.check_invariants();
-            let again = StoreImage::decode(&image.encode()).expect("what was read can be dumped");
+            let again = StoreImage::decode(&image.encode()).expect("a decoded dump round-trips");
             prop_assert_eq!(image.digest(), again.digest());
         }
         dump.truncate(cut.index(dump.len()));

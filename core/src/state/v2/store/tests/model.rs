@@ -1,4 +1,4 @@
-//! The store against a naive model: one flat map, in which every look-up walks through all entries.
+//! Compares the v2 store with a naive model: a flat map that is scanned for every lookup.
 
 use alloc::collections::BTreeMap;
 use alloc::string::ToString as _;
@@ -6,7 +6,6 @@ use alloc::string::ToString as _;
 use bytes::Bytes;
 
 use super::*;
-use crate::state::v2::store::tree::{NodeVisitor, TreeNode};
 
 #[derive(Clone, Debug, PartialEq)]
 struct Entry {
@@ -106,7 +105,8 @@ impl Model {
         }
         let mut causes = Vec::new();
         if !command.prev_value.is_empty() && command.prev_value != value {
-            let (expected, actual) = (&command.prev_value, value);
+            let expected = &command.prev_value;
+            let actual = value;
             let text = |bytes| String::from_utf8_lossy(bytes);
             causes.push(format!("[{} != {}]", text(expected), text(actual)));
         }
@@ -152,7 +152,7 @@ impl Model {
                 entry
             }
             _ => {
-                let entry = self.entries.get_mut(path).expect("what is changed exists");
+                let entry = self.entries.get_mut(path).expect("the entry exists");
                 entry.expires = expires;
                 if entry.value.is_some() {
                     entry.value = value;
@@ -242,17 +242,16 @@ fn clean_path(path: &str) -> String {
     if path.is_empty() { "/".into() } else { path }
 }
 
-/// Collects a tree in the form of the model.
-struct FlatCollector(BTreeMap<String, Entry>);
-
-impl NodeVisitor for FlatCollector {
-    fn enter(&mut self, _: &str, path: &str, node: &TreeNode, _: bool) {
-        let (value, expires) = (node.shared_value(), node.expires);
-        let entry = Entry { value, expires, modified: node.modified, created: node.created };
-        self.0.insert(path.into(), entry);
-    }
-
-    fn leave(&mut self) {}
+/// Converts the store's tree to the form of the model.
+fn flatten(store: &Store) -> BTreeMap<String, Entry> {
+    let mut entries = BTreeMap::new();
+    store.as_image().state().tree.for_each_node(|path, node| {
+        let value = node.shared_value();
+        let entry =
+            Entry { value, expires: node.expires, modified: node.modified, created: node.created };
+        entries.insert(path.into(), entry);
+    });
+    entries
 }
 
 proptest! {
@@ -260,7 +259,8 @@ proptest! {
 
     #[test]
     fn store_matches_model(commands in any_commands(60)) {
-        let (mut store, mut model) = (Store::new(), Model::new());
+        let mut store = Store::new();
+        let mut model = Model::new();
         for command in &commands {
             let applied = store.apply(command);
             let (result, changes) = model.apply(command);
@@ -269,9 +269,7 @@ proptest! {
             prop_assert_eq!(events.collect::<Vec<_>>(), changes, "{:?}", command);
             prop_assert_eq!(store.as_image().index(), model.index);
             store.as_image().state().tree.check_invariants();
-            let mut flat = FlatCollector(BTreeMap::new());
-            store.as_image().state().tree.walk(&mut flat);
-            prop_assert_eq!(&flat.0, &model.entries, "{:?}", command);
+            prop_assert_eq!(&flatten(&store), &model.entries, "{:?}", command);
             let expires = model.entries.values().any(|entry| entry.expires.is_some());
             prop_assert_eq!(store.as_image().has_ttl(), expires);
         }
@@ -291,8 +289,8 @@ proptest! {
                 prop_assert_eq!(after - before, u64::from(changed));
             }
             for index in before + 1..=after {
-                let old_value = store.as_image().history().event(index);
-                prop_assert_eq!(old_value.map(|event| event.index), Some(index));
+                let event = store.as_image().history().event(index);
+                prop_assert_eq!(event.map(|event| event.index), Some(index));
             }
         }
     }

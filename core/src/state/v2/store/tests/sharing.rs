@@ -1,4 +1,4 @@
-//! Old versions do not change when the store does.
+//! Tests that images of the v2 store are unaffected by later writes.
 
 use super::*;
 
@@ -12,7 +12,8 @@ proptest! {
     ) {
         let mut store = store_after(&before);
         let image = store.image();
-        let (dump, digest) = (image.encode(), image.digest());
+        let dump = image.encode();
+        let digest = image.digest();
         for command in &after {
             store.apply(command);
         }
@@ -41,7 +42,8 @@ proptest! {
         let mut original = store_after(&before);
         let mut restored = Store::from_image(original.image());
         for command in &after {
-            let (ours, theirs) = (original.apply(command), restored.apply(command));
+            let ours = original.apply(command);
+            let theirs = restored.apply(command);
             prop_assert_eq!(ours.result, theirs.result);
         }
         prop_assert_eq!(original.image().digest(), restored.image().digest());
@@ -51,22 +53,23 @@ proptest! {
 #[test]
 fn read_counters_are_shared_by_all_images() {
     let mut store = Store::new();
-    let (early, dump) = (store.image(), store.image().encode());
+    let early = store.image();
+    let dump = store.image().encode();
     store.apply(&put("/1/a", ""));
     assert!(early.read("/1/a", false).is_err());
     assert!(store.image().read("/1/a", false).is_ok());
     assert!(store.image().read("/1/", false).is_ok());
     let gets = OpCounts { success: 2, fail: 1 };
     assert_eq!((early.stats().gets, store.image().stats().gets), (gets, gets));
-    assert_eq!(early.encode(), dump, "what was read is no part of the state");
+    assert_eq!(early.encode(), dump, "local reads are not replicated state");
 
     store.apply(&Command::new(Verb::Get, "/1/a"));
     assert_eq!(store.image().stats().gets, OpCounts { success: 3, fail: 1 });
-    assert_eq!(early.stats().gets, gets, "a read through the log belongs to its place there");
+    assert_eq!(early.stats().gets, gets, "a quorum read counts only in later images");
 }
 
-/// The tree is as deep as the longest path that a request can have. It is built, read, dumped, read
-/// back, deleted and dropped on the small stack of a test's thread.
+/// The tree is as deep as the longest path in a request. It is built, read, encoded, decoded,
+/// deleted and dropped on the small stack of a test thread.
 #[test]
 fn deep_tree_does_not_overflow_the_stack() {
     let deep = format!("/1{}", "/d".repeat(5_000));

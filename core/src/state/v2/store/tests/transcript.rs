@@ -1,7 +1,7 @@
-//! Recorded answers of etcd 3.4.23, replayed against the store.
+//! Replays v2 requests recorded on etcd 3.4.23, and compares the responses.
 //!
-//! Each line of the recording is a request as it is in the log, or a step of a watch, with the body
-//! and the store index of etcd's answer.
+//! Each line of the recording is a request in its log form, or a step of a watch, with the body and
+//! the store index of etcd's response.
 
 use alloc::collections::BTreeMap;
 use alloc::string::{String, ToString as _};
@@ -17,7 +17,8 @@ const RECORDED: &str = include_str!("etcd-3.4.23.jsonl");
 #[test]
 fn responses_match_etcd_transcript() {
     let mut player = Replayer::new();
-    let (mut scenario, mut steps) = (String::new(), 0);
+    let mut scenario = String::new();
+    let mut steps = 0;
     for line in RECORDED.lines() {
         let step: Value = serde_json::from_str(line).expect("a recorded step");
         if text(&step, "scenario") != scenario {
@@ -40,16 +41,14 @@ struct Replayer {
 }
 
 impl Replayer {
-    /// The store of a single member when its first client comes: the member was added, published
-    /// its attributes, and decided the version.
+    /// Creates the store of a new single-member cluster, with the member's records and the version.
     fn new() -> Self {
         let mut store = Store::new();
         let attributes = Some(&b"{}"[..]);
         store.create("/0/members/1/raftAttributes", attributes, None).expect("the member");
         store.set("/0/members/1/attributes", attributes, Ttl::default()).expect("its attributes");
         store.set("/0/version", Some(b"3.4.0"), Ttl::default()).expect("the version");
-        let (hub, watchers, received) = (WatchHub::new(), BTreeMap::new(), BTreeMap::new());
-        Self { store, hub, watchers, received }
+        Self { store, hub: WatchHub::new(), watchers: BTreeMap::new(), received: BTreeMap::new() }
     }
 
     fn play(&mut self, step: &Value) {
@@ -80,7 +79,7 @@ impl Replayer {
             }
             result = self.apply(&command);
         }
-        let response = response_json(&result.expect("an answer"));
+        let response = response_json(&result.expect("a response"));
         if let Some(body) = step.get("expect") {
             assert_eq!(response, with_sorted_nodes(body.clone()), "{step}");
         }
@@ -116,7 +115,7 @@ impl Replayer {
                 self.received.insert(id, ([event_json(&event)].into(), !watch.stream));
             }
             Ok(WatchStart::Found(event)) => {
-                assert_eq!(event_json(&event), step["expect"], "{step}")
+                assert_eq!(event_json(&event), step["expect"], "{step}");
             }
             Err(error) => assert_eq!(response_json(&Err(error)), step["expect"], "{step}"),
         }
@@ -153,7 +152,7 @@ fn command(step: &Value) -> Command {
         "POST" => Verb::Post,
         "DELETE" => Verb::Delete,
         "QGET" => Verb::Get,
-        other => panic!("what is {other}?"),
+        other => panic!("unknown op {other}"),
     };
     let ttl = step["ttl"].as_i64();
     Command {
@@ -169,7 +168,7 @@ fn command(step: &Value) -> Command {
     }
 }
 
-/// The body of the API's answer.
+/// Builds the body of the v2 API's response.
 fn response_json(result: &Result<StoreEvent, StoreError>) -> Value {
     let error = match result {
         Ok(event) => return event_json(event),
@@ -243,12 +242,14 @@ fn node(view: &NodeView, ttl: bool) -> Value {
     node.into()
 }
 
-/// The same body with all children sorted by key: the recordings have some in random order.
+/// Sorts all children by key, because the recording has some in random order.
 fn with_sorted_nodes(mut body: Value) -> Value {
     fn sort(node: &mut Value) {
         if let Some(nodes) = node.get_mut("nodes").and_then(Value::as_array_mut) {
             nodes.sort_by_key(|node| text(node, "key").to_string());
-            nodes.iter_mut().for_each(sort);
+            for node in nodes {
+                sort(node);
+            }
         }
     }
     if let Some(node) = body.get_mut("node") {

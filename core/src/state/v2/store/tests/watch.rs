@@ -1,4 +1,4 @@
-//! Watch rules beyond those that the recordings of etcd show.
+//! Tests of v2 watch rules that the etcd transcript does not cover.
 
 use alloc::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ fn watch(path: &str, recursive: bool, stream: bool, since: u64) -> Watch {
     Watch { path: path.into(), recursive, stream, since }
 }
 
-/// A store with its hub, and the events of the watchers: the index, and whether it was the last.
+/// A store, its hub, and the delivered events as watcher ID, index, and whether it was the last.
 struct Fixture {
     store: Store,
     hub: WatchHub<u64>,
@@ -168,9 +168,10 @@ fn catch_up_with_same_store_delivers_nothing() {
     assert_eq!(world.hub.len(), 1);
 }
 
-/// The rules for live events, in a slow and simple form.
+/// A naive implementation of the matching rules for live events.
 fn matches_watch(watch: &Watch, event: &StoreEvent, before: &StoreImage) -> bool {
-    let (path, key) = (&*clean(&watch.path), &*event.node.path);
+    let path = &*clean(&watch.path);
+    let key = &*event.node.path;
     if event.refresh || event.index < watch.since {
         return false;
     }
@@ -206,8 +207,8 @@ proptest! {
             let mut before = world.store.image();
             let mut expected = Vec::new();
             for change in world.store.clone().apply(command).changes {
-                // If several nodes expire together, each event is judged by the state that the
-                // earlier ones left.
+                // If several nodes expire together, match each event against the state just before
+                // it.
                 let event = change.event();
                 waiting.retain(|id, watch| {
                     let is_match = matches_watch(watch, event, &before);
@@ -252,7 +253,7 @@ proptest! {
     }
 }
 
-/// The image after an event; only an expiry changes it.
+/// Returns the image after `event` if that is an expiry, and otherwise the same image.
 fn image_after(image: &StoreImage, event: &StoreEvent) -> StoreImage {
     let mut store = Store::from_image(image.clone());
     if event.action == Action::Expire {

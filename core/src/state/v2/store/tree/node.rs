@@ -1,4 +1,4 @@
-//! Files and directories.
+//! The in-memory representation of a file or directory in the v2 store.
 
 use alloc::borrow::Cow;
 use core::ops::Deref;
@@ -9,48 +9,39 @@ use triomphe::ThinArc;
 use super::DirectoryId;
 use crate::state::tree::TreeEntry;
 
-/// A file or a directory, with its name and its value in one piece of memory. A clone shares it.
+/// A file or directory, with its name and value in one allocation that clones share.
 #[derive(Clone)]
 pub(crate) struct TreeNode(ThinArc<NodeHeader, u8>);
 
-/// What a node has besides its name and its value.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct NodeHeader {
     /// Store index of its creation.
     pub(crate) created: u64,
     /// Store index of the last change of its value.
     pub(crate) modified: u64,
-    /// When it expires, in Unix nanoseconds.
+    /// The expiry time, in Unix nanoseconds.
     pub(crate) expires: Option<i64>,
     /// The length of the name, which comes before the value.
     name_len: u32,
     is_directory: bool,
 }
 
-/// What a node is made of, besides its name.
+/// The fields for building a [`TreeNode`]. See [`NodeHeader`].
 #[derive(Clone, Debug)]
 pub(crate) struct NodeDraft<'a> {
-    /// As in [`NodeHeader`].
     pub(crate) created: u64,
-    /// As in [`NodeHeader`].
     pub(crate) modified: u64,
-    /// As in [`NodeHeader`].
     pub(crate) expires: Option<i64>,
-    /// What it is.
     pub(crate) content: NodeContent<'a>,
 }
 
-/// What a node holds.
 #[derive(Clone, Debug)]
 pub(crate) enum NodeContent<'a> {
-    /// A file and its value.
     File(Cow<'a, [u8]>),
-    /// A directory.
     Directory(DirectoryId),
 }
 
 impl NodeDraft<'_> {
-    /// The node of this name.
     pub(crate) fn build(&self, name: &str) -> TreeNode {
         let id;
         let (is_directory, content) = match &self.content {
@@ -61,15 +52,15 @@ impl NodeDraft<'_> {
             }
         };
         let Self { created, modified, expires, .. } = *self;
-        let length = u32::try_from(name.len()).expect("no request holds such a name");
-        let header = NodeHeader { created, modified, expires, name_len: length, is_directory };
+        let name_len = u32::try_from(name.len()).expect("a name is shorter than 4 GiB");
+        let header = NodeHeader { created, modified, expires, name_len, is_directory };
         TreeNode(ThinArc::from_header_and_slice(header, &[name.as_bytes(), content].concat()))
     }
 }
 
 impl TreeNode {
     pub(crate) fn name(&self) -> &str {
-        str::from_utf8(self.split().0).expect("a name is text")
+        str::from_utf8(self.split().0).expect("a name is UTF-8")
     }
 
     pub(crate) fn is_directory(&self) -> bool {
@@ -81,17 +72,17 @@ impl TreeNode {
         Some(DirectoryId(u64::from_le_bytes(*id)))
     }
 
-    /// The value of a file.
+    /// Returns the value, or `None` for a directory.
     pub(crate) fn value(&self) -> Option<&[u8]> {
         (!self.is_directory).then(|| self.split().1)
     }
 
-    /// The value of a file, which keeps the memory of the node.
+    /// Returns the value without copying it. It keeps the node's allocation alive.
     pub(crate) fn shared_value(&self) -> Option<Bytes> {
         (!self.is_directory).then(|| Bytes::from_owner(NodeValue(self.clone())))
     }
 
-    /// The name, and what comes after it.
+    /// Returns the name, and the value or directory ID.
     fn split(&self) -> (&[u8], &[u8]) {
         self.0.slice.split_at(self.name_len as usize)
     }
@@ -111,7 +102,6 @@ impl TreeEntry for TreeNode {
     }
 }
 
-/// The value of a file.
 struct NodeValue(TreeNode);
 
 impl AsRef<[u8]> for NodeValue {

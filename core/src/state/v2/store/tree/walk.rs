@@ -1,4 +1,4 @@
-//! Visiting and building whole trees without recursion.
+//! Walks and builds the tree of the v2 store without recursion.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -7,18 +7,17 @@ use super::{Children, DirectoryId, NodeContent, NodeDraft, NodeTree, TreeNode, n
 
 /// Visits every node of a tree, parents before children, and children in bytewise order.
 pub(crate) trait NodeVisitor {
-    /// Called for each node, with its name and clean path. `first` says whether it is the first in
-    /// its directory.
+    /// Called for each node, with its name and clean path. `first` marks a directory's first child.
     fn enter(&mut self, name: &str, path: &str, node: &TreeNode, first: bool);
     /// Called after the last child of a directory.
-    fn leave(&mut self);
+    fn leave(&mut self) {}
     /// Whether [`NodeTree::resume_walk`] pauses after the node that was just entered.
     fn should_pause(&self) -> bool {
         false
     }
 }
 
-/// How far a walk has come. It borrows nothing, so the walk can go on in another task.
+/// The position of a paused walk. It borrows nothing, so the walk can resume in another task.
 #[derive(Clone)]
 pub(crate) struct WalkCursor {
     path: String,
@@ -26,34 +25,41 @@ pub(crate) struct WalkCursor {
     stack: Vec<WalkFrame>,
 }
 
-/// A directory that is being walked.
 #[derive(Clone)]
 struct WalkFrame {
     id: DirectoryId,
-    /// The length of its path.
+    /// The length of the directory's path.
     path_len: usize,
-    /// The child after which the walk goes on.
+    /// The child after which the walk resumes.
     last: Option<TreeNode>,
 }
 
 impl NodeTree {
-    /// Shows all nodes to `visitor`.
+    /// Calls `visit` with the path of each node and the node, in the order of [`NodeVisitor`].
+    pub(crate) fn for_each_node(&self, visit: impl FnMut(&str, &TreeNode)) {
+        struct Visitor<F>(F);
+        impl<F: FnMut(&str, &TreeNode)> NodeVisitor for Visitor<F> {
+            fn enter(&mut self, _: &str, path: &str, node: &TreeNode, _: bool) {
+                (self.0)(path, node);
+            }
+        }
+        self.walk(&mut Visitor(visit));
+    }
+
     pub(crate) fn walk(&self, visitor: &mut impl NodeVisitor) {
         let mut walk = self.begin_walk(visitor);
         while !self.resume_walk(&mut walk, visitor) {}
     }
 
-    /// Shows the root to `visitor`.
+    /// Visits the root, and returns the cursor for the rest of the walk.
     pub(crate) fn begin_walk(&self, visitor: &mut impl NodeVisitor) -> WalkCursor {
         visitor.enter("", "/", &self.root, true);
         let id = self.root.directory().expect("the root is a directory");
-        WalkCursor {
-            path: String::new(),
-            stack: alloc::vec![WalkFrame { id, path_len: 0, last: None }],
-        }
+        let stack = alloc::vec![WalkFrame { id, path_len: 0, last: None }];
+        WalkCursor { path: String::new(), stack }
     }
 
-    /// Goes on with a walk of this tree until `visitor` has enough. Returns true at the end.
+    /// Resumes a walk until `visitor` asks for a pause. Returns true at the end.
     pub(crate) fn resume_walk(
         &self,
         walk: &mut WalkCursor,
@@ -76,11 +82,9 @@ impl NodeTree {
                 continue;
             };
             level.last = Some(node.clone());
-            stack.extend(node.directory().map(|id| WalkFrame {
-                id,
-                path_len: path.len(),
-                last: None,
-            }));
+            if let Some(id) = node.directory() {
+                stack.push(WalkFrame { id, path_len: path.len(), last: None });
+            }
             if visitor.should_pause() {
                 return false;
             }
@@ -89,7 +93,7 @@ impl NodeTree {
     }
 }
 
-/// Builds a tree from the leaves up, as a dump is read.
+/// Builds a tree from the leaves up, while a dump is decoded.
 pub(crate) struct TreeBuilder {
     tree: NodeTree,
 }
@@ -99,12 +103,11 @@ impl TreeBuilder {
         Self { tree: NodeTree::new() }
     }
 
-    /// Makes a directory from its children.
-    pub(crate) fn directory(&mut self, children: ChildrenBuilder) -> NodeContent<'static> {
-        NodeContent::Directory(self.tree.add_directory(children.0))
+    pub(crate) fn directory(&mut self, children: Children) -> NodeContent<'static> {
+        NodeContent::Directory(self.tree.add_directory(children))
     }
 
-    /// Drops a node that is not used after all, and everything below it.
+    /// Drops a node that a duplicate has replaced, and its descendants.
     pub(crate) fn discard(&mut self, node: &TreeNode) {
         let mut stack = Vec::from_iter(node.directory());
         while let Some(id) = stack.pop() {
@@ -114,7 +117,7 @@ impl TreeBuilder {
         }
     }
 
-    /// The tree below `root`. `None` if `root` is a file or expires.
+    /// Returns the tree with this root, or `None` if the root is a file or has a TTL.
     pub(crate) fn finish(mut self, root: &NodeDraft<'_>) -> Option<NodeTree> {
         let root = root.build("");
         root.directory().filter(|_| root.expires.is_none())?;
@@ -122,43 +125,16 @@ impl TreeBuilder {
         if let Some(id) = unused.directory() {
             self.tree.directories.remove_mut(&id);
         }
-        let mut summary = TreeSummary { expiring: Vec::new(), bytes: 0 };
-        self.tree.walk(&mut summary);
-        self.tree.bytes = summary.bytes;
-        for (path, expires) in summary.expiring {
+        let mut expiring = Vec::new();
+        let mut bytes = 0;
+        self.tree.for_each_node(|path, node| {
+            bytes += if path == "/" { 0 } else { node_bytes(node) };
+            expiring.extend(node.expires.map(|expires| (String::from(path), expires)));
+        });
+        self.tree.bytes = bytes;
+        for (path, expires) in expiring {
             self.tree.reschedule(&path, None, Some(expires));
         }
         Some(self.tree)
     }
-}
-
-/// The children of a directory that is being built.
-pub(crate) struct ChildrenBuilder(Children);
-
-impl ChildrenBuilder {
-    pub(crate) fn new() -> Self {
-        Self(Children::new())
-    }
-
-    /// Adds a node. Returns the previous node of that name.
-    pub(crate) fn insert(&mut self, node: TreeNode) -> Option<TreeNode> {
-        self.0.insert(node)
-    }
-}
-
-/// What a tree must know about its nodes.
-struct TreeSummary {
-    expiring: Vec<(String, i64)>,
-    bytes: u64,
-}
-
-impl NodeVisitor for TreeSummary {
-    fn enter(&mut self, _: &str, path: &str, node: &TreeNode, _: bool) {
-        if path != "/" {
-            self.bytes += node_bytes(node);
-        }
-        self.expiring.extend(node.expires.map(|expires| (path.into(), expires)));
-    }
-
-    fn leave(&mut self) {}
 }

@@ -1,84 +1,16 @@
-//! Just enough JSON for the dump: a writer that escapes as Go does, and a reader with no limit on
-//! nesting, because the tree of keys has none.
+//! A JSON pull parser for the v2 dump. It has no nesting limit, because the key tree has none.
 
+use crate::base::scan;
 use alloc::borrow::Cow;
 use alloc::string::String;
 use alloc::vec::Vec;
-use core::fmt;
 
-use crate::base::json::go;
-use crate::base::scan;
-
-/// Appends JSON text.
-pub(super) struct DumpWriter<'a>(pub(super) &'a mut Vec<u8>);
-
-impl DumpWriter<'_> {
-    /// Appends text as it is.
-    pub(super) fn raw(&mut self, text: &str) {
-        self.0.extend_from_slice(text.as_bytes());
-    }
-
-    /// Appends a number.
-    pub(super) fn number(&mut self, number: u64) {
-        self.raw(itoa::Buffer::new().format(number));
-    }
-
-    /// Appends something as a string that needs no escapes.
-    pub(super) fn display(&mut self, value: impl fmt::Display) {
-        self.format(format_args!("\"{value}\""));
-    }
-
-    /// Appends bytes as a string. Bytes that are not UTF-8 are each replaced by U+FFFD. Returns
-    /// whether all bytes were written as they are.
-    pub(super) fn string(&mut self, bytes: &[u8]) -> bool {
-        let plain = go::is_plain(bytes);
-        if plain {
-            self.0.reserve(bytes.len() + 2);
-            self.0.push(b'"');
-            self.0.extend_from_slice(bytes);
-            self.0.push(b'"');
-        } else {
-            go::write_string(self, bytes).expect("writing to a vector cannot fail");
-        }
-        plain
-    }
-
-    /// Appends bytes as a string. If they are not UTF-8, appends another member with the bytes in
-    /// hexadecimal. `hex` is the comma, the name and the colon of that member.
-    pub(super) fn value(&mut self, bytes: &[u8], hex: &str) {
-        if !self.string(bytes) && core::str::from_utf8(bytes).is_err() {
-            self.raw(hex);
-            self.raw("\"");
-            for byte in bytes {
-                self.format(format_args!("{byte:02x}"));
-            }
-            self.raw("\"");
-        }
-    }
-
-    fn format(&mut self, arguments: fmt::Arguments<'_>) {
-        fmt::Write::write_fmt(self, arguments).expect("writing to a vector cannot fail");
-    }
-}
-
-impl fmt::Write for DumpWriter<'_> {
-    fn write_str(&mut self, text: &str) -> fmt::Result {
-        self.raw(text);
-        Ok(())
-    }
-}
-
-/// What is wrong with a dump, and where.
-#[derive(Debug)]
+/// A syntax or schema error in a dump.
+#[derive(Debug, thiserror::Error)]
+#[error("byte {offset}: {message}")]
 pub(super) struct ParseError {
     offset: usize,
     message: &'static str,
-}
-
-impl fmt::Display for ParseError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "byte {}: {}", self.offset, self.message)
-    }
 }
 
 /// Parses JSON text. It is strict, except for members that are skipped.
@@ -89,35 +21,31 @@ pub(super) struct DumpReader<'a> {
 
 impl<'a> DumpReader<'a> {
     pub(super) fn new(bytes: &'a [u8]) -> Result<Self, ParseError> {
-        let text = core::str::from_utf8(bytes);
-        let text =
-            text.map_err(|e| ParseError { offset: e.valid_up_to(), message: "expected UTF-8" })?;
+        let text = str::from_utf8(bytes)
+            .map_err(|e| ParseError { offset: e.valid_up_to(), message: "expected UTF-8" })?;
         Ok(Self { text, offset: 0 })
     }
 
-    /// The error for the current position.
+    /// Returns an error at the current position.
     pub(super) fn malformed(&self, message: &'static str) -> ParseError {
         ParseError { offset: self.offset, message }
     }
 
-    /// Takes a punctuation mark if it comes next.
+    /// Consumes `punct` if it comes next, and returns whether it did.
     pub(super) fn eat(&mut self, punct: u8) -> bool {
         self.peek();
         self.eat_byte(punct)
     }
 
-    /// Takes a punctuation mark.
     pub(super) fn expect(&mut self, punct: u8, message: &'static str) -> Result<(), ParseError> {
         if self.eat(punct) { Ok(()) } else { Err(self.malformed(message)) }
     }
 
-    /// Takes `null` if it comes next.
     pub(super) fn eat_null(&mut self) -> bool {
         self.eat_word("null")
     }
 
-    /// Takes the name of the next member of an object and its colon, or the object's end. `first`
-    /// says whether this is the first member.
+    /// Consumes the next member name and its colon, or returns `None` at the end of the object.
     pub(super) fn next_member(&mut self, first: bool) -> Result<Option<Cow<'a, str>>, ParseError> {
         if self.eat(b'}') {
             return Ok(None);
@@ -153,16 +81,15 @@ impl<'a> DumpReader<'a> {
 
     pub(super) fn boolean(&mut self) -> Result<bool, ParseError> {
         if self.eat_word("true") {
-            return Ok(true);
-        }
-        if self.eat_word("false") {
+            Ok(true)
+        } else if self.eat_word("false") {
             Ok(false)
         } else {
             Err(self.malformed("expected true or false"))
         }
     }
 
-    /// Takes a string. It is copied only if it has escapes, which is rare.
+    /// Parses a string. It is copied only if it has escapes, which is rare.
     pub(super) fn string(&mut self) -> Result<Cow<'a, str>, ParseError> {
         self.expect(b'"', "expected a string")?;
         let plain = self.plain();
@@ -180,7 +107,7 @@ impl<'a> DumpReader<'a> {
         }
     }
 
-    /// Takes the text up to the next quote, backslash or control character.
+    /// Consumes the text up to the next quote, backslash or control character.
     fn plain(&mut self) -> &'a str {
         let rest = &self.text[self.offset..];
         let ends = |word| {
@@ -191,7 +118,7 @@ impl<'a> DumpReader<'a> {
         plain
     }
 
-    /// Takes a string of hexadecimal digits as the bytes that they stand for.
+    /// Parses a string of hex-encoded bytes.
     pub(super) fn hex(&mut self) -> Result<Vec<u8>, ParseError> {
         let text = self.string()?;
         let byte = |pair: &[u8]| match pair {
@@ -225,8 +152,7 @@ impl<'a> DumpReader<'a> {
                 }
                 _ => return Err(self.malformed("expected a value")),
             }
-            let more = depth > 0;
-            if !more {
+            if depth == 0 {
                 return Ok(());
             }
         }
@@ -240,8 +166,7 @@ impl<'a> DumpReader<'a> {
         }
     }
 
-    /// The character of an escape whose backslash was taken. Half a surrogate pair becomes U+FFFD,
-    /// as in Go.
+    /// Parses an escape after its backslash. A lone surrogate becomes U+FFFD, as in Go.
     fn escape(&mut self) -> Result<char, ParseError> {
         Ok(match self.next() {
             Some(punct @ (b'"' | b'\\' | b'/')) => char::from(punct),
@@ -268,7 +193,7 @@ impl<'a> DumpReader<'a> {
         })
     }
 
-    /// Four hexadecimal digits.
+    /// Parses the four hex digits of a `\u` escape.
     fn code_unit(&mut self) -> Result<u32, ParseError> {
         let mut unit = 0;
         for _ in 0..4 {
@@ -285,7 +210,7 @@ impl<'a> DumpReader<'a> {
         found
     }
 
-    /// The next byte after white space.
+    /// Skips white space, and returns the next byte without consuming it.
     fn peek(&mut self) -> Option<u8> {
         loop {
             match self.text.as_bytes().get(self.offset) {
