@@ -1,5 +1,6 @@
-//! The data directory: the log, the snapshots, the small files, and where each of them is.
+//! The data directory of a member: the write-ahead log, snapshots, checkpoints and metadata files.
 
+mod catalog;
 pub mod checkpoint;
 pub mod directory;
 pub mod disk_state;
@@ -12,3 +13,18 @@ pub(crate) mod peers;
 pub mod provenance;
 pub mod snap;
 pub mod wal;
+
+use alloc::vec::Vec;
+
+use crate::base::disk::{DiskOps, Op, Ticket};
+
+/// Syncs directories, which makes the file names in them durable.
+fn sync_dirs(dirs: &[&str], ops: &mut DiskOps) -> Vec<Ticket> {
+    dirs.iter().map(|dir| sync_dir(dir, ops)).collect()
+}
+
+fn sync_dir(dir: &str, ops: &mut DiskOps) -> Ticket {
+    let ticket = ops.ticket();
+    ops.push(Op::SyncDir { path: dir.into(), ticket });
+    ticket
+}

@@ -1,8 +1,7 @@
-//! Creates a complete data directory for a member that has not run on it.
+//! Creates a complete data directory from a backup, or from the data of an etcd member.
 //!
-//! The content comes from the data of an etcd member, or from a backup. The caller has it written
-//! under a temporary name, and renames it when all of it is durable. So an interrupted run leaves
-//! nothing that could be started.
+//! The caller has the directory written under a temporary name, and renames it once it is durable.
+//! So an interrupted run leaves nothing that a member could start from.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeSet;
@@ -14,6 +13,7 @@ use super::disk_state::ROOT;
 use super::dump::StateSnapshot;
 use super::provenance::Provenance;
 use super::snap::{self, SaveEvent, SnapshotEncoder, SnapshotWriter};
+use super::sync_dirs;
 use super::wal::{self, Wal, WalBatch, location};
 use crate::base::disk::{AtomicWrite, DiskError, DiskOps, Op, OpResult, Ticket};
 use crate::base::error::Refusal;
@@ -22,16 +22,16 @@ pub use crate::compat::storage::directory::*;
 use crate::raft::{Entry, HardState, Snapshot};
 use crate::state::cluster::identity::Identity;
 
-/// Entries go into batches of about this many bytes.
+/// The approximate size of a batch of log entries.
 const BATCH_BYTES: usize = 4 << 20;
 
-/// A state is encoded, written and synced in chunks of about this many bytes.
+/// The approximate size of the chunks in which a state is encoded, written and synced.
 const CHUNK_BYTES: usize = 8 << 20;
 
-/// The content of a data directory, except its identity, which every directory gets for itself.
+/// The content of a data directory, except its identity, which is always newly generated.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DataDirContent {
-    /// The member and the cluster that it belongs to.
+    /// The member and the cluster that the directory belongs to.
     pub owner: LogOwner,
     /// The term, the vote and the commit index.
     pub hard_state: HardState,
@@ -41,15 +41,15 @@ pub struct DataDirContent {
     pub entries: Vec<Entry>,
 }
 
-/// A data directory that is being written. It must be told the result of every disk operation.
+/// Writes a new data directory. Pass it the result of every disk operation.
 #[derive(Debug)]
 pub struct DataDirWriter {
     content: DataDirContent,
     entropy: [u8; 32],
     segment_bytes: u64,
-    /// Where the log will be, if not in the directory.
+    /// The location of the log, if it is outside the data directory.
     wal_dir: Option<String>,
-    /// The state of the snapshot, if that has no data.
+    /// The state to encode in place of the snapshot's data.
     state: Option<StateSnapshot>,
     provenance: Option<Provenance>,
     stage: DataDirStage,
@@ -67,8 +67,8 @@ enum DataDirStage {
 }
 
 impl DataDirWriter {
-    /// Begins to write. The incarnation of the new directory and the salt of its log are made from
-    /// `entropy`, which comes from the platform. The segments of the log are `segment_bytes` long.
+    /// Starts writing. `entropy` comes from the platform, and seeds the directory's incarnation and
+    /// the log's salt. `segment_bytes` is the size of a log segment.
     pub fn begin(
         content: DataDirContent,
         entropy: [u8; 32],
@@ -96,8 +96,8 @@ impl DataDirWriter {
         self
     }
 
-    /// Has the snapshot written with `state`, if there is one, in place of its data. The state is encoded
-    /// in chunks, so it may be larger than the memory.
+    /// Writes `state`, if given, in place of the snapshot's data. It is encoded in chunks, so it
+    /// may exceed the available memory.
     #[must_use]
     pub fn with_state(mut self, state: Option<StateSnapshot>) -> Self {
         self.state = state;
@@ -149,7 +149,10 @@ impl DataDirWriter {
                 SaveEvent::Progress | SaveEvent::Unrelated => write_chunk(saver, rest, ops),
             },
             DataDirStage::Log(mut wal, last) => match wal.handle(done, ops) {
-                wal::WalEvent::Durable(ticket) if ticket == last => sync_dirs(ops),
+                wal::WalEvent::Durable(ticket) if ticket == last => {
+                    let tickets = sync_dirs(&[snap::DIR, wal::DIR, ROOT, ""], ops);
+                    DataDirStage::Directories(tickets.into_iter().collect())
+                }
                 wal::WalEvent::Fault(error) => return Err(write_error(&error)),
                 _ => match wal.full() {
                     Some(error) => return Err(write_error(error)),
@@ -184,7 +187,7 @@ impl DataDirWriter {
 
     fn write_log(&self, base: LogId, ops: &mut DiskOps) -> DataDirStage {
         let DataDirContent { owner, hard_state, entries, .. } = &self.content;
-        let start = crate::raft::HardState { commit: base.index, ..wal::HardState::default() };
+        let start = HardState { commit: base.index, ..HardState::default() };
         let mut wal =
             Wal::create(*owner, wal::salt(&self.entropy), self.segment_bytes, start, base, ops);
         let mut rest = entries.as_slice();
@@ -215,7 +218,7 @@ fn write_chunk(
     DataDirStage::Snapshot(saver, rest)
 }
 
-/// How many entries go into one batch: at least one, if there is one.
+/// Returns the number of entries for the next batch, which is 0 only if `entries` is empty.
 fn batch_len(entries: &[Entry]) -> usize {
     let mut bytes = 0;
     let fits = entries.iter().take_while(|entry| {
@@ -224,15 +227,6 @@ fn batch_len(entries: &[Entry]) -> usize {
         before < BATCH_BYTES
     });
     fits.count()
-}
-
-fn sync_dirs(ops: &mut DiskOps) -> DataDirStage {
-    let sync = |path: &str| {
-        let ticket = ops.ticket();
-        ops.push(Op::SyncDir { path: path.into(), ticket });
-        ticket
-    };
-    DataDirStage::Directories([snap::DIR, wal::DIR, ROOT, ""].map(sync).into())
 }
 
 fn check_result(done: &OpResult) -> Result<(), Refusal> {

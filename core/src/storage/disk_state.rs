@@ -1,4 +1,4 @@
-//! Tells from its listings alone what a data directory holds.
+//! The paths in a data directory, and the classification of a directory by its listing.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -14,37 +14,37 @@ pub const WAL: &str = "quorate/wal";
 pub const SNAP: &str = "quorate/snap";
 /// The identity of this data directory.
 pub const IDENTITY: &str = "quorate/identity";
-/// What this data directory has registered with a discovery service.
+/// The member's registration with a discovery service.
 pub const REGISTRATION: &str = "quorate/registration";
-/// Marks the data directory of a proxy. It is beside [`ROOT`], which only a member makes.
+/// Marks the data directory of a proxy. It is outside [`ROOT`], which only a member creates.
 pub const PROXY: &str = "quorate.proxy";
-/// What this member knows about the data directories of its peers.
+/// The recorded incarnations and boot IDs of the peers.
 pub const PEERS: &str = "quorate/peers";
-/// The members that this one was told about when it joined, until its log has them.
+/// The member list received when joining, kept until the log contains it.
 pub const JOIN_MEMBERS: &str = "quorate/told";
-/// A new password for root, left by the owner of the directory.
+/// A new password for root, placed there by an operator.
 pub const NEW_ROOT: &str = crate::state::v2::auth::new_root::PATH;
-/// The lock file. It is beside [`ROOT`], not within it, so that taking the lock creates no member.
+/// The lock file. It is outside [`ROOT`], so that taking the lock does not create a member.
 pub const LOCK: &str = "quorate.lock";
 /// The lock file in the directory of `-wal-dir`.
 pub const LOG_LOCK: &str = "quorate-wal.lock";
 
-/// What a data directory holds.
+/// The kind of data in a data directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum DiskState {
-    /// Nothing, or a start that got no further than an identity.
+    /// No data, or only the identity file of an interrupted first start.
     Empty,
     /// A member of Quorate, with a log.
     Member,
     /// A proxy of Quorate.
     Proxy,
-    /// Data of etcd, with the entries that show it.
+    /// etcd's data, with the directory entries that identify it.
     Etcd(Vec<String>),
-    /// Something else, with the entries that are unknown.
+    /// Unknown data, with the unrecognized directory entries.
     Foreign(Vec<String>),
 }
 
-/// Judges a data directory by its entries and, if there is one, those of its log directory.
+/// Classifies a data directory by its listing and the listing of its log directory.
 pub fn classify(root: &[DirEntry], wal: &[DirEntry]) -> DiskState {
     if wal.iter().any(|entry| is_segment(&entry.name)) {
         return DiskState::Member;
@@ -64,24 +64,25 @@ pub fn classify(root: &[DirEntry], wal: &[DirEntry]) -> DiskState {
     }
 }
 
-/// Whether a directory holds only lock files and what the system leaves there. A complete data
-/// directory can be created in it.
+/// Whether a directory has only lock and system files, so that a data directory can go there.
 pub fn is_vacant(listing: &[DirEntry]) -> bool {
-    let is_lock = |name: &str| name == LOCK || name == LOG_LOCK;
-    listing.iter().all(|entry| is_lock(&entry.name) || is_system_file(&entry.name))
+    listing.iter().all(|entry| is_lock_file(&entry.name) || is_system_file(&entry.name))
 }
 
 fn is_segment(name: &str) -> bool {
     name.strip_suffix(".wal").is_some_and(|stem| !stem.is_empty())
 }
 
-fn is_quorate_file(name: &str) -> bool {
-    let locks = name == LOCK || name == LOG_LOCK;
-    locks || name == ROOT || name == PROXY || name.strip_suffix(".tmp") == Some(PROXY)
+fn is_lock_file(name: &str) -> bool {
+    name == LOCK || name == LOG_LOCK
 }
 
-/// What etcd creates at the top of a data directory: 0.4 makes `conf`, `log`, `snapshot` and
-/// `standby_info`, 2.0.0 makes `wal` and `snap`, later releases make `member` and `proxy`.
+fn is_quorate_file(name: &str) -> bool {
+    is_lock_file(name) || name == ROOT || name == PROXY || name.strip_suffix(".tmp") == Some(PROXY)
+}
+
+/// Whether etcd creates this top-level entry: 0.4 has `conf`, `log`, `snapshot` and
+/// `standby_info`, 2.0.0 has `wal` and `snap`, and later releases have `member` and `proxy`.
 fn is_etcd_file(name: &str) -> bool {
     matches!(
         name,
@@ -89,7 +90,7 @@ fn is_etcd_file(name: &str) -> bool {
     )
 }
 
-/// What a file system or a desktop leaves in any directory.
+/// Whether a file system or desktop may leave this entry in any directory.
 fn is_system_file(name: &str) -> bool {
     name == "lost+found" || name.starts_with('.')
 }

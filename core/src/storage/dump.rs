@@ -1,10 +1,10 @@
-//! The replicated state as bytes: the data of a snapshot, and of a backup.
+//! Encodes and decodes the replicated state, as stored in snapshots and backups.
 //!
-//! Until the cluster has switched to the v3 API, this is the dump of the v2 store in JSON, which
-//! members of etcd and earlier releases read too. After the switch, it is a byte 1, and then sections:
-//! the length of the name (1 byte), the name, the length of the content (8 bytes, little-endian), and
-//! the content. The data of a [checkpoint](super::checkpoint) begins with a byte 2 instead, and has the
-//! section `manifest` in place of `keys`.
+//! Until the cluster enables v3, the encoding is the JSON dump of the v2 store, which etcd and
+//! earlier releases can read too. After that, it is the byte 1 followed by sections. A section is
+//! the length of its name (1 byte), the name, the length of its content (8 bytes, little-endian)
+//! and the content. A [checkpoint](super::checkpoint) begins with the byte 2 instead, and has a
+//! `manifest` section in place of `keys`.
 
 mod chunks;
 mod section;
@@ -17,34 +17,33 @@ use core::ops::RangeInclusive;
 use bytes::Bytes;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::wal::cursor::Cursor;
 use crate::base::redact::Redact;
 pub use crate::compat::storage::dump::*;
 use crate::state::entry::redactor::Redactor;
-use crate::state::v2::store;
+use crate::state::v2::store::{Store, StoreImage};
 use crate::state::v3::alarms::Alarms;
-use crate::state::v3::auth;
-use crate::state::v3::keyspace;
+use crate::state::v3::auth::{USERS_VERSION, UsersImage};
+use crate::state::v3::keyspace::{KEYSPACE_VERSION, KeyspaceDecodeError, KeyspaceImage};
 pub(crate) use chunks::StateChunks;
 pub(super) use section::SectionEncoder;
 
-/// The first byte of a dump with sections. That of JSON is a brace.
+/// The first byte of an encoding with sections. JSON begins with a brace.
 const SECTIONS_TAG: u8 = 1;
 
-/// The first byte of a dump whose v3 records are in segments.
+/// The first byte of an encoding whose v3 records are in segments.
 const SEGMENTED_TAG: u8 = 2;
 
-/// Bytes of the keys' section up to which values are copied even if they could be shared. A few values
-/// must not keep a large file alive, and only larger stores move theirs into segments.
+/// Values are copied out of a `keys` section up to this size, even if they could be shared. A few
+/// values must not keep a large file alive, and only larger keyspaces move theirs into segments.
 const MAX_COPIED_BYTES: usize = 1 << 20;
 
-/// Stands for a snapshot of etcd that has v3 data. It is no dump: [`StateSnapshot::decode`] refuses it.
+/// A placeholder for an etcd snapshot with v3 data. [`StateSnapshot::decode`] rejects it.
 pub(crate) const ETCD_V3: &[u8] = b"\xffetcd v3";
 
-/// The versions of the format.
+/// The supported format versions.
 pub(super) const VERSIONS: RangeInclusive<u32> = 1..=3;
 
-/// The version of a dump: 1 for the v2 store alone, 2 with sections, 3 with a manifest.
+/// Returns the format version: 1 for the v2 store alone, 2 with sections, 3 with a manifest.
 pub(super) fn version(dump: &[u8]) -> u32 {
     match dump.first() {
         Some(&SEGMENTED_TAG) => 3,
@@ -53,7 +52,7 @@ pub(super) fn version(dump: &[u8]) -> u32 {
     }
 }
 
-/// The manifest in a dump, if it has one.
+/// Returns the `manifest` section of a checkpoint.
 pub(super) fn manifest(dump: &[u8]) -> Option<&[u8]> {
     let mut rest = dump.strip_prefix(&[SEGMENTED_TAG])?;
     loop {
@@ -65,22 +64,43 @@ pub(super) fn manifest(dump: &[u8]) -> Option<&[u8]> {
     }
 }
 
+/// An error from decoding a [`StateSnapshot`]. Each variant holds the message for the operator.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum StateDecodeError {
+    /// The data is corrupt or incomplete.
+    #[error("{0}")]
+    Damaged(String),
+    /// The data has an unknown section, or a newer version of a section. It may be intact.
+    #[error("{0}")]
+    LaterRelease(String),
+}
+
+impl StateDecodeError {
+    /// Classifies the failure to decode a section whose first byte is its format version.
+    fn in_section(content: &[u8], supported: u8, message: String) -> Self {
+        match content.first() {
+            Some(version) if *version > supported => Self::LaterRelease(message),
+            _ => Self::Damaged(message),
+        }
+    }
+}
+
 /// The replicated state of a member.
 #[derive(Clone, Debug)]
 pub struct StateSnapshot {
     /// The store of the v2 API, with the members and users of the cluster.
-    pub store: store::StoreImage,
-    /// What the v3 API has, once the cluster has switched to it.
+    pub store: StoreImage,
+    /// The state of the v3 API, once the cluster has enabled it.
     pub v3: Option<V3State>,
 }
 
-/// The state that only the v3 API has.
+/// The replicated state of the v3 API.
 #[derive(Clone, Debug)]
 pub struct V3State {
     /// The keys and leases.
-    pub keys: keyspace::KeyspaceImage,
+    pub keys: KeyspaceImage,
     /// The users, roles and logins.
-    pub users: auth::UsersImage,
+    pub users: UsersImage,
     /// The alarms.
     pub alarms: Alarms,
 }
@@ -88,17 +108,17 @@ pub struct V3State {
 impl Default for StateSnapshot {
     /// The state of a new cluster.
     fn default() -> Self {
-        Self { store: store::Store::new().image(), v3: None }
+        Self { store: Store::new().image(), v3: None }
     }
 }
 
 impl StateSnapshot {
-    /// The dump as bytes. They depend only on the replicated state.
+    /// Encodes the state. The result depends only on the replicated state.
     pub fn encode(&self) -> Bytes {
         self.encode_with(None)
     }
 
-    /// The dump as bytes, without what the veil hides.
+    /// Encodes the state, redacted for a recording.
     pub fn encode_redacted(&self, redactor: &Redactor) -> Bytes {
         let mut bytes = Vec::from(self.encode_with(Some(redactor)));
         redactor.scrub(&mut bytes);
@@ -121,84 +141,89 @@ impl StateSnapshot {
         out.into()
     }
 
-    /// About how many bytes the keys of both APIs take, with their values.
+    /// Returns the approximate size of the keys and values of both APIs.
     pub(crate) fn bytes(&self) -> u64 {
         self.store.bytes() + self.v3.as_ref().map_or(0, |v3| v3.keys.bytes())
     }
 
-    /// Reads a dump, of this program or of etcd.
+    /// Decodes a state that Quorate or etcd has encoded.
     ///
     /// # Errors
-    /// If it is none, or a later release has written it: a description of the problem.
+    /// Returns a message if the data is damaged or was written by a later release.
     pub fn decode(dump: &[u8]) -> Result<Self, String> {
-        Self::decode_with(dump, keyspace::KeyspaceImage::decode)
+        Self::try_decode(dump, None).map_err(|error| error.to_string())
     }
 
-    /// As [`decode`](Self::decode), but long v3 values are not copied. If `dump` is a mapped file, they
-    /// take no heap.
+    /// Like [`decode`](Self::decode), but long v3 values stay in `dump`, which may be mapped.
     ///
     /// # Errors
     /// As for [`decode`](Self::decode).
     pub fn decode_shared(dump: &Bytes) -> Result<Self, String> {
-        Self::decode_with(dump, |section| match section.len() {
-            ..=MAX_COPIED_BYTES => keyspace::KeyspaceImage::decode(section),
-            _ => keyspace::KeyspaceImage::decode_in(dump, section),
-        })
+        Self::try_decode(dump, Some(dump)).map_err(|error| error.to_string())
     }
 
-    /// Reads a dump with a manifest, from which `keys` were made.
-    pub(super) fn decode_with_keys(
-        dump: &[u8],
-        keys: &keyspace::KeyspaceImage,
-    ) -> Result<Self, String> {
-        let sections = dump.strip_prefix(&[SEGMENTED_TAG]).unwrap_or_default();
-        Self::decode_sections(sections, b"manifest", |_| Ok(keys.clone()))
-    }
-
-    fn decode_with(
-        dump: &[u8],
-        decode_keys: impl Fn(&[u8]) -> Result<keyspace::KeyspaceImage, keyspace::KeyspaceDecodeError>,
-    ) -> Result<Self, String> {
+    /// Decodes a state, with a typed error. Long v3 values stay in `file`, which contains `dump`.
+    pub(crate) fn try_decode(dump: &[u8], file: Option<&Bytes>) -> Result<Self, StateDecodeError> {
         match dump.split_first() {
             Some((&SECTIONS_TAG, sections)) => {
-                Self::decode_sections(sections, b"keys", decode_keys)
+                Self::decode_sections(sections, b"keys", |section| {
+                    KeyspaceImage::decode_in(
+                        file.filter(|_| section.len() > MAX_COPIED_BYTES),
+                        section,
+                    )
+                })
             }
-            Some((&SEGMENTED_TAG, _)) => Err("the v3 keys are in segments, not in the dump".into()),
-            _ => Ok(Self { store: store::StoreImage::decode(dump)?, v3: None }),
+            Some((&SEGMENTED_TAG, _)) => {
+                Err(damaged("the v3 keys are in segments, not in the dump"))
+            }
+            _ => Ok(Self { store: StoreImage::decode(dump).map_err(damaged)?, v3: None }),
         }
+    }
+
+    /// Decodes a checkpoint whose `keys` were already loaded from its segments.
+    pub(super) fn decode_with_keys(
+        dump: &[u8],
+        keys: &KeyspaceImage,
+    ) -> Result<Self, StateDecodeError> {
+        let sections = dump.strip_prefix(&[SEGMENTED_TAG]).unwrap_or_default();
+        Self::decode_sections(sections, b"manifest", |_| Ok(keys.clone()))
     }
 
     fn decode_sections(
         mut rest: &[u8],
         keys_name: &[u8],
-        decode_keys: impl Fn(&[u8]) -> Result<keyspace::KeyspaceImage, keyspace::KeyspaceDecodeError>,
-    ) -> Result<Self, String> {
+        decode_keys: impl Fn(&[u8]) -> Result<KeyspaceImage, KeyspaceDecodeError>,
+    ) -> Result<Self, StateDecodeError> {
         let (mut store, mut keys, mut users, mut alarms) = (None, None, None, None);
         while !rest.is_empty() {
             let (name, content, after) =
-                split_section(rest).ok_or("a section of the dump is cut off")?;
+                split_section(rest).ok_or_else(|| damaged("a section of the dump is cut off"))?;
             rest = after;
+            let invalid =
+                |version, message| StateDecodeError::in_section(content, version, message);
             match name {
-                b"store" => store = Some(store::StoreImage::decode(content)?),
+                b"store" => store = Some(StoreImage::decode(content).map_err(damaged)?),
                 name if name == keys_name => {
                     let read = decode_keys(content);
-                    keys = Some(read.map_err(|damaged| damaged.to_string())?);
+                    keys =
+                        Some(read.map_err(|error| invalid(KEYSPACE_VERSION, error.to_string()))?);
                 }
                 b"users" => {
-                    let read = auth::UsersImage::decode(content);
-                    users = Some(read.map_err(|damaged| damaged.to_string())?);
+                    let read = UsersImage::decode(content);
+                    users = Some(read.map_err(|error| invalid(USERS_VERSION, error.to_string()))?);
                 }
                 b"alarms" => {
                     let read = Alarms::decode(content);
-                    alarms = Some(read.map_err(|_| "the alarms in the dump are damaged")?);
+                    alarms = Some(read.map_err(|_| damaged("the alarms in the dump are damaged"))?);
                 }
                 name => {
                     let name = String::from_utf8_lossy(name);
-                    return Err(format!("a later release has written the dump: it has {name:?}"));
+                    let message = format!("a later release has written the dump: it has {name:?}");
+                    return Err(StateDecodeError::LaterRelease(message));
                 }
             }
         }
-        let missing = |name: &str| format!("the dump lacks {name:?}");
+        let missing = |name: &str| damaged(format!("the dump lacks {name:?}"));
         let keys = keys.ok_or_else(|| missing("keys"))?;
         let users = users.ok_or_else(|| missing("users"))?;
         let v3 = V3State { keys, users, alarms: alarms.ok_or_else(|| missing("alarms"))? };
@@ -218,14 +243,17 @@ impl<'de> Deserialize<'de> for StateSnapshot {
     }
 }
 
-/// The name and the content of the first section, and what follows it.
+fn damaged(message: impl Into<String>) -> StateDecodeError {
+    StateDecodeError::Damaged(message.into())
+}
+
+/// Returns the name and content of the first section, and the bytes after it.
 fn split_section(bytes: &[u8]) -> Option<(&[u8], &[u8], &[u8])> {
     let (len, rest) = bytes.split_first()?;
     let (name, rest) = rest.split_at_checked(usize::from(*len))?;
-    let mut cursor = Cursor::new(rest);
-    let len = usize::try_from(cursor.u64()?).ok()?;
-    let content = cursor.take(len)?;
-    Some((name, content, cursor.rest()))
+    let (len, rest) = rest.split_first_chunk()?;
+    let (content, rest) = rest.split_at_checked(u64::from_le_bytes(*len).try_into().ok()?)?;
+    Some((name, content, rest))
 }
 
 #[cfg(test)]
@@ -240,11 +268,13 @@ mod tests {
     use crate::state::v3::keyspace::Keyspace;
 
     fn dump() -> StateSnapshot {
-        let (mut store, mut keys, mut alarms) = (Store::new(), Keyspace::new(), Alarms::default());
+        let mut store = Store::new();
+        let mut keys = Keyspace::new();
+        let mut alarms = Alarms::default();
         store.set("/1/a", Some(b"1"), Ttl::default()).unwrap();
         keys.put(&PutRequest { key: "b".into(), ..PutRequest::default() }).unwrap();
-        let (action, alarm) = (AlarmAction::Activate.into(), AlarmType::Corrupt.into());
-        alarms.apply(&AlarmRequest { action, member_id: 1, alarm });
+        let action = AlarmAction::Activate.into();
+        alarms.apply(&AlarmRequest { action, member_id: 1, alarm: AlarmType::Corrupt.into() });
         StateSnapshot {
             store: store.image(),
             v3: Some(V3State { keys: keys.image(), users: Users::new().image(), alarms }),
@@ -262,6 +292,23 @@ mod tests {
         let before = StateSnapshot { v3: None, ..dump };
         assert_eq!(before.encode(), before.store.encode(), "etcd can read it");
         assert!(StateSnapshot::decode(&before.encode()).unwrap().v3.is_none());
+    }
+
+    #[test]
+    fn later_release_is_distinguished_from_damage() {
+        let decode = |name: &str, content: &[u8]| {
+            let len = (content.len() as u64).to_le_bytes();
+            let data = [&dump().encode()[..], &[name.len() as u8], name.as_bytes(), &len, content];
+            StateSnapshot::try_decode(&data.concat(), None).unwrap_err()
+        };
+        for name in ["keys", "users", "future"] {
+            assert!(matches!(decode(name, &[2]), StateDecodeError::LaterRelease(_)), "{name}");
+        }
+        for name in ["store", "keys", "users", "alarms"] {
+            for content in [&[0][..], &[1, 0xff]] {
+                assert!(matches!(decode(name, content), StateDecodeError::Damaged(_)), "{name}");
+            }
+        }
     }
 
     proptest! {

@@ -1,4 +1,4 @@
-//! The state of the v3 API in a database of etcd 3.
+//! Reads the v3 state from etcd's bbolt database, for imports and restores.
 
 use alloc::collections::BTreeMap;
 use alloc::format;
@@ -17,14 +17,14 @@ use crate::state::v3::auth;
 use crate::state::v3::keyspace::RecordImporter;
 use crate::storage::etcd_db::LeaseRecord;
 
-/// What a database of etcd holds.
+/// The content of an etcd database.
 #[derive(Clone, Debug)]
 pub struct EtcdDatabaseState {
-    /// All entries of the log up to this index are in it.
+    /// The consistent index: the database reflects all log entries up to it.
     pub index: u64,
-    /// The state.
+    /// The keys, leases, users and alarms.
     pub v3: V3State,
-    /// How many leases are missing that keys name. See [`RecordImporter::finish`].
+    /// The number of missing leases that keys refer to. See [`RecordImporter::finish`].
     pub missing_leases: usize,
 }
 
@@ -37,16 +37,16 @@ impl EtcdDatabaseState {
     }
 }
 
-/// Reads a database of etcd.
+/// Reads an etcd database.
 ///
 /// # Errors
-/// It is damaged: a description of the problem.
+/// Returns a message if the database is damaged.
 pub fn read(file: &Bytes) -> Result<EtcdDatabaseState, String> {
     let database = Database::open(file).map_err(|error| error.to_string())?;
     let meta = read_bucket(&database, "meta")?;
     let meta = |name: &str| meta.get(name.as_bytes()).copied();
     let number = |bytes: &[u8]| bytes.first_chunk().copied().map(u64::from_be_bytes);
-    // A compaction that was interrupted is completed at the next start of etcd.
+    // etcd would complete an interrupted compaction at its next start.
     let compactions = ["finishedCompactRev", "scheduledCompactRev"].into_iter().filter_map(meta);
     let compacted = compactions.filter_map(|id| Some(number(id)?.cast_signed())).max();
 
@@ -68,14 +68,9 @@ pub fn read(file: &Bytes) -> Result<EtcdDatabaseState, String> {
     let auth = read_bucket(&database, "auth")?;
     let enabled = auth.get(&b"authEnabled"[..]).is_some_and(|on| *on == [1]);
     let revision = auth.get(&b"authRevision"[..]).and_then(|revision| number(revision));
-    let (users, roles) =
-        (read_bucket(&database, "authUsers")?, read_bucket(&database, "authRoles")?);
-    let users = auth::UsersImage::of_etcd(
-        enabled,
-        revision.unwrap_or_default().max(1),
-        users.into_values(),
-        roles.into_values(),
-    );
+    let users = read_bucket(&database, "authUsers")?.into_values();
+    let roles = read_bucket(&database, "authRoles")?.into_values();
+    let users = auth::UsersImage::of_etcd(enabled, revision.unwrap_or(0).max(1), users, roles);
     let users = users.map_err(|error| error.to_string())?;
 
     let mut alarms = Alarms::default();
@@ -92,7 +87,7 @@ fn open_bucket<'a>(database: &Database<'a>, name: &str) -> Result<Option<Bucket<
     database.bucket(name.as_bytes()).map_err(|error| error.to_string())
 }
 
-/// A bucket that is small. It is empty if the release did not have it yet.
+/// Reads a small bucket. A missing bucket is empty, because older etcd releases lack some.
 fn read_bucket<'a>(
     database: &Database<'a>,
     name: &str,
@@ -102,13 +97,12 @@ fn read_bucket<'a>(
     all.map_err(|error| error.to_string())
 }
 
-/// The revision of a record and its place within it, and whether it is that of a deletion: two numbers
-/// with `_` between them, and `t` after a deletion.
+/// Parses a key of the `key` bucket: the revision, `_`, the sub-revision, and `t` for a tombstone.
 fn parse_revision_key(key: &[u8]) -> Option<((i64, i64), bool)> {
     let (revision, rest) = key.split_first_chunk()?;
     let (sub, mark) = rest.strip_prefix(b"_")?.split_first_chunk()?;
-    let id = [*revision, *sub].map(i64::from_be_bytes);
-    matches!(mark, b"" | b"t").then_some(((id[0], id[1]), mark == b"t"))
+    let id = (i64::from_be_bytes(*revision), i64::from_be_bytes(*sub));
+    matches!(mark, b"" | b"t").then_some((id, mark == b"t"))
 }
 
 #[cfg(test)]

@@ -1,6 +1,7 @@
-//! The database of etcd 3.4, written from the state of a member.
+//! Writes a member's state as an etcd 3.4 database.
 //!
-//! It is a file of [`bbolt`](crate::proto::bbolt). etcd can start from it, and takes it with snapshots.
+//! The result is a [`bbolt`](crate::proto::bbolt) file that etcd can start from or receive with a
+//! snapshot. Numbers are 8 bytes, big-endian.
 //!
 //! | bucket | key | value |
 //! |---|---|---|
@@ -9,14 +10,12 @@
 //! | | `authRevision` | a number |
 //! | `authRoles`, `authUsers` | the name | the role or user, in protobuf |
 //! | `cluster` | `clusterVersion` | as text |
-//! | `key` | [the revision](keyspace::Row::key) | the key, in protobuf |
+//! | `key` | [the revision](keyspace::KeyRow::key) | the key-value pair, in protobuf |
 //! | `lease` | the ID | the lease, in protobuf |
 //! | `members` | the ID, as text | the member, in JSON |
 //! | `members_removed` | the ID, as text | `removed` |
-//! | `meta_rows` | `consistent_index` | the index of the last applied entry |
+//! | `meta` | `consistent_index` | the index of the last applied entry |
 //! | | `finishedCompactRev`, `scheduledCompactRev` | the revision of the last compaction |
-//!
-//! Numbers have 8 bytes, the highest first.
 
 use alloc::string::ToString as _;
 use alloc::sync::Arc;
@@ -52,7 +51,7 @@ pub type DatabaseFile = write::FileLayout<BucketRows>;
 /// The bytes of the database.
 pub type DatabaseChunks = write::FileChunks<BucketRows>;
 
-/// What the database has.
+/// The state to write to the database.
 #[derive(Clone, Debug)]
 pub struct DatabaseContents {
     /// The keys and leases.
@@ -68,7 +67,7 @@ pub struct DatabaseContents {
 }
 
 impl DatabaseContents {
-    /// Lays the database out. This takes time in proportion to the number of keys and revisions.
+    /// Computes the file layout. Takes time linear in the number of keys and revisions.
     pub fn lay_out(&self) -> DatabaseFile {
         build_file(|bucket| self.rows(bucket))
     }
@@ -84,10 +83,8 @@ impl DatabaseContents {
             "authRoles" => sorted_rows(users.role_records()),
             "authUsers" => sorted_rows(users.user_records()),
             "cluster" => {
-                let version = cluster.version.as_ref();
-                sorted_rows(
-                    version.map(|version| (b"clusterVersion".to_vec(), version.clone().into())),
-                )
+                let version = cluster.version.clone();
+                sorted_rows(version.map(|version| (b"clusterVersion".to_vec(), version.into())))
             }
             "key" => BucketRows::Keys(keys.rows()),
             "lease" => {
@@ -97,10 +94,9 @@ impl DatabaseContents {
                 BucketRows::Leases(leases.into_iter())
             }
             "members" => {
-                let record = |member| encode_member(member).into_bytes();
-                sorted_rows(
-                    cluster.iter().map(|member| (member.id.to_string().into(), record(member))),
-                )
+                sorted_rows(cluster.iter().map(|member| {
+                    (member.id.to_string().into(), encode_member(member).into_bytes())
+                }))
             }
             "members_removed" => sorted_rows(
                 cluster.removed.iter().map(|id| (id.to_string().into(), b"removed".to_vec())),
@@ -110,8 +106,8 @@ impl DatabaseContents {
     }
 }
 
-/// The smallest database that etcd takes with a snapshot of the entries up to `index`. Without the
-/// database or its index, a member of etcd crashes, or cannot be restarted.
+/// Returns the smallest database that etcd accepts with a snapshot at `index`. Without the database
+/// or its index, an etcd member crashes or cannot restart.
 pub fn minimal(index: u64) -> Bytes {
     let file =
         build_file(|bucket| if bucket == "meta" { meta_rows(index, -1) } else { sorted_rows([]) });
@@ -141,11 +137,11 @@ fn sorted_rows(rows: impl IntoIterator<Item = (Vec<u8>, Vec<u8>)>) -> BucketRows
 /// The rows of a bucket.
 #[derive(Clone, Debug)]
 pub enum BucketRows {
-    /// Keys.
+    /// The `key` bucket.
     Keys(keyspace::KeyRows),
-    /// Leases.
+    /// The `lease` bucket.
     Leases(vec::IntoIter<LeaseRow>),
-    /// Others, of which there are few.
+    /// Any other bucket, which is small enough to be built in memory.
     Few(vec::IntoIter<(Vec<u8>, Vec<u8>)>),
 }
 
@@ -168,7 +164,7 @@ pub enum DatabaseRow {
     Key(keyspace::KeyRow),
     /// A lease.
     Lease(LeaseRow),
-    /// Another key with its value.
+    /// The key and value of a row in any other bucket.
     Other(Vec<u8>, Vec<u8>),
 }
 
@@ -198,7 +194,7 @@ impl write::BucketRow for DatabaseRow {
     }
 }
 
-/// A lease. Its keys are not stored with it, because they name it.
+/// A row of the `lease` bucket. It lists no keys, because each key stores its lease ID.
 #[derive(Clone, Copy, Debug)]
 pub struct LeaseRow {
     key: [u8; 8],
@@ -218,8 +214,10 @@ pub(crate) struct LeaseRecord {
 
 impl LeaseRow {
     fn of(lease: &Lease, keys: &keyspace::KeyspaceImage) -> Self {
-        let (id, ttl, remaining_ttl) = (lease.id(), lease.granted_ttl(), keys.remaining_ttl(lease));
-        Self { key: id.to_be_bytes(), record: LeaseRecord { id, ttl, remaining_ttl } }
+        let id = lease.id();
+        let remaining_ttl = keys.remaining_ttl(lease);
+        let record = LeaseRecord { id, ttl: lease.granted_ttl(), remaining_ttl };
+        Self { key: id.to_be_bytes(), record }
     }
 }
 

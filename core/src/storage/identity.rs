@@ -1,8 +1,7 @@
-//! The identity file of a data directory.
+//! The identity file of a data directory, by which peers detect lost or outdated data.
 //!
-//! Before a member sends anything, it draws a random incarnation and makes it durable. So its peers
-//! can tell a wiped directory from the one that they knew. Each start adds a boot ID, so that they
-//! can tell the directory from an older copy of it.
+//! A member persists a random incarnation before it sends anything, so its peers can detect a wiped
+//! directory. Each start adds a boot ID, so they can also detect an older copy of the directory.
 
 use alloc::vec::Vec;
 
@@ -17,8 +16,8 @@ const FILE: SmallFile = SmallFile { path: IDENTITY, magic: b"QUORIDNT", version:
 const INCARNATION_LEN: usize = 16;
 
 impl Identity {
-    /// The identity for the next start of a directory. `before` is the content of its file, which
-    /// does not exist at the first start. `entropy` comes from the platform.
+    /// Returns the identity for the next start. `before` is the content of the identity file, or
+    /// `None` at the first start. `entropy` comes from the platform.
     ///
     /// # Errors
     /// The file has a newer format, or is damaged.
@@ -32,7 +31,7 @@ impl Identity {
         let (incarnation, rest) =
             content.split_first_chunk::<INCARNATION_LEN>().ok_or_else(|| FILE.damaged())?;
         let incarnation = Incarnation::from_bytes(*incarnation);
-        // The first format had nothing else.
+        // Version 1 stores only the incarnation.
         let Some((data_lost, boots)) = rest.split_first() else {
             return Ok(Self { incarnation, boots: first(), behind: false });
         };

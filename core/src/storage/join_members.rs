@@ -1,7 +1,7 @@
-//! The members that a joining member was told about.
+//! The file in which a joining member stores the member list that it received.
 //!
-//! They send it the log, and it must answer them. So this file keeps them until the log itself has
-//! them. Otherwise, a member that restarts before the first entry arrives would know nobody.
+//! The member needs the list to reply to its peers until its log contains the membership. Without
+//! the file, a restart before the first entry arrives would leave it with no known peers.
 
 use alloc::vec::Vec;
 
@@ -13,15 +13,11 @@ use crate::state::cluster::json;
 
 const FILE: SmallFile = SmallFile { path: JOIN_MEMBERS, magic: b"QUORTOLD", version: 1 };
 
-/// Writes the file.
 pub(crate) fn write(members: &[Member], ops: &mut DiskOps) -> AtomicWrite {
     FILE.write(json::encode_members(members).as_bytes(), ops)
 }
 
-/// Reads the file.
-///
-/// # Errors
-/// The file is damaged, or of a later release.
+/// Decodes the file. Fails if it is damaged or was written by a later release.
 pub(crate) fn decode(file: &[u8]) -> Result<Vec<Member>, Refusal> {
     json::decode_members(FILE.decode(file)?).map_err(|_| FILE.damaged())
 }

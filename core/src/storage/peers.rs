@@ -1,9 +1,10 @@
-//! The file in which a member records what it knows about its peers.
+//! The file in which a member records the incarnation, boot ID and acknowledgements of each peer.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use super::disk_state::PEERS;
+use super::wal::cursor::Cursor;
 use crate::base::disk::{AtomicWrite, DiskOps, SmallFile};
 use crate::base::error::Refusal;
 use crate::base::id::MemberId;
@@ -12,24 +13,20 @@ use crate::state::cluster::identity::Incarnation;
 
 const FILE: SmallFile = SmallFile { path: PEERS, magic: b"QUORPEER", version: 2 };
 
-/// A record of the first format: the ID and the incarnation of a peer.
+/// A version 1 record has the member ID and the incarnation.
 const V1_RECORD_LEN: usize = 8 + 16;
 
-/// A record: the same, then the number and ID of the peer's last boot, then the term and index that
-/// it had acknowledged.
+/// Version 2 adds the number and ID of the last boot, and the acknowledged term and index.
 const RECORD_LEN: usize = V1_RECORD_LEN + 4 * 8;
 
-/// What is known of each peer.
 pub(crate) type PeerRecords = BTreeMap<MemberId, KnownPeer>;
 
-/// Writes the whole file.
 pub(crate) fn write(peers: &PeerRecords, ops: &mut DiskOps) -> AtomicWrite {
     FILE.write(&encode(peers), ops)
 }
 
-/// Records the members of a new cluster, with the incarnations that answered under the listed URLs.
-/// This must be durable before the log exists: otherwise, after a crash, another data directory
-/// could take the place of a member.
+/// Records the incarnations that responded at the peer URLs of a new cluster. This must be durable
+/// before the log exists. Otherwise, another data directory could replace a member after a crash.
 pub(crate) fn write_initial(
     incarnations: BTreeMap<MemberId, Incarnation>,
     ops: &mut DiskOps,
@@ -52,34 +49,23 @@ fn encode(peers: &PeerRecords) -> Vec<u8> {
     content
 }
 
-/// Reads the file.
-///
-/// # Errors
-/// It is damaged, or of a later format.
+/// Decodes the file. Fails if it is damaged or was written by a later release.
 pub(crate) fn decode(file: &[u8]) -> Result<PeerRecords, Refusal> {
-    let (content, is_v1) = (FILE.decode(file)?, FILE.is_of(file, 1));
-    let size = if is_v1 { V1_RECORD_LEN } else { RECORD_LEN };
-    let records = content.chunks(size);
-    records.map(record).collect::<Option<_>>().ok_or_else(|| FILE.damaged())
+    let content = FILE.decode(file)?;
+    let size = if FILE.is_of(file, 1) { V1_RECORD_LEN } else { RECORD_LEN };
+    content.chunks(size).map(decode_record).collect::<Option<_>>().ok_or_else(|| FILE.damaged())
 }
 
-fn record(record: &[u8]) -> Option<(MemberId, KnownPeer)> {
-    let (id, rest) = record.split_first_chunk::<8>()?;
-    let (incarnation, rest) = rest.split_first_chunk::<16>()?;
-    let (numbers, trailing) = rest.as_chunks::<8>();
-    let past = match numbers {
-        [] => PeerHistory::default(),
-        [number, id, term, index] => PeerHistory {
-            boot: Boot { number: u64::from_le_bytes(*number), id: u64::from_le_bytes(*id) },
-            acked: AckPosition {
-                term: u64::from_le_bytes(*term),
-                index: u64::from_le_bytes(*index),
-            },
-        },
-        _ => return None,
-    };
-    let known = KnownPeer { incarnation: Incarnation::from_bytes(*incarnation), past };
-    trailing.is_empty().then_some((MemberId(u64::from_le_bytes(*id)), known))
+fn decode_record(record: &[u8]) -> Option<(MemberId, KnownPeer)> {
+    let mut cursor = Cursor::new(record);
+    let id = MemberId(cursor.u64()?);
+    let incarnation = Incarnation::from_bytes(cursor.array()?);
+    let mut past = PeerHistory::default();
+    if !cursor.rest().is_empty() {
+        past.boot = Boot { number: cursor.u64()?, id: cursor.u64()? };
+        past.acked = AckPosition { term: cursor.u64()?, index: cursor.u64()? };
+    }
+    Some((id, KnownPeer { incarnation, past }))
 }
 
 #[cfg(test)]

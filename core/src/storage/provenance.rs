@@ -1,8 +1,7 @@
-//! Records what created a data directory.
+//! Records how a data directory was created, in an empty marker file that earlier releases ignore.
 //!
-//! Some defaults are stricter than they were. They must not lock out the clients of a member that is only
-//! upgraded, so they apply to newer directories alone. The record is an empty file, which earlier releases
-//! ignore.
+//! Some defaults have become stricter. They apply only to newer directories, so that an upgrade
+//! does not lock out the clients of an existing member.
 
 use alloc::format;
 use alloc::string::String;
@@ -13,20 +12,20 @@ use crate::base::disk::{DirEntry, DiskOps, Op};
 const CURRENT_MARKER: &str = "strict-defaults";
 const ETCD3_MARKER: &str = "from-etcd3";
 
-/// What created a data directory.
+/// The origin of a data directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Provenance {
-    /// A release that kept no such record.
+    /// A release that wrote no marker.
     EarlierRelease,
-    /// This release or a later one. A directory that does not exist yet counts too.
+    /// This release or a later one. Also used for a directory that does not exist yet.
     Current,
     /// An import or a restore of data that etcd 3 wrote.
     Etcd3,
 }
 
 impl Provenance {
-    /// Reads the record from the entries of [`ROOT`].
+    /// Determines the provenance from the listing of [`ROOT`].
     pub fn of(entries: &[DirEntry]) -> Self {
         let has = |name: &str| entries.iter().any(|entry| entry.name == name);
         if has(ETCD3_MARKER) {
@@ -39,7 +38,7 @@ impl Provenance {
         }
     }
 
-    /// Writes the record. The identity file must be written next: its directory sync makes both durable.
+    /// Writes the marker. Write the identity file next: its directory sync makes both durable.
     pub(crate) fn record(self, ops: &mut DiskOps) {
         let name = match self {
             Self::EarlierRelease => return,
@@ -48,7 +47,7 @@ impl Provenance {
         };
         let file = ops.file();
         ops.push(Op::MakeDir { path: ROOT.into() });
-        // An interrupted first start may have left it.
+        // An interrupted first start may have left the marker behind.
         ops.push(Op::Remove { path: path(name).into() });
         ops.push(Op::Create { file, path: path(name).into() });
         ops.push(Op::Close { file });

@@ -1,14 +1,14 @@
-//! Snapshot files: the applied state at one entry, so that the log before it can be removed.
+//! Snapshot files, which store the applied state so that the log before it can be removed.
 //!
-//! A file is written under a temporary name, made durable, and only then renamed. It counts only
-//! once its [`Mark`](super::wal::Mark) is durable in the log.
+//! A file is written under a temporary name, synced, and then renamed. It takes effect only once
+//! its [mark](super::wal::SnapshotMark) is durable in the log.
 //!
-//! The format, numbers little-endian: magic (8), version (4), zero (4), member, cluster, term and index
-//! of the last entry, number of voters, number of learners, length of the data (8 each), the voters,
-//! the learners (8 each), the data, and the CRC of all that (4).
+//! The format, with little-endian numbers: magic (8), version (4), zero (4); member ID, cluster ID,
+//! term and index of the last entry, number of voters, number of learners, length of the data
+//! (8 each); the voters and learners (8 each); the data; and the CRC of all that (4).
 //!
-//! The version is that of the data: 1 before the cluster has enabled the v3 API, then 2, and 3 if
-//! the v3 records are in [segments](super::checkpoint). So earlier releases say why they cannot read a
+//! The version describes the data: 1 before the cluster enables v3, then 2, or 3 if the v3 records
+//! are in [segments](super::checkpoint). So earlier releases can report why they cannot read a
 //! file.
 
 mod choose;
@@ -29,7 +29,7 @@ use bytes::{BufMut as _, Bytes};
 use super::dump;
 use super::wal::cursor::Cursor;
 use super::wal::name;
-use crate::base::id::{ClusterId, LogId, LogOwner, MemberId};
+use crate::base::id::{LogId, LogOwner, MemberId};
 use crate::raft::{ConfState, Snapshot};
 
 pub use crate::compat::storage::snap::*;
@@ -39,7 +39,7 @@ pub use dir::{SnapshotCandidate, SnapshotDir, candidates, oldest_needed};
 pub use encoder::{SnapshotChunk, SnapshotEncoder};
 pub use saver::{SaveEvent, SnapshotWriter};
 
-/// Where the snapshot files are, relative to the data directory.
+/// The directory of the snapshot files, relative to the data directory.
 pub const DIR: &str = "quorate/snap";
 
 pub(crate) const MAGIC: [u8; 8] = *b"QUORSNP\n";
@@ -51,7 +51,7 @@ pub enum SnapError {
     /// The file does not begin with the magic of a snapshot.
     #[error("the file is not a snapshot")]
     Magic,
-    /// The file was written by a later release. It may be sound.
+    /// The file was written by a later release. It may be intact.
     #[error("the snapshot has format version {0}, which this release cannot read")]
     Version(u32),
     /// The CRC is wrong, or the file is incomplete.
@@ -59,20 +59,16 @@ pub enum SnapError {
     Damaged,
 }
 
-/// The content of a snapshot file.
+/// Encodes a snapshot file.
 pub fn encode(owner: LogOwner, snapshot: &Snapshot) -> Bytes {
     let (header, crc) = frame(owner, snapshot);
-    let mut out = Vec::with_capacity(header.len() + snapshot.data.len() + CRC_LEN);
-    out.put_slice(&header);
-    out.put_slice(&snapshot.data);
-    out.put_slice(&crc);
-    out.into()
+    [&header[..], &snapshot.data, &crc].concat().into()
 }
 
-/// Reads the content of a snapshot file. The data is a part of `file`, not a copy.
+/// Decodes a snapshot file. The returned data is a slice of `file`, not a copy.
 ///
 /// # Errors
-/// If the file is damaged or of a later format.
+/// The file is damaged, or has a later format.
 pub fn decode(file: &Bytes) -> Result<(LogOwner, Snapshot), SnapError> {
     let mut cursor = Cursor::new(file);
     match cursor.array() {
@@ -80,15 +76,13 @@ pub fn decode(file: &Bytes) -> Result<(LogOwner, Snapshot), SnapError> {
         Some(MAGIC) => {}
         Some(_) => return Err(SnapError::Magic),
     }
-    // The version comes before the CRC: a later format may keep its CRC elsewhere.
+    // Check the version first, because a later format may store its CRC elsewhere.
     match cursor.u32() {
         None | Some(0) => return Err(SnapError::Damaged),
-        Some(version) if dump::VERSIONS.contains(&version) => {
-            if !is_intact(file, version) {
-                return Err(SnapError::Damaged);
-            }
-        }
-        // If all the rest is intact, only the version is damaged. An older snapshot may do.
+        Some(version) if dump::VERSIONS.contains(&version) && is_intact(file, version) => {}
+        Some(version) if dump::VERSIONS.contains(&version) => return Err(SnapError::Damaged),
+        // If the rest is intact, only the version field is corrupt. An older snapshot may be
+        // usable.
         Some(_) if dump::VERSIONS.into_iter().any(|version| is_intact(file, version)) => {
             return Err(SnapError::Damaged);
         }
@@ -98,7 +92,7 @@ pub fn decode(file: &Bytes) -> Result<(LogOwner, Snapshot), SnapError> {
     decode_fields(file, content).ok_or(SnapError::Damaged)
 }
 
-/// Whether the CRC is right for a file of a format version, whatever version the file names.
+/// Whether the CRC matches if the file's version field is replaced by `version`.
 fn is_intact(file: &[u8], version: u32) -> bool {
     let versioned = MAGIC.len() + 4;
     let Some((content, crc)) = file.split_last_chunk::<CRC_LEN>() else { return false };
@@ -110,7 +104,7 @@ fn is_intact(file: &[u8], version: u32) -> bool {
     hasher.finalize().to_le_bytes() == *crc
 }
 
-/// The bytes before the data, and the CRC after it.
+/// Returns the header that precedes the data, and the CRC that follows it.
 fn frame(owner: LogOwner, snapshot: &Snapshot) -> (Bytes, [u8; CRC_LEN]) {
     let Snapshot { last, conf, data } = snapshot;
     let header = encode_header(owner, *last, conf, dump::version(data), data.len() as u64);
@@ -120,7 +114,7 @@ fn frame(owner: LogOwner, snapshot: &Snapshot) -> (Bytes, [u8; CRC_LEN]) {
     (header.into(), hasher.finalize().to_le_bytes())
 }
 
-/// The bytes before data of `len` bytes.
+/// Encodes the header for `len` bytes of data.
 fn encode_header(
     owner: LogOwner,
     last: LogId,
@@ -133,15 +127,9 @@ fn encode_header(
     header.put_slice(&MAGIC);
     header.put_u32_le(version);
     header.put_u32_le(0);
-    for number in [
-        owner.member.0,
-        owner.cluster.0,
-        last.term,
-        last.index,
-        voters.len() as u64,
-        learners.len() as u64,
-        len,
-    ] {
+    let counts = [voters.len() as u64, learners.len() as u64, len];
+    let ids = [owner.member.0, owner.cluster.0, last.term, last.index];
+    for number in ids.into_iter().chain(counts) {
         header.put_u64_le(number);
     }
     for member in voters.iter().chain(learners) {
@@ -152,12 +140,12 @@ fn encode_header(
 
 fn decode_fields(file: &Bytes, content: &[u8]) -> Option<(LogOwner, Snapshot)> {
     let mut cursor = Cursor::new(content.get(16..)?);
-    let owner = LogOwner { member: MemberId(cursor.u64()?), cluster: ClusterId(cursor.u64()?) };
-    let last = LogId { term: cursor.u64()?, index: cursor.u64()? };
-    let (voters, learners, data) = (cursor.u64()?, cursor.u64()?, cursor.u64()?);
+    let owner = cursor.owner()?;
+    let last = cursor.log_id()?;
+    let [voters, learners, data_len] = [cursor.u64()?, cursor.u64()?, cursor.u64()?];
     let voters = decode_members(&mut cursor, voters)?;
     let learners = decode_members(&mut cursor, learners)?;
-    if cursor.rest().len() as u64 != data {
+    if cursor.rest().len() as u64 != data_len {
         return None;
     }
     let data = file.slice_ref(cursor.rest());
@@ -170,7 +158,7 @@ fn decode_members(cursor: &mut Cursor<'_>, count: u64) -> Option<Vec<MemberId>> 
     Some(core::iter::from_fn(|| numbers.u64().map(MemberId)).collect())
 }
 
-/// The path of the snapshot that covers the entries up to `id`.
+/// Returns the path of the snapshot that covers the entries up to `id`.
 pub(crate) fn path(id: LogId, extension: &str) -> String {
     format!("{DIR}/{}", name::format(id.term, id.index, extension))
 }

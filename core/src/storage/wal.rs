@@ -1,17 +1,15 @@
-//! The write-ahead log: what a member must find again after any crash.
+//! The write-ahead log (WAL), which holds the Raft state that must survive a crash.
 //!
 //! The log is a sequence of segment files. Each begins with a header that repeats the state at that
-//! point, so older segments can be removed. Batches follow, one for each `append`; a batch is valid
-//! as a whole or not at all. Space is reserved ahead, so a full disk is noticed while there is
-//! still room to record a vote.
+//! point, so older segments can be removed. One atomic batch follows for each `append`. Space is
+//! preallocated, so a full disk is detected while there is still room to record a vote.
 //!
-//! Nothing here touches a disk. [`Wal`] emits [`Op`](crate::base::disk::Op)s and receives their
-//! results as [`Done`](crate::base::disk::Done)s. [`WalReader`] names the files to read and is fed
-//! their bytes.
+//! This module does no I/O. [`Wal`] emits [`Op`](crate::base::disk::Op)s and handles their
+//! [results](crate::base::disk::OpResult). [`WalReader`] requests files and is fed their content.
 //!
-//! Every batch carries a durable mark: the offset up to which the segment was known to be durable
-//! when the batch was written. The marks tell a torn tail from corruption. Damage at or after the
-//! last mark can come from a crash, and is cut. Damage before it cannot, and is refused.
+//! Every batch carries a *durable mark*: the offset up to which its segment was known to be
+//! durable. The marks distinguish a torn tail from corruption. Damage at or after the last mark can
+//! result from a crash, and is truncated. Earlier damage cannot, and the log is refused.
 
 mod batch;
 pub(crate) mod cursor;
@@ -42,8 +40,7 @@ pub use recovered::{RecoveredWal, TornTail};
 pub use replay::WalReader;
 pub use writer::Wal;
 
-/// The directory of the segments, relative to the data directory. With `-wal-dir`, the platform
-/// keeps it elsewhere.
+/// The directory of the log, relative to the data directory. The platform maps it to `-wal-dir`.
 pub const DIR: &str = "quorate/wal";
 
 /// The minimum length of a segment, in bytes.
@@ -52,27 +49,26 @@ pub const MIN_SEGMENT_BYTES: u64 = 16 * 1024;
 /// The default length of a segment, in bytes.
 pub const SEGMENT_BYTES: u64 = 64 * 1024 * 1024;
 
-/// How many snapshot marks the log remembers, and so how many snapshot files are kept.
+/// The number of snapshot marks that the log keeps, and so of retained snapshot files.
 pub const MAX_MARKS: usize = 3;
 
-/// The number that salts the segments of one process, from the platform's entropy.
+/// Derives the seed for this process's segment salts from the platform's entropy.
 pub fn salt(entropy: &[u8; 32]) -> u64 {
     let (_, last) = entropy.split_at(24);
     last.iter().fold(0, |number, byte| number << 8 | u64::from(*byte))
 }
 
-/// Records that a snapshot file is durable. The snapshot counts from here on.
+/// A log record that a snapshot file is durable. The snapshot takes effect with it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SnapshotMark {
-    /// This member saved its own state. The log goes on unchanged.
+    /// This member saved its own state. The log continues unchanged.
     Saved(LogId),
-    /// The leader's state replaced this member's. The log before it is void, and the next entry
-    /// follows the snapshot.
+    /// The leader's snapshot replaced this member's state and log. The next entry follows it.
     Installed(LogId),
 }
 
 impl SnapshotMark {
-    /// The last entry that the snapshot covers.
+    /// Returns the last entry that the snapshot covers.
     pub const fn id(self) -> LogId {
         match self {
             Self::Saved(id) | Self::Installed(id) => id,
@@ -80,29 +76,26 @@ impl SnapshotMark {
     }
 }
 
-/// Records that are appended together. They are recovered as a whole or not at all, in the order
-/// mark, entries, hard state.
+/// Records that are appended atomically, and recovered in the order mark, entries, hard state.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct WalBatch<'a> {
-    /// The new hard state, if it changed. A change of `commit` alone needs no batch of its own: it
-    /// can wait for the next one.
+    /// The new hard state, if it changed. A change of only `commit` can wait for the next batch.
     pub hard_state: Option<HardState>,
-    /// Consecutive entries. The first follows the last one of the log, or replaces the log from its
-    /// index on.
+    /// Consecutive entries. They extend the log, or replace it from the first one's index on.
     pub entries: &'a [Entry],
     /// A snapshot whose file is durable.
     pub mark: Option<SnapshotMark>,
 }
 
-/// What a finished disk operation means for the log.
+/// The effect of a finished disk operation on the [`Wal`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum WalEvent {
     /// The batch with this ticket is durable, and so are all batches before it.
     Durable(Ticket),
-    /// The answers of [`Wal::has_room`] and [`Wal::full`] may have changed.
+    /// The results of [`Wal::has_room`] and [`Wal::full`] may have changed.
     RoomChanged,
-    /// A write or sync failed. What is on disk is no longer known: nothing will be reported durable
-    /// again, and the process has to end.
+    /// A write or sync failed, so the state on disk is unknown. No further batch will be reported
+    /// as durable, and the process must exit.
     Fault(DiskError),
     /// The operation belonged to the log. There is nothing to report.
     Progress,

@@ -1,5 +1,5 @@
-//! Alarms that members have raised. They are part of the replicated state, and hold until they are
-//! ended by a request. A member ends those that it has raised itself.
+//! The alarms of the v3 API, which are replicated. An alarm stays active until a request
+//! deactivates it. A member deactivates the alarms that it raised automatically.
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
@@ -11,23 +11,23 @@ use crate::proto::maintenance::{AlarmAction, AlarmMember, AlarmRequest, AlarmTyp
 /// The alarms of a cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Alarms {
-    /// By member and kind.
+    /// The active alarms, as member ID and alarm type.
     raised: BTreeSet<(u64, i32)>,
-    /// Those that no client has raised.
+    /// The active alarms that no client has requested.
     automatic: BTreeSet<(u64, i32)>,
 }
 
 /// The alarms in a snapshot. Earlier releases wrote only the first field, as an `AlarmResponse`.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-struct Section {
+struct AlarmsSection {
     #[prost(message, repeated, tag = "2")]
     raised: Vec<AlarmMember>,
     #[prost(message, repeated, tag = "3")]
-    own: Vec<AlarmMember>,
+    automatic: Vec<AlarmMember>,
 }
 
 impl Alarms {
-    /// Carries out a request of a client. Returns the alarms that it concerned.
+    /// Applies a client's request, and returns the affected alarms.
     pub fn apply(&mut self, request: &AlarmRequest) -> Vec<AlarmMember> {
         let affected = self.execute(request);
         if request.action != i32::from(AlarmAction::Get) {
@@ -36,7 +36,7 @@ impl Alarms {
         affected
     }
 
-    /// Carries out a request that a member has made by itself.
+    /// Applies a request that a member proposed on its own initiative.
     pub(crate) fn apply_automatic(&mut self, request: &AlarmRequest) -> Vec<AlarmMember> {
         let alarm = (request.member_id, request.alarm);
         let was_raised = self.raised.contains(&alarm);
@@ -49,7 +49,7 @@ impl Alarms {
         affected
     }
 
-    /// The members that have raised this alarm by themselves.
+    /// Returns the IDs of the members that raised this alarm automatically.
     pub(crate) fn automatic(&self, alarm: AlarmType) -> impl Iterator<Item = u64> {
         let of_kind = move |(_, raised): &&(u64, i32)| *raised == i32::from(alarm);
         self.automatic.iter().filter(of_kind).map(|(member, _)| *member)
@@ -57,12 +57,12 @@ impl Alarms {
 
     fn execute(&mut self, request: &AlarmRequest) -> Vec<AlarmMember> {
         let alarm = (request.member_id, request.alarm);
-        let none = request.alarm == i32::from(AlarmType::None);
+        let is_untyped = request.alarm == i32::from(AlarmType::None);
         match AlarmAction::try_from(request.action) {
             Ok(AlarmAction::Get) => {
-                self.iter().filter(|raised| none || raised.alarm == request.alarm).collect()
+                self.iter().filter(|raised| is_untyped || raised.alarm == request.alarm).collect()
             }
-            Ok(AlarmAction::Activate) if !none => {
+            Ok(AlarmAction::Activate) if !is_untyped => {
                 self.raised.insert(alarm);
                 Vec::from([alarm_member(alarm)])
             }
@@ -78,27 +78,27 @@ impl Alarms {
         self.raised.iter().any(|(_, raised)| *raised == i32::from(alarm))
     }
 
-    /// The alarms, by member.
+    /// Returns the active alarms, ordered by member ID.
     pub fn iter(&self) -> impl Iterator<Item = AlarmMember> {
         self.raised.iter().copied().map(alarm_member)
     }
 
-    /// The alarms as bytes, for snapshots.
+    /// Encodes the alarms for a snapshot.
     pub fn encode(&self) -> Vec<u8> {
-        let own = self.automatic.iter().copied().map(alarm_member).collect();
-        Section { raised: self.iter().collect(), own }.encode_to_vec()
+        let automatic = self.automatic.iter().copied().map(alarm_member).collect();
+        AlarmsSection { raised: self.iter().collect(), automatic }.encode_to_vec()
     }
 
-    /// Reads what [`encode`](Self::encode) has written.
+    /// Decodes the output of [`encode`](Self::encode).
     ///
     /// # Errors
-    /// It was not written so.
+    /// The protobuf message is malformed.
     pub fn decode(section: &[u8]) -> Result<Self, DecodeError> {
         let read = |alarms: Vec<AlarmMember>| {
             alarms.into_iter().map(|raised| (raised.member_id, raised.alarm)).collect()
         };
-        let Section { raised, own } = Section::decode(section)?;
-        Ok(Self { raised: read(raised), automatic: read(own) })
+        let AlarmsSection { raised, automatic } = AlarmsSection::decode(section)?;
+        Ok(Self { raised: read(raised), automatic: read(automatic) })
     }
 }
 

@@ -1,29 +1,25 @@
 //! Users, roles, permissions and logins of the v3 API.
 //!
-//! [`Users`] is a state machine: the same proposals in the same order make the same state on every
-//! member. Readers use an [`UsersImage`], which never changes. The rules are those of etcd's current
-//! releases, and the v2 API has users of its own.
+//! [`Users`] is a deterministic state machine, and readers use an immutable [`UsersImage`] of it.
+//! The rules are those of etcd's current releases. The v2 API has separate users.
 //!
 //! ```text
-//! token or certificate ──identify──▶ header of the entry ──rights──▶ Rights ──▶ allowed or not
+//! token or certificate ──identify──▶ request header ──rights──▶ UserPermissions
 //! ```
 //!
-//! The member that gets a request does both steps, so the log takes no request that is sure to be
-//! refused. When the entry is applied, every member [authorizes](UsersImage::authorize) it once more.
+//! The member that receives a request runs both steps, which keeps unauthorized requests out of the
+//! log. Every member [authorizes](UsersImage::authorize) the entry again when it applies it.
 //!
-//! Each change of a user, a role or a permission takes an *auth revision*. etcd ends all
-//! credentials with each of them. Here, credentials end only with the password that they come from:
-//! a user remembers the revision at which it was set, and whatever is older counts no longer. That
-//! holds for sessions, for entries in the log, and for signed tokens that carry a revision.
+//! Each change to a user, role or permission increments the *auth revision*. In etcd, that
+//! invalidates all credentials. Here, each user records the revision of its last password change,
+//! and only older sessions, log entries and JWTs of that user are invalid.
 
 mod change;
 mod encode;
 mod error;
-mod identify;
 pub mod jwt;
 pub mod password;
 mod permissions;
-mod ranges;
 mod read;
 mod role;
 mod session;
@@ -36,33 +32,32 @@ use core::fmt;
 use archery::ArcTK;
 use rpds::RedBlackTreeMap;
 
+pub(crate) use encode::USERS_VERSION;
 pub use encode::UsersDecodeError;
 pub use error::AuthError;
-pub use identify::internal_header;
 pub use permissions::UserPermissions;
-pub use session::{MAX_SESSIONS, generate_token, login_index};
+pub use session::{MAX_SESSIONS, generate_token, internal_header, login_index};
 
 use role::RoleEntry;
 use session::Sessions;
 
-/// The user that must exist while authentication is on, and the role that permits everything.
+/// The name of the user that auth requires, and of the role that permits everything.
 pub const ROOT: &str = "root";
 
-/// The users of a member.
+/// The mutable auth state of the v3 API.
 #[derive(Clone, Debug)]
 pub struct Users {
     image: UsersImage,
 }
 
-/// A version of users, roles and logins. It never changes. Cloning is O(1).
+/// An immutable version of the users, roles and sessions. Cloning is O(1).
 #[derive(Clone)]
 pub struct UsersImage {
     state: Arc<UsersState>,
-    /// Whether the member may still have to learn that authentication is on.
+    /// Whether the member may not yet have applied the entry that enables auth.
     is_provisional: bool,
 }
 
-/// The content of an image.
 #[derive(Clone)]
 struct UsersState {
     enabled: bool,
@@ -76,38 +71,38 @@ type Map<T> = RedBlackTreeMap<String, T, ArcTK>;
 
 #[derive(Clone)]
 struct UserEntry {
-    /// The hash of the password. Empty if no password fits.
+    /// The password hash. If it is empty, no password matches.
     password: String,
     /// Whether the user can log in only with a certificate.
     no_password: bool,
-    /// The auth revision at which the user was added or last got a password.
+    /// The auth revision at which the user was added or its password last changed.
     password_revision: u64,
-    /// In order.
+    /// Sorted.
     roles: Vec<String>,
 }
 
 impl Users {
-    /// The state of a new cluster: no users, authentication off, auth revision 1.
+    /// Creates the state of a new cluster: no users, auth disabled, auth revision 1.
     pub fn new() -> Self {
         Self { image: UsersImage::new(UsersState::default()) }
     }
 
-    /// A state that continues from an image.
+    /// Creates a state that continues from `image`.
     pub fn from_image(image: UsersImage) -> Self {
         Self { image }
     }
 
-    /// The state as it is now. O(1); later changes do not change the image.
+    /// Returns an image of the current state in O(1). Later changes do not affect it.
     pub fn image(&self) -> UsersImage {
         self.image.clone()
     }
 
-    /// The state as it is now, for reading in place.
+    /// Borrows the current state.
     pub fn as_image(&self) -> &UsersImage {
         &self.image
     }
 
-    /// The state, for writing in place. If images share it, it is copied first. That is O(1) too.
+    /// Copies the state first if an image shares it, which is O(1).
     fn state_mut(&mut self) -> &mut UsersState {
         Arc::make_mut(&mut self.image.state)
     }
@@ -124,7 +119,7 @@ impl UsersImage {
         Self { state: Arc::new(state), is_provisional: false }
     }
 
-    /// The same users in a view, which is [provisional](crate::interface::View::knows_users) or not.
+    /// Marks the image of a view as [provisional](crate::interface::View::knows_users) or not.
     pub(crate) fn with_provisional(self, is_provisional: bool) -> Self {
         Self { is_provisional, ..self }
     }
@@ -137,7 +132,7 @@ impl UsersImage {
         &self.state
     }
 
-    /// Whether requests are checked at all.
+    /// Whether auth is enabled.
     pub fn enabled(&self) -> bool {
         self.state.enabled
     }
@@ -147,17 +142,18 @@ impl UsersImage {
         self.state.revision
     }
 
-    /// As long as this stays the same, so do the rights of all users. Logins do not change it.
+    /// Returns a value that changes whenever a permission may have changed. Logins do not affect
+    /// it.
     pub fn version(&self) -> (bool, u64) {
         (self.state.enabled, self.state.revision)
     }
 }
 
 impl fmt::Debug for UsersImage {
-    /// Leaves out hashes of passwords, and tokens.
+    /// Omits password hashes and tokens.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let UsersState { enabled, revision, .. } = self.state();
-        let mut image = f.debug_struct("Image");
+        let mut image = f.debug_struct("UsersImage");
         image.field("enabled", enabled).field("revision", revision).finish_non_exhaustive()
     }
 }

@@ -1,24 +1,36 @@
 //! The v3 keyspace: keys with all their versions since the last compaction, and leases.
 //!
-//! It is a state machine: the same requests in the same order make the same keyspace on every
-//! member, down to the bytes that [`KeyspaceImage::hash_kv`] covers. The semantics are those of etcd. Each
-//! request that changes keys takes one revision. Readers use an [`KeyspaceImage`], which never changes.
+//! [`Keyspace`] is a deterministic state machine with etcd's semantics, down to the bytes that
+//! [`KeyspaceImage::hash_kv`] covers. Each request that changes keys takes one revision. Readers
+//! use an immutable [`KeyspaceImage`].
 //!
 //! ```text
-//! keys     an ordered tree: key ──▶ its last record
-//! history  all changes since the last compaction, each with the record before it
-//! leases   an ordered tree: ID ──▶ times and keys
+//! keys     an ordered tree: key ──▶ its latest record
+//! history  all changes since the last compaction, each with the key's previous record
+//! leases   an ordered tree: ID ──▶ TTLs and keys
 //! ```
 //!
 //! All three are persistent structures that share the records. Old versions of a key are found
-//! through the history, so a compaction is complete for readers as soon as it is noted. After it,
-//! [`Keyspace::sweep`] frees the memory in small steps.
+//! through the history, so a compaction takes effect for readers at once. [`Keyspace::sweep`] then
+//! frees the memory in small steps. A checkpoint writes the records into segment files, after which
+//! long values are read from there and take no heap.
 //!
-//! A checkpoint writes the records into segments. From then on, long values are read there,
-//! and take no heap.
+//! Watch streams ([`watch`]) are local to a member, and read the history directly. [`watch_index`]
+//! finds the streams that a change affects.
 //!
-//! Streams of watches are local to a member. They read the history by themselves ([`watch`]), and
-//! [`watch_index`] tells which of them a change concerns.
+//! # Invariants
+//!
+//! These are asserted, some only in debug builds. Decoders report a violation in their input as an
+//! error instead.
+//!
+//! - The compacted revision is at most the current revision. Only compacted changes are swept.
+//! - The history is ordered by revision, and each record in it stores its own position.
+//! - A change links to an earlier record of the same key.
+//! - A tombstone has neither a value nor a lease.
+//! - A key is stored inline only if its length fits in the record's length byte.
+//! - During a load, all records older than the history precede the first change.
+//! - A position in the history maps to exactly one slot of a leaf of the queue.
+//! - Every watcher in a stream's read queue is marked as unsynced.
 
 mod builder;
 mod change;
@@ -29,7 +41,6 @@ mod error;
 mod growth;
 mod hash;
 mod history;
-mod image;
 pub mod lease;
 mod range;
 mod record;
@@ -42,54 +53,62 @@ pub mod watch;
 pub mod watch_index;
 mod write;
 
+use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::fmt;
+
+use crate::base::transfer::Transfers;
+use crate::state::tree::Tree;
+use history::ChangeHistory;
+use record::KeyRecord;
 
 pub use change::KeyChange;
 pub(crate) use compaction::DroppedRecord;
 pub(crate) use cost::KEY_OVERHEAD;
-pub(crate) use encode::KeyspaceEncoder;
+pub(crate) use encode::{KEYSPACE_VERSION, KeyspaceEncoder};
 pub use encode::{KeyspaceDecodeError, RecordError, RecordImporter};
 pub use error::KeyspaceError;
 pub use hash::KvHash;
-pub use image::KeyspaceImage;
 pub use lease::Lease;
 pub(crate) use record::RecordId;
 pub use rows::{KeyRow, KeyRows};
 pub use value::DAMAGED_VALUE;
 
-/// The keyspace of a member.
+/// The estimated memory of a lease, including the leader's timers.
+const LEASE_BYTES: u64 = 320;
+
+/// The mutable v3 keyspace of a member.
 #[derive(Clone, Debug)]
 pub struct Keyspace {
     image: KeyspaceImage,
 }
 
-/// What a request has done.
+/// The result of a successful write request.
 #[derive(Clone, Debug)]
 pub struct WriteResult<T> {
-    /// The answer. Its own header is absent; those of the operations in a transaction are there.
+    /// The response, without a header. The operations in a transaction do have headers.
     pub response: T,
-    /// The changes, in their order. All have the same revision. Empty if the request changed
-    /// nothing, and so took no revision.
+    /// The changes in order, all at the same revision. If empty, the request took no revision.
     pub changes: Vec<KeyChange>,
 }
 
 impl Keyspace {
-    /// The keyspace of a new cluster, at revision 1.
+    /// Creates the keyspace of a new cluster, at revision 1.
     pub fn new() -> Self {
-        Self { image: KeyspaceImage::initial() }
+        Self { image: KeyspaceImage::new(KeyspaceState::new()) }
     }
 
-    /// A keyspace that continues from an image.
+    /// Creates a keyspace that continues from `image`.
     pub fn from_image(image: KeyspaceImage) -> Self {
         Self { image }
     }
 
-    /// The keyspace as it is now. O(1); later writes do not change the image.
+    /// Returns an image of the current state in O(1). Later writes do not affect it.
     pub fn image(&self) -> KeyspaceImage {
         self.image.clone()
     }
 
-    /// The keyspace as it is now, for reading in place.
+    /// Borrows the current state.
     pub fn as_image(&self) -> &KeyspaceImage {
         &self.image
     }
@@ -98,6 +117,154 @@ impl Keyspace {
 impl Default for Keyspace {
     fn default() -> Self {
         Self::new()
+    }
+}
+
+/// An immutable version of a keyspace, which shares its structure. Cloning is O(1).
+#[derive(Clone)]
+pub struct KeyspaceImage {
+    state: Arc<KeyspaceState>,
+    /// The member's checkpoint transfers, in a published view. They are stored here because `View`
+    /// cannot gain a field: code written for earlier releases builds it with a struct literal.
+    pub(crate) transfers: Option<Arc<Transfers>>,
+}
+
+#[derive(Clone)]
+struct KeyspaceState {
+    /// The latest record of each key. A tombstone stays until it is swept.
+    keys: Tree<KeyRecord>,
+    history: ChangeHistory,
+    leases: Tree<Lease>,
+    /// The seconds that have elapsed for leases, according to the log. Only differences matter:
+    /// snapshots store remaining TTLs, and the clock restarts at 0 when one is loaded.
+    lease_clock: i64,
+    revision: i64,
+    /// The oldest readable revision.
+    compacted: i64,
+    /// The history is incomplete up to this revision, which is at most `compacted`.
+    swept: i64,
+    size: SizeStats,
+}
+
+/// The size of all records, in bytes.
+#[derive(Clone, Copy, Default)]
+struct SizeStats {
+    total: u64,
+    /// The part of `total` that can stay on disk.
+    on_disk: u64,
+    /// The heap usage of all removed records. Older images may still hold that memory.
+    freed: u64,
+}
+
+impl SizeStats {
+    fn add(&mut self, record: &KeyRecord) {
+        self.total += record.bytes();
+        self.on_disk += record.disk_bytes();
+    }
+
+    fn remove(&mut self, record: &KeyRecord) {
+        self.freed += record.heap_bytes();
+        self.total = self.total.saturating_sub(record.bytes());
+        self.on_disk = self.on_disk.saturating_sub(record.disk_bytes());
+    }
+}
+
+impl KeyspaceState {
+    fn new() -> Self {
+        Self {
+            keys: Tree::new(),
+            history: ChangeHistory::from_changes(sequence::PersistentQueue::new()),
+            leases: Tree::new(),
+            lease_clock: 0,
+            revision: 1,
+            compacted: -1,
+            swept: -1,
+            size: SizeStats::default(),
+        }
+    }
+}
+
+impl KeyspaceImage {
+    fn new(state: KeyspaceState) -> Self {
+        assert!(state.compacted <= state.revision, "the compacted revision is in the future");
+        Self { state: Arc::new(state), transfers: None }
+    }
+
+    fn state(&self) -> &KeyspaceState {
+        &self.state
+    }
+
+    /// Copies the state first if another image shares it.
+    fn state_mut(&mut self) -> &mut KeyspaceState {
+        Arc::make_mut(&mut self.state)
+    }
+
+    /// Returns the revision of the latest change, or 1 before the first change.
+    pub fn revision(&self) -> i64 {
+        self.state.revision
+    }
+
+    /// Returns the revision of the last compaction, which is the oldest readable one, or −1.
+    pub fn compacted(&self) -> i64 {
+        self.state.compacted
+    }
+
+    /// Returns the number of live keys.
+    pub fn len(&self) -> usize {
+        self.state.keys.live_count()
+    }
+
+    /// Whether no key exists.
+    pub fn is_empty(&self) -> bool {
+        self.len() == 0
+    }
+
+    /// Returns the approximate size of the keys, values and history. Compacted records count until
+    /// they are swept, so members can differ for a while.
+    pub fn bytes(&self) -> u64 {
+        self.state.size.total
+    }
+
+    /// Returns the part of [`bytes`](Self::bytes) that always stays in memory: keys, short values
+    /// and the index. The rest is long values, which checkpoints move to disk.
+    pub fn index_bytes(&self) -> u64 {
+        self.state.size.total.saturating_sub(self.state.size.on_disk)
+    }
+
+    /// Returns the approximate size of the leases. They count towards the quota, as in etcd.
+    pub(crate) fn lease_bytes(&self) -> u64 {
+        self.state.leases.live_count() as u64 * LEASE_BYTES
+    }
+
+    /// Returns the heap bytes that compactions have freed since this keyspace was loaded.
+    pub(crate) fn freed_bytes(&self) -> u64 {
+        self.state.size.freed
+    }
+
+    /// Returns the [index bytes](Self::index_bytes) that only the next compaction frees: those of
+    /// the [unreadable](Self::unreadable_bytes) records, and of the compacted revision's
+    /// tombstones.
+    pub(crate) fn lingering_index_bytes(&self) -> (u64, u64) {
+        let compacted = self.compacted();
+        let last = || self.changes(compacted).take_while(|change| change.revision() == compacted);
+        let in_index = |record: &KeyRecord| record.bytes() - record.disk_bytes();
+        let deletions = last().map(KeyChange::after).filter(|after| !after.is_live());
+        (last().filter_map(KeyChange::before).map(in_index).sum(), deletions.map(in_index).sum())
+    }
+
+    /// Returns the changes from `revision` on, in order. Changes before the compacted revision are
+    /// available only until they are swept.
+    pub fn changes(&self, revision: i64) -> impl Iterator<Item = &KeyChange> {
+        self.state.history.since(revision)
+    }
+}
+
+impl fmt::Debug for KeyspaceImage {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("KeyspaceImage")
+            .field("revision", &self.state.revision)
+            .field("compacted", &self.state.compacted)
+            .finish_non_exhaustive()
     }
 }
 

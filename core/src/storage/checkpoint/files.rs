@@ -1,4 +1,4 @@
-//! The directory of the segments: which files it has, how one is added, and when it is removed.
+//! Manages the segment directory: tracks, writes and removes the segment files of checkpoints.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
@@ -13,25 +13,26 @@ use super::Catalog;
 use crate::base::disk::{DirEntry, DiskError, DiskOps, FileId, Op, OpResult, Ticket};
 use crate::state::v3::keyspace::segment::{DIR, SegmentId};
 use crate::storage::disk_state::ROOT;
+use crate::storage::{sync_dir, sync_dirs};
 
 const TEMP_SUFFIX: &str = ".tmp";
 
 /// The segments on the disk.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct SegmentFiles {
-    /// Each with its length in bytes.
+    /// The size of each file, in bytes.
     present: BTreeMap<SegmentId, u64>,
     /// The segments of the last checkpoint.
     newest: BTreeSet<SegmentId>,
-    /// The segments of the checkpoint before it, to which a start can fall back.
+    /// The segments of the previous checkpoint, which a restart can fall back to.
     previous: BTreeSet<SegmentId>,
-    /// Bytes of the segments that the next checkpoint removes, as of the last one.
+    /// The size of the segments that the next checkpoint will remove, as of the last checkpoint.
     obsolete: u64,
 }
 
 impl SegmentFiles {
-    /// Starts from the listing of the directory, and removes temporary files. `catalog` is that of the
-    /// checkpoint that was loaded. Other segments stay for now: they may be from a transfer that can resume.
+    /// Scans the directory listing, and removes temporary files. `catalog` belongs to the loaded
+    /// checkpoint. Unlisted segments stay for now, because an interrupted transfer may reuse them.
     pub(crate) fn new(listing: &[DirEntry], catalog: Option<&Catalog>, ops: &mut DiskOps) -> Self {
         let mut files = Self::default();
         for entry in listing.iter().filter(|entry| !entry.is_dir) {
@@ -45,29 +46,30 @@ impl SegmentFiles {
         files
     }
 
-    /// Names the segments of the checkpoint before the one that was loaded. If they are not known, all
-    /// may be.
+    /// Sets the segments of the previous checkpoint. If they are unknown, all segments are
+    /// retained.
     pub(crate) fn set_previous(&mut self, ids: Option<Vec<SegmentId>>) {
         self.previous = ids.map_or_else(|| self.all(), BTreeSet::from_iter);
     }
 
-    /// Counts all segments as the last checkpoint's, because a newer one than was loaded may list them.
+    /// Retains all segments, because a checkpoint newer than the loaded one may list them.
     pub(crate) fn keep_all(&mut self) {
         self.set_newest(self.all());
     }
 
-    /// Whether the directory has a segment. Its content is not known to be intact.
+    /// Whether the file of a segment exists. It may not be intact.
     pub(crate) fn contains(&self, id: SegmentId) -> bool {
         self.present.contains_key(&id)
     }
 
-    /// Bytes that the next checkpoint frees.
+    /// Returns the bytes that the next checkpoint will free.
     pub(crate) const fn obsolete_bytes(&self) -> u64 {
         self.obsolete
     }
 
-    /// Has a damaged segment fetched again. If one of this member's checkpoints lists it, the file stays
-    /// until it is replaced: only one read may have failed.
+    /// Treats a damaged segment as missing, so that it is fetched again. If a local checkpoint
+    /// lists it, the file stays until it is replaced, because the read error may have been
+    /// transient.
     pub(crate) fn mark_suspect(&mut self, id: SegmentId, ops: &mut DiskOps) {
         if self.is_listed(id) {
             self.present.remove(&id);
@@ -76,7 +78,6 @@ impl SegmentFiles {
         }
     }
 
-    /// Removes a segment.
     pub(super) fn remove(&mut self, id: SegmentId, ops: &mut DiskOps) {
         self.present.remove(&id);
         ops.push(Op::Remove { path: id.path().into() });
@@ -91,12 +92,12 @@ impl SegmentFiles {
         }
     }
 
-    /// Gives up the checkpoints so far at the next mark, because the log no longer reaches back to them.
+    /// Releases the existing checkpoints at the next mark, because the log no longer reaches them.
     pub(crate) fn drop_fallback(&mut self) {
         self.newest.clear();
     }
 
-    /// Records a snapshot whose mark is durable, and removes the segments that no start needs any more.
+    /// Records that a snapshot's mark is durable, and removes the segments that are now unneeded.
     pub(crate) fn on_mark_durable(&mut self, catalog: Option<&Catalog>, ops: &mut DiskOps) {
         if planted!(RemoveFallbackSegments) {
             self.drop_fallback();
@@ -126,11 +127,11 @@ fn ids(catalog: Option<&Catalog>) -> BTreeSet<SegmentId> {
     catalog.into_iter().flat_map(Catalog::files).map(|(id, _)| id).collect()
 }
 
-/// Writes segments, one chunk at a time. A segment gets its name once its content is durable.
+/// Writes segments one chunk at a time. A file gets its final name once its content is durable.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SegmentWriter {
     open: Option<OpenSegment>,
-    /// The syncs that are under way.
+    /// The pending syncs.
     syncs: Vec<Ticket>,
 }
 
@@ -142,29 +143,29 @@ struct OpenSegment {
     written: u64,
 }
 
-/// What a finished disk operation means for a [`SegmentWriter`].
+/// The effect of a finished disk operation on a [`SegmentWriter`].
 pub(crate) enum SegmentEvent {
-    /// Nothing to report. The operation may not even be the writer's.
+    /// There is nothing to report, or the operation is unrelated.
     Nothing,
-    /// The segment is complete, and has its name.
+    /// The segment is complete, and has its final name.
     Added(SegmentId),
-    /// The disk failed. The caller must [abandon](SegmentWriter::abort) the writer.
+    /// The disk failed. The caller must [abort](SegmentWriter::abort) the writer.
     Failed(DiskError),
 }
 
 impl SegmentWriter {
-    /// Makes the directory, if it is absent.
+    /// Creates the writer, and the directory if it is missing.
     pub(crate) fn begin(ops: &mut DiskOps) -> Self {
         ops.push(Op::MakeDir { path: DIR.into() });
         Self::default()
     }
 
-    /// Whether all that was asked for is durable. Only then does the writer take more.
+    /// Whether all writes so far are durable. Only then may the next chunk be written.
     pub(crate) const fn is_idle(&self) -> bool {
         self.syncs.is_empty()
     }
 
-    /// Writes and syncs the next chunk of a segment that has `len` bytes in all.
+    /// Writes and syncs the next chunk of a segment whose total size is `len`.
     pub(crate) fn write(&mut self, id: SegmentId, len: u64, bytes: Bytes, ops: &mut DiskOps) {
         assert!(self.is_idle(), "chunks come one at a time");
         let open = self.open.get_or_insert_with(|| {
@@ -174,28 +175,23 @@ impl SegmentWriter {
             OpenSegment { id, file, len, written: 0 }
         });
         assert_eq!(open.id, id, "a segment is complete before the next begins");
-        let (file, at) = (open.file, open.written);
+        let OpenSegment { file, written: at, .. } = *open;
         open.written += bytes.len() as u64;
         ops.push(Op::Write { file, at, bytes });
+        if planted!(NameUnsyncedSegment) {
+            return self.syncs.push(sync_dir(DIR, ops));
+        }
         let ticket = ops.ticket();
         self.syncs.push(ticket);
-        if planted!(NameUnsyncedSegment) {
-            return ops.push(Op::SyncDir { path: DIR.into(), ticket });
-        }
         ops.push(Op::Sync { file, ticket });
     }
 
     /// Makes the names of all segments durable.
     pub(crate) fn sync_dirs(&mut self, ops: &mut DiskOps) {
-        for path in [DIR, ROOT] {
-            let ticket = ops.ticket();
-            self.syncs.push(ticket);
-            let path = if planted!(LeaveSegmentNamesUnsynced) { ROOT } else { path };
-            ops.push(Op::SyncDir { path: path.into(), ticket });
-        }
+        let dirs = if planted!(LeaveSegmentNamesUnsynced) { [ROOT, ROOT] } else { [DIR, ROOT] };
+        self.syncs.extend(sync_dirs(&dirs, ops));
     }
 
-    /// Handles the result of a disk operation.
     pub(crate) fn handle(
         &mut self,
         done: &OpResult,
@@ -206,10 +202,10 @@ impl SegmentWriter {
             return SegmentEvent::Nothing;
         };
         self.syncs.remove(at);
-        if let Err(error) = &done.result
-            && !(planted!(IgnoreFullDiskInSegment) && error.kind.is_lack())
-        {
-            return SegmentEvent::Failed(error.clone());
+        match &done.result {
+            Err(error) if planted!(IgnoreFullDiskInSegment) && error.kind.is_lack() => {}
+            Err(error) => return SegmentEvent::Failed(error.clone()),
+            Ok(_) => {}
         }
         let Some(OpenSegment { id, file, len, .. }) = self.open.take_if(|s| s.written >= s.len)
         else {

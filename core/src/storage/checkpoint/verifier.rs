@@ -1,4 +1,4 @@
-//! Reads segments and verifies their checksums, several at a time.
+//! Reads the segments of a checkpoint and verifies their checksums in parallel.
 
 use alloc::collections::{BTreeMap, VecDeque};
 
@@ -7,17 +7,16 @@ use bytes::Bytes;
 use super::{CheckpointIo, Completion, ResultKind, SegmentError, TaskKind};
 use crate::base::disk::{DiskErrorKind, Op, OpOutput, Ticket};
 use crate::base::id::CallId;
-use crate::state::v3::keyspace;
+use crate::state::v3::keyspace::KeyspaceImage;
 use crate::state::v3::keyspace::segment::SegmentId;
 
-/// How many segments are verified at a time, while the member cannot serve anyway.
+/// The number of segments verified in parallel, while the member cannot serve clients anyway.
 const MAX_PARALLEL: usize = 4;
 
-/// Reads and verifies segments.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SegmentVerifier {
-    /// The keyspace whose values move into the verified segments.
-    relocates: Option<keyspace::KeyspaceImage>,
+    /// The keyspace whose values are relocated into the verified segments.
+    relocates: Option<KeyspaceImage>,
     queue: VecDeque<SegmentId>,
     reading: BTreeMap<Ticket, SegmentId>,
     verifying: BTreeMap<CallId, SegmentId>,
@@ -25,13 +24,13 @@ pub(crate) struct SegmentVerifier {
 }
 
 impl SegmentVerifier {
-    /// A verifier that also moves the values of `keys` into the segments. It takes one at a time, so
-    /// that clients keep the other processors.
-    pub(crate) fn relocating(keys: keyspace::KeyspaceImage) -> Self {
+    /// Creates a verifier that also relocates the values of `keys`. It verifies one segment at a
+    /// time, to leave the other CPUs to clients.
+    pub(crate) fn relocating(keys: KeyspaceImage) -> Self {
         Self { relocates: Some(keys), ..Self::default() }
     }
 
-    /// Adds segments to verify.
+    /// Queues segments, and starts as many reads as allowed.
     pub(crate) fn add(
         &mut self,
         ids: impl IntoIterator<Item = SegmentId>,
@@ -53,16 +52,13 @@ impl SegmentVerifier {
         self.reading.is_empty() && self.verifying.is_empty()
     }
 
-    /// Takes the content of the segments, once it [is done](Self::is_done).
+    /// Takes the verified segments, once the verifier [is done](Self::is_done).
     pub(crate) fn take_segments(&mut self) -> BTreeMap<SegmentId, Bytes> {
         assert!(self.is_done(), "only verified segments are used");
         core::mem::take(&mut self.segments)
     }
 
-    /// Handles a completion.
-    ///
-    /// # Errors
-    /// A segment cannot be read, or is damaged. The verifier is of no use after that.
+    /// Handles a completion. Fails if a segment is unreadable or damaged; drop the verifier then.
     pub(crate) fn handle(
         &mut self,
         completion: Completion<'_>,
@@ -84,7 +80,9 @@ impl SegmentVerifier {
             }
             Completion::Work(call, outcome) => {
                 let Some(id) = self.verifying.remove(&call) else { return Ok(()) };
-                if !matches!(outcome, ResultKind::Intact(true)) && !planted!(UseDamagedSegment) {
+                if planted!(UseDamagedSegment) {
+                    // The result is ignored.
+                } else if !matches!(outcome, ResultKind::Intact(true)) {
                     return Err(SegmentError::Damaged(id));
                 }
                 self.add([], io);

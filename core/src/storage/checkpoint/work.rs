@@ -1,4 +1,4 @@
-//! The computations of checkpoints, which take too long for the loop.
+//! The background tasks of checkpoints, which would block the node's event loop for too long.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
@@ -10,11 +10,11 @@ use core::ops::Range;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::catalog::{Catalog, SegmentInfo};
 use super::{CheckpointLimits, LoadedSnapshot, load};
 use crate::state::entry::redactor::Redactor;
 use crate::state::v3::keyspace::segment::{self, EncodedSegment, SegmentId};
-use crate::state::v3::keyspace::{self, DroppedRecord, KeyRows};
+use crate::state::v3::keyspace::{DroppedRecord, KeyRows, KeyspaceImage};
+use crate::storage::catalog::{Catalog, SegmentInfo};
 use crate::storage::dump::StateSnapshot;
 use crate::storage::snap;
 
@@ -28,22 +28,22 @@ pub struct CheckpointResult(pub(crate) Box<ResultKind>);
 
 #[derive(Clone)]
 pub(crate) enum TaskKind {
-    /// Finds what a checkpoint of `keys` must write, after one with `catalog`.
+    /// Plans a checkpoint of `keys`. `catalog` belongs to the previous checkpoint.
     Plan {
-        keys: keyspace::KeyspaceImage,
+        keys: KeyspaceImage,
         catalog: Catalog,
         dropped: Vec<DroppedRecord>,
         sizes: CheckpointLimits,
     },
     /// Encodes the next segment of new records.
     Encode { rows: PendingRows, bytes: u64 },
-    /// Makes one segment of the live records of several.
+    /// Merges the live records of several segments into one.
     Merge(Vec<(SegmentInfo, Bytes)>),
-    /// Verifies a segment. If it is intact, the values of `relocates` move into it.
-    Verify { id: SegmentId, segment: Bytes, relocates: Option<keyspace::KeyspaceImage> },
+    /// Verifies a segment. If it is intact, the values of `relocates` are relocated into it.
+    Verify { id: SegmentId, segment: Bytes, relocates: Option<KeyspaceImage> },
     /// Verifies a snapshot file.
     VerifySnapshot(Bytes),
-    /// Verifies and reads a snapshot file, whose segments are verified.
+    /// Verifies and loads a snapshot file whose segments are already verified.
     Load { file: Bytes, segments: BTreeMap<SegmentId, Bytes> },
 }
 
@@ -54,7 +54,7 @@ pub(crate) enum ResultKind {
         rewrites: Vec<Range<usize>>,
         rows: PendingRows,
     },
-    /// A segment, unless no record was left for it.
+    /// `segment` is `None` if no record was left.
     Encoded {
         segment: Option<EncodedSegment>,
         rest: PendingRows,
@@ -63,7 +63,7 @@ pub(crate) enum ResultKind {
     Loaded(Result<LoadedSnapshot, String>),
 }
 
-/// The records that a checkpoint has still to write. A replay computes nothing, and does without them.
+/// The records that a checkpoint has yet to write. They are not recorded: a replay runs no tasks.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct PendingRows {
     #[serde(skip)]
@@ -76,7 +76,7 @@ impl CheckpointTask {
         CheckpointResult(Box::new(self.0.run()))
     }
 
-    /// Whether it begins a checkpoint, with the state as it is now.
+    /// Whether this task begins a checkpoint, and so captures the current state.
     pub fn is_first(&self) -> bool {
         matches!(*self.0, TaskKind::Plan { .. })
     }
@@ -100,7 +100,9 @@ impl TaskKind {
             Self::Merge(mut inputs) => {
                 let bytes: u64 = inputs.iter().map(|(segment, _)| segment.live_bytes()).sum();
                 if planted!(RewriteKeepsDropped) {
-                    inputs.iter_mut().for_each(|(segment, _)| segment.dropped.clear());
+                    for (segment, _) in &mut inputs {
+                        segment.dropped.clear();
+                    }
                 }
                 let inputs = inputs.iter().map(|(segment, file)| (&file[..], segment.dropped()));
                 // The size of the garbage is an estimate.
@@ -124,7 +126,7 @@ impl TaskKind {
 }
 
 impl CheckpointResult {
-    /// The same outcome for a recording: segments are zeros, and a state lacks what the veil hides.
+    /// Returns a copy for a recording, with zeroed segments and a redacted state.
     pub(crate) fn redacted(&self, redactor: &Redactor) -> Self {
         let mut redacted = self.clone();
         match &mut *redacted.0 {

@@ -1,32 +1,22 @@
-//! Writes the segments of a checkpoint: first the new records, then those that are rewritten.
+//! Writes the segments of a checkpoint: first the new records, then the rewritten segments.
 //!
-//! One segment is in memory at a time. It is synced in chunks, and the log has the disk in between.
+//! Only one segment is in memory at a time. It is synced in chunks, so log writes can interleave.
 
 use alloc::vec::Vec;
-use core::mem;
 use core::ops::Range;
 
 use bytes::Bytes;
 
-use super::catalog::{Catalog, SegmentInfo};
 use super::work::PendingRows;
 use super::{
-    CheckpointIo, Completion, ResultKind, SegmentError, SegmentEvent, SegmentFiles,
-    SegmentVerifier, SegmentWriter, TaskKind,
+    CheckpointIo, CheckpointLimits, Completion, ResultKind, SegmentError, SegmentEvent,
+    SegmentFiles, SegmentVerifier, SegmentWriter, TaskKind,
 };
 use crate::base::disk::DiskOps;
 use crate::base::id::CallId;
 use crate::state::v3::keyspace::segment::{EncodedSegment, SegmentId};
-use crate::state::v3::keyspace::{self, DroppedRecord};
-
-/// The sizes of a checkpoint, in bytes.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct CheckpointLimits {
-    /// A segment ends with the record that brings it to this size.
-    pub(crate) segment: u64,
-    /// The most that is copied from old segments. New values stay on the heap meanwhile.
-    pub(crate) rewrite: u64,
-}
+use crate::state::v3::keyspace::{DroppedRecord, KeyspaceImage};
+use crate::storage::catalog::{Catalog, SegmentInfo};
 
 /// Writes the segments of one checkpoint.
 #[derive(Clone, Debug)]
@@ -37,11 +27,11 @@ pub(crate) struct CheckpointWriter {
     catalog: Catalog,
     /// `None` once all new records are encoded.
     rows: Option<PendingRows>,
-    /// The runs that are still to be rewritten. The last comes first, so the others keep their places.
+    /// The runs left to rewrite. They are processed from the back, so the indexes stay valid.
     rewrites: Vec<Range<usize>>,
-    /// The segments that this checkpoint is the first to list.
+    /// The segments that no earlier checkpoint lists.
     new_segments: Vec<SegmentId>,
-    /// Those of them that were not on the disk before.
+    /// The new segments that were not on disk before.
     created: Vec<SegmentId>,
     written: u64,
 }
@@ -57,23 +47,19 @@ enum CheckpointStage {
 }
 
 impl CheckpointWriter {
-    /// Begins a checkpoint of `keys`. `catalog` is that of the last one, and `dropped` are the records
-    /// that were swept since.
+    /// Begins a checkpoint of `keys`. `catalog` belongs to the previous checkpoint, and `dropped`
+    /// lists the records swept since then.
     pub(crate) fn begin(
-        keys: keyspace::KeyspaceImage,
+        keys: KeyspaceImage,
         catalog: Catalog,
         dropped: Vec<DroppedRecord>,
         sizes: CheckpointLimits,
         io: &mut impl CheckpointIo,
     ) -> Self {
+        let call = io.compute(TaskKind::Plan { keys, catalog, dropped, sizes });
         Self {
             segment_bytes: sizes.segment,
-            stage: CheckpointStage::Planning(io.compute(TaskKind::Plan {
-                keys,
-                catalog,
-                dropped,
-                sizes,
-            })),
+            stage: CheckpointStage::Planning(call),
             disk: SegmentWriter::begin(io.disk_ops()),
             catalog: Catalog::default(),
             rows: None,
@@ -84,15 +70,15 @@ impl CheckpointWriter {
         }
     }
 
-    /// Bytes that were written so far.
+    /// Returns the bytes written so far.
     pub(crate) const fn written(&self) -> u64 {
         self.written
     }
 
-    /// Handles a completion, and writes at most `chunk` bytes. Returns true once all segments are durable.
+    /// Handles a completion, and writes up to `chunk` bytes. Returns true once all is durable.
     ///
     /// # Errors
-    /// The disk failed, or an old segment is damaged. The caller must [abandon](Self::abort) the writer.
+    /// The disk failed, or an old segment is damaged. The caller must then [abort](Self::abort).
     pub(crate) fn handle(
         &mut self,
         completion: Completion<'_>,
@@ -137,12 +123,12 @@ impl CheckpointWriter {
         Ok(matches!(self.stage, CheckpointStage::SyncingDirs) && self.disk.is_idle())
     }
 
-    /// The catalog of the checkpoint, and the segments that it is the first to list.
+    /// Returns the catalog of the checkpoint, and the segments that no earlier checkpoint lists.
     pub(crate) fn finish(self) -> (Catalog, Vec<SegmentId>) {
         (self.catalog, self.new_segments)
     }
 
-    /// Removes what was written.
+    /// Removes the files that this checkpoint has created.
     pub(crate) fn abort(mut self, files: &mut SegmentFiles, ops: &mut DiskOps) {
         self.disk.abort(ops);
         for id in self.created {
@@ -184,10 +170,9 @@ impl CheckpointWriter {
     }
 
     fn next_segment(&mut self, io: &mut impl CheckpointIo) {
-        self.stage = if let Some(rows) = mem::take(&mut self.rows) {
-            CheckpointStage::Encoding(
-                io.compute(TaskKind::Encode { rows, bytes: self.segment_bytes }),
-            )
+        self.stage = if let Some(rows) = self.rows.take() {
+            let task = TaskKind::Encode { rows, bytes: self.segment_bytes };
+            CheckpointStage::Encoding(io.compute(task))
         } else if let Some(run) = self.rewrites.pop() {
             let mut verifier = SegmentVerifier::default();
             verifier.add(self.catalog.segments[run.clone()].iter().map(|old| old.id), io);

@@ -1,4 +1,4 @@
-//! Writes the sections of a dump, at once or in pieces.
+//! Encodes the sections of a state snapshot, at once or in chunks.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -9,9 +9,9 @@ use super::{SECTIONS_TAG, SEGMENTED_TAG, StateSnapshot};
 use crate::base::redact::Redact;
 use crate::state::v2::store;
 use crate::state::v3::keyspace;
-use crate::storage::checkpoint::{Catalog, encode_manifest};
+use crate::storage::catalog::Catalog;
 
-/// A section that is being written. The default is the first one.
+/// The encoder of one section. The default is the first section.
 #[derive(Clone)]
 pub(in crate::storage) enum SectionEncoder {
     /// With a catalog, the manifest follows instead of the keys.
@@ -29,12 +29,12 @@ impl Default for SectionEncoder {
 }
 
 impl SectionEncoder {
-    /// The first section of a dump, whose v3 records may be in the segments of a catalog.
+    /// Returns the first section. With a catalog, the v3 records are in its segments.
     pub(in crate::storage) fn first(catalog: Option<Arc<Catalog>>) -> Self {
         Self::Store(store::StoreEncoder::default(), catalog)
     }
 
-    /// The bytes before a content of `len` bytes. Their number does not depend on `len`.
+    /// Returns the header for `len` bytes of content. Its length does not depend on `len`.
     pub(in crate::storage) fn header(&self, state: &StateSnapshot, len: u64) -> Vec<u8> {
         let (mut header, name) = match self {
             Self::Store(..) if state.v3.is_none() => return Vec::new(),
@@ -51,7 +51,7 @@ impl SectionEncoder {
         header
     }
 
-    /// Appends content to `out`, until that has `limit` bytes. Returns true at the end of the section.
+    /// Appends content until `out` has `limit` bytes. Returns true at the end of the section.
     pub(in crate::storage) fn write(
         &mut self,
         state: &StateSnapshot,
@@ -62,7 +62,7 @@ impl SectionEncoder {
         match (self, &state.v3) {
             (Self::Store(store, _), _) => return store.write(&state.store, redact, limit, out),
             (Self::Keys(keys), Some(v3)) => return keys.write(&v3.keys, redact, limit, out),
-            (Self::Manifest(catalog), Some(v3)) => out.extend(encode_manifest(&v3.keys, catalog)),
+            (Self::Manifest(catalog), Some(v3)) => out.extend(catalog.encode_manifest(&v3.keys)),
             (Self::Users, Some(v3)) => out.put_slice(&v3.users.encode_with(redact)),
             (Self::Alarms, Some(v3)) => out.put_slice(&v3.alarms.encode()),
             (_, None) => {}
@@ -70,7 +70,6 @@ impl SectionEncoder {
         true
     }
 
-    /// The section after this one.
     pub(in crate::storage) fn next(&self, state: &StateSnapshot) -> Option<Self> {
         match self {
             Self::Store(..) if state.v3.is_none() => None,

@@ -3,10 +3,10 @@ use proptest::prelude::*;
 use super::*;
 use crate::proto::kv::RangeRequest;
 
-/// The database of a member of etcd 3.4.23, after versions, deletions, a compaction, leases and users.
+/// A database from etcd 3.4.23 with overwrites, deletions, a compaction, leases and users.
 const RECORDED: &[u8] = include_bytes!("../../../tests/data/etcd-3.4.23/both/db");
 
-/// The checksums are those that etcd had.
+/// The expected checksums were recorded from etcd.
 #[test]
 fn imported_keyspace_matches_etcd_hashes() {
     let found = read(&Bytes::from_static(RECORDED)).unwrap();
@@ -25,7 +25,7 @@ fn imported_keyspace_matches_etcd_hashes() {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 128, failure_persistence: None, ..Default::default() })]
 
-    /// What is accepted in spite of the damage must be a state that works.
+    /// A corrupt database that is accepted must yield a working state.
     #[test]
     fn corrupt_database_is_refused_or_usable(changes in proptest::collection::vec((any::<usize>(), any::<u8>()), 1..9)) {
         let mut file = RECORDED.to_vec();

@@ -13,7 +13,8 @@ use crate::state::v3::auth::Users;
 use crate::state::v3::keyspace::Keyspace;
 
 fn contents(keys: &Keyspace) -> DatabaseContents {
-    let (users, cluster) = (Users::new().image(), Arc::new(Cluster::default()));
+    let users = Users::new().image();
+    let cluster = Arc::new(Cluster::default());
     DatabaseContents { keys: keys.image(), users, alarms: Arc::default(), cluster, index: 9 }
 }
 
@@ -21,7 +22,7 @@ fn write_and_read(contents: &DatabaseContents) -> BTreeMap<String, BTreeMap<Vec<
     read(&contents.lay_out().write().collect::<Vec<_>>().concat())
 }
 
-/// Members of etcd 3.4.23 were started on exactly these bytes.
+/// etcd 3.4.23 was verified to start from exactly these bytes.
 #[test]
 fn minimal_database_matches_golden_hash() {
     let file = minimal(0x0102_0304_0506_0708);
@@ -42,7 +43,8 @@ fn database_has_little_padding_for_values_of_any_size() {
     for len in [1400, 2100, 4096, 10_000] {
         let mut keys = Keyspace::new();
         for _ in 0..200 {
-            let (key, value) = ("a".into(), vec![7; len].into());
+            let key = "a".into();
+            let value = vec![7; len].into();
             keys.put(&PutRequest { key, value, ..PutRequest::default() }).unwrap();
         }
         let size = contents(&keys).lay_out().size();
@@ -72,7 +74,8 @@ proptest! {
         // The revision and the key of each change, and whether it was a write.
         let mut history: Vec<(i64, u8, bool)> = Vec::new();
         for (name, put) in changes {
-            let (key, before) = (Bytes::from(vec![b'a' + name]), keys.as_image().revision());
+            let key = Bytes::from(vec![b'a' + name]);
+            let before = keys.as_image().revision();
             if put {
                 keys.put(&PutRequest { key, ..PutRequest::default() }).unwrap();
             } else {

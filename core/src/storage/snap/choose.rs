@@ -1,4 +1,4 @@
-//! Which snapshot a member starts from.
+//! Chooses the snapshot that a member starts from.
 
 use alloc::format;
 use alloc::vec::Vec;
@@ -8,32 +8,30 @@ use crate::base::error::Refusal;
 use crate::base::id::LogId;
 use crate::raft::Snapshot;
 
-/// What a member starts from.
+/// The result of [`choose`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SnapshotChoice {
     /// The snapshot; `None` if the log holds everything from the first entry on.
     pub snapshot: Option<Snapshot>,
-    /// Newer snapshots that the log names, but that cannot be read. The caller should report them.
+    /// Newer snapshots that are marked in the log but unreadable. The caller should report them.
     pub skipped: Vec<LogId>,
 }
 
-/// Chooses the newest snapshot that the log names, that can be read, and that the log reaches back
-/// to. `base` and `marks` are those of [`RecoveredWal`](crate::storage::wal::RecoveredWal). `readable`
-/// holds the decoded snapshots that belong to this member. Once a marked one is sound, older files
-/// need not be read.
+/// Chooses the newest snapshot that is marked in the log, readable, and not older than the log's
+/// base. `base` and `marks` come from [`RecoveredWal`](crate::storage::wal::RecoveredWal).
+/// `readable` holds this member's decoded snapshots, and may omit those before an intact marked
+/// one.
 ///
 /// # Errors
-/// If there is none, and the log does not begin at the first entry.
+/// No snapshot qualifies, and the log does not begin at the first entry.
 pub fn choose(
     base: LogId,
     marks: &[LogId],
     mut readable: Vec<Snapshot>,
 ) -> Result<SnapshotChoice, Refusal> {
     let mut skipped = Vec::new();
-    for mark in marks.iter().rev() {
-        if mark.index < base.index + u64::from(planted!(RefuseSnapshotAtBase)) {
-            break;
-        }
+    let oldest = if planted!(RefuseSnapshotAtBase) { base.index + 1 } else { base.index };
+    for mark in marks.iter().rev().take_while(|mark| mark.index >= oldest) {
         if let Some(at) = readable.iter().position(|snapshot| snapshot.last == *mark) {
             return Ok(SnapshotChoice { snapshot: Some(readable.swap_remove(at)), skipped });
         }

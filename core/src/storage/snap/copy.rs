@@ -1,8 +1,8 @@
 //! Copies a snapshot file from the leader to a follower, chunk by chunk.
 //!
-//! The two files have the same data, but each head names its own member. Neither side computes a CRC of
-//! the data: the leader derives it from that of its file, and the follower that of its file from it. So
-//! one check of the follower's file covers both disks and the network.
+//! Both files have the same data, but each header names its own member. Neither side hashes the
+//! data: the leader derives the data's CRC from its file's CRC, and the follower does the reverse.
+//! So verifying the follower's file covers both disks and the network.
 
 use alloc::vec::Vec;
 
@@ -15,7 +15,7 @@ use crate::base::disk::{DiskOps, OpResult};
 use crate::base::id::{ClusterId, LogId, LogOwner, MemberId};
 use crate::raft::ConfState;
 
-/// What a follower must know about the data of a snapshot file before it has any.
+/// The metadata that a follower needs before it receives the data of a snapshot file.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
 pub(crate) struct SnapshotDataInfo {
     #[prost(fixed32, tag = "1")]
@@ -27,8 +27,8 @@ pub(crate) struct SnapshotDataInfo {
     pub(crate) crc: u32,
 }
 
-/// The data in a snapshot file with this configuration, which is not verified. `None` if the file is too
-/// short to have any.
+/// Extracts the unverified data of a snapshot file with the configuration `conf`. Returns `None` if
+/// the file is too short.
 pub(crate) fn data_of(file: &Bytes, conf: &ConfState) -> Option<(SnapshotDataInfo, Bytes)> {
     let no_owner = LogOwner { member: MemberId(0), cluster: ClusterId(0) };
     let header_len = encode_header(no_owner, LogId::default(), conf, 0, 0).len();
@@ -41,7 +41,7 @@ pub(crate) fn data_of(file: &Bytes, conf: &ConfState) -> Option<(SnapshotDataInf
     Some((SnapshotDataInfo { version, len, crc }, file.slice_ref(data)))
 }
 
-/// The CRC of a file is that of its `len` bytes of data, XOR this.
+/// Returns the CRC of a file XOR the CRC of its `len` bytes of data.
 fn header_crc_term(header: &[u8], len: u64) -> u32 {
     let mut hasher = Hasher::new();
     hasher.update(header);
@@ -94,7 +94,7 @@ impl SnapshotCopier {
         self.saver.write_all(writes, complete, ops);
     }
 
-    /// As [`SnapshotWriter::handle`].
+    /// See [`SnapshotWriter::handle`].
     pub(crate) fn handle(&mut self, done: &OpResult, ops: &mut DiskOps) -> SaveEvent {
         self.saver.handle(done, ops)
     }
@@ -124,7 +124,8 @@ mod tests {
     fn copy(file: &Bytes) -> Bytes {
         let Snapshot { last, conf, .. } = snapshot();
         let (info, data) = data_of(file, &conf).unwrap();
-        let (mut disk, mut ops) = (MockDisk::default(), DiskOps::default());
+        let mut disk = MockDisk::default();
+        let mut ops = DiskOps::default();
         ops.push(Op::MakeDir { path: DIR.into() });
         let mut copier = SnapshotCopier::begin(FOLLOWER, last, &conf, info, &mut ops);
         for chunk in data.chunks(4) {

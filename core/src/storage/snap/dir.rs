@@ -1,4 +1,4 @@
-//! The snapshot files on disk, and which of them can be removed.
+//! Lists the snapshot files on disk, and removes those that are no longer needed.
 
 use alloc::format;
 use alloc::sync::Arc;
@@ -11,7 +11,7 @@ use crate::base::disk::{DirEntry, DiskOps, Op};
 use crate::base::id::LogId;
 use crate::storage::wal::{MAX_MARKS, name};
 
-/// A snapshot file, going by its name.
+/// A file whose name is that of a snapshot.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SnapshotCandidate {
     /// The last entry that it covers.
@@ -20,7 +20,7 @@ pub struct SnapshotCandidate {
     pub path: Arc<str>,
 }
 
-/// The snapshot files among the entries of [`DIR`], newest first.
+/// Returns the snapshot files in the listing of [`DIR`], newest first.
 pub fn candidates(listing: &[DirEntry]) -> Vec<SnapshotCandidate> {
     let mut found: Vec<SnapshotCandidate> = listing
         .iter()
@@ -33,42 +33,39 @@ pub fn candidates(listing: &[DirEntry]) -> Vec<SnapshotCandidate> {
     found
 }
 
-/// The entry after which the log is needed: the last one of the second newest snapshot, in case the
-/// newest cannot be read. The newest file may have no mark yet, so the third newest counts if there
-/// is one. `None` if there are fewer than two files.
+/// Returns the index after which the log must be kept, or `None` with fewer than two snapshots.
+/// The log must reach the second newest snapshot, in case the newest is unreadable. The newest file
+/// may not be marked yet, so the third newest is used if it exists.
 pub fn oldest_needed(listing: &[DirEntry]) -> Option<u64> {
     let found = candidates(listing);
     found.get(2).or_else(|| found.get(1)).map(|candidate| candidate.id.index)
 }
 
-/// The snapshot files that are kept, and the removal of the others.
+/// Tracks the retained snapshot files, and removes older ones.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct SnapshotDir {
     /// Oldest first.
     retained: Vec<LogId>,
-    /// How many are kept.
     max_files: usize,
 }
 
 impl SnapshotDir {
-    /// Keeps as many snapshots as the log has marks. See [`keeping`](Self::keeping).
+    /// Retains [`MAX_MARKS`] snapshots. See [`keeping`](Self::keeping).
     pub fn new(listing: &[DirEntry], marks: &[LogId], ops: &mut DiskOps) -> Self {
         Self::keeping(MAX_MARKS, listing, marks, ops)
     }
 
-    /// Starts from the listing of [`DIR`] and the marks of the log, oldest first. Removes temporary
-    /// files and files without a mark, so no snapshot may be in the making. The log remembers only
-    /// the newest marks; files older than those had one.
+    /// Retains up to `max_files` snapshots, given the listing of [`DIR`] and the log's marks,
+    /// oldest first. Removes temporary and unmarked files, so no snapshot may be in progress. The
+    /// log keeps only the newest marks, so older files are assumed to have had one.
     pub fn keeping(
         max_files: usize,
         listing: &[DirEntry],
         marks: &[LogId],
         ops: &mut DiskOps,
     ) -> Self {
-        let temporary = listing
-            .iter()
-            .filter(|entry| !entry.is_dir && name::parse(&entry.name, "tmp").is_some());
-        for entry in temporary {
+        let files = listing.iter().filter(|entry| !entry.is_dir);
+        for entry in files.filter(|entry| name::parse(&entry.name, "tmp").is_some()) {
             ops.push(Op::Remove { path: format!("{DIR}/{}", entry.name).into() });
         }
         let mut retained = Vec::new();
@@ -87,19 +84,21 @@ impl SnapshotDir {
     pub fn marked(&mut self, id: LogId, ops: &mut DiskOps) {
         self.retained.retain(|kept| *kept != id);
         self.retained.push(id);
-        while self.retained.len() > self.max_files {
-            ops.push(Op::Remove { path: path(self.retained.remove(0), "snap").into() });
-        }
+        self.remove_all_but(self.max_files, ops);
     }
 
-    /// Removes all but the newest two, because the disk has no space.
+    /// Removes all but the newest two snapshots, to free space on a full disk.
     pub fn free_space(&mut self, ops: &mut DiskOps) {
-        while self.retained.len() > 2 {
+        self.remove_all_but(2, ops);
+    }
+
+    fn remove_all_but(&mut self, count: usize, ops: &mut DiskOps) {
+        while self.retained.len() > count {
             ops.push(Op::Remove { path: path(self.retained.remove(0), "snap").into() });
         }
     }
 
-    /// The snapshots that are kept, oldest first.
+    /// Returns the retained snapshots, oldest first.
     pub fn kept(&self) -> &[LogId] {
         &self.retained
     }

@@ -1,7 +1,6 @@
-//! Encodes a snapshot file piece by piece, so that it is never in memory as a whole.
+//! Encodes a snapshot file in chunks, so that it is never in memory as a whole.
 //!
-//! The heads of the file and of its sections hold lengths. So each head is written after its content,
-//! into a gap that was left for it.
+//! File and section headers contain lengths, so each is written into a gap after its content.
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;
@@ -14,27 +13,26 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::id::{LogId, LogOwner};
 use crate::raft::ConfState;
-use crate::storage::checkpoint::Catalog;
+use crate::storage::catalog::Catalog;
 use crate::storage::dump::{self, SectionEncoder, StateSnapshot};
 
-/// The pieces of a snapshot file that are still to be encoded.
+/// Encodes the remaining chunks of a snapshot file.
 ///
-/// It is serialized without its content: a replay takes each piece from the recording.
+/// Serialization omits its state, because a replay takes each chunk from the recording.
 #[derive(Clone, Serialize, Deserialize)]
 pub struct SnapshotEncoder {
     #[serde(skip)]
     encoder: Option<Box<EncoderState>>,
 }
 
-/// A piece of a snapshot file.
+/// An encoded chunk of a snapshot file.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct SnapshotChunk {
     pub(super) writes: Vec<FileWrite>,
-    /// What follows, unless the file is complete.
+    /// The encoder for the next chunk, or `None` if the file is complete.
     pub(crate) rest: Option<SnapshotEncoder>,
 }
 
-/// Bytes for an offset of the file.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct FileWrite {
     pub(super) at: u64,
@@ -50,9 +48,9 @@ struct EncoderState {
     state: StateSnapshot,
     version: u32,
     section: SectionEncoder,
-    /// The sections before this one, with their heads.
+    /// The finished sections, with their headers.
     data: RunningCrc,
-    /// The content of this section so far.
+    /// The content of the current section so far.
     content: RunningCrc,
 }
 
@@ -64,8 +62,8 @@ struct RunningCrc {
 }
 
 impl SnapshotEncoder {
-    /// All pieces of the file for a state as of the entry `last`. With a catalog, the v3 records are in
-    /// its segments.
+    /// Creates an encoder for the state at the entry `last`. With a catalog, it writes a
+    /// checkpoint.
     pub(crate) fn new(
         owner: LogOwner,
         last: LogId,
@@ -80,7 +78,7 @@ impl SnapshotEncoder {
         Self { encoder: Some(Box::new(encoder)) }
     }
 
-    /// Whether nothing of the snapshot was encoded yet: no piece, and no segment.
+    /// Whether no part of the snapshot has been encoded yet, neither a chunk nor a segment.
     pub fn is_whole(&self) -> bool {
         self.encoder.as_ref().is_some_and(|encoder| {
             encoder.data.len + encoder.content.len == 0
@@ -88,12 +86,12 @@ impl SnapshotEncoder {
         })
     }
 
-    /// Encodes the next piece. It ends with the key that brings it to `limit` bytes, or with a section.
+    /// Encodes the next chunk. It ends with the key that reaches `limit` bytes, or with a section.
     ///
     /// # Panics
-    /// If these pieces were deserialized.
+    /// If the encoder was deserialized.
     pub fn encode(self, limit: usize) -> SnapshotChunk {
-        let mut encoder = self.encoder.expect("a replay computes nothing");
+        let mut encoder = self.encoder.expect("a replay does not run encoders");
         let mut writes = Vec::new();
         let complete = encoder.write(limit, &mut writes);
         SnapshotChunk { writes, rest: (!complete).then_some(Self { encoder: Some(encoder) }) }
@@ -102,17 +100,17 @@ impl SnapshotEncoder {
 
 impl fmt::Debug for SnapshotEncoder {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Pieces").finish_non_exhaustive()
+        f.debug_struct("SnapshotEncoder").finish_non_exhaustive()
     }
 }
 
 impl SnapshotChunk {
-    /// How many bytes it writes.
+    /// Returns the number of bytes to write.
     pub(crate) fn len(&self) -> u64 {
         self.writes.iter().map(|write| write.bytes.len() as u64).sum()
     }
 
-    /// The same piece with zeros as its content.
+    /// Returns a copy whose content is zeroed, for a recording.
     pub(crate) fn zeroed(&self) -> Self {
         let zeros = |len| alloc::vec![0; len].into();
         let zeroed =
@@ -122,14 +120,14 @@ impl SnapshotChunk {
 }
 
 impl EncoderState {
-    /// Adds the writes of one piece. Returns true once the file is complete.
+    /// Appends the writes of one chunk. Returns true once the file is complete.
     fn write(&mut self, limit: usize, writes: &mut Vec<FileWrite>) -> bool {
         let mut write = |at, bytes: Vec<u8>| {
             writes.extend((!bytes.is_empty()).then(|| FileWrite { at, bytes: bytes.into() }));
         };
         let section_at = self.header().len() as u64 + self.data.len;
         let content_at = section_at + self.section.header(&self.state, 0).len() as u64;
-        // The last key goes beyond `limit`.
+        // The last key may exceed `limit`.
         let capacity = limit.saturating_add(limit / 8).min(self.state.bytes() as usize);
         let mut bytes = Vec::with_capacity(capacity);
         let done = self.section.write(&self.state, None, limit, &mut bytes);
@@ -149,7 +147,8 @@ impl EncoderState {
             return false;
         }
 
-        let (header, mut file) = (self.header(), RunningCrc::default());
+        let header = self.header();
+        let mut file = RunningCrc::default();
         file.add(&header);
         file.append(&self.data);
         write(0, header);
@@ -157,7 +156,7 @@ impl EncoderState {
         true
     }
 
-    /// The head of a file that ends before the current section.
+    /// Returns the file header for the finished sections.
     fn header(&self) -> Vec<u8> {
         super::encode_header(self.owner, self.last, &self.conf, self.version, self.data.len)
     }

@@ -1,4 +1,4 @@
-//! Writes one snapshot file.
+//! Writes a snapshot file durably: under a temporary name first, and then renamed.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -11,12 +11,12 @@ use super::{DIR, SnapshotChunk, frame, path};
 use crate::base::disk::{DiskError, DiskOps, FileId, Op, OpResult, Ticket};
 use crate::base::id::{LogId, LogOwner};
 use crate::raft::Snapshot;
+use crate::storage::sync_dir;
 
-/// Data that is in memory as a whole is written with at most this many bytes at a time.
+/// The maximum size of one write, for a snapshot that is already in memory.
 const MAX_WRITE_BYTES: usize = 1 << 20;
 
-/// Writes one snapshot file. Drop it once it has returned [`SaveEvent::Saved`] or
-/// [`SaveEvent::Failed`].
+/// Writes one snapshot file. Drop it after [`SaveEvent::Saved`] or [`SaveEvent::Failed`].
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct SnapshotWriter {
     id: LogId,
@@ -27,9 +27,9 @@ pub struct SnapshotWriter {
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 enum SaveStage {
-    /// Waits for the next piece.
+    /// Waits for the next chunk.
     Open(FileId),
-    /// Waits for what was written to be durable.
+    /// Waits for the last chunk to be durable.
     Writing {
         file: FileId,
         ticket: Ticket,
@@ -40,13 +40,12 @@ enum SaveStage {
     Finished,
 }
 
-/// What a finished disk operation means for the snapshot.
+/// The effect of a finished disk operation on a [`SnapshotWriter`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SaveEvent {
     /// The file is durable: its mark can be appended to the log.
     Saved(LogId),
-    /// The file could not be written, and its remains are removed. Nothing is lost: the log still
-    /// holds the entries.
+    /// The write failed, and the temporary file is removed. The log still holds all entries.
     Failed(DiskError),
     /// The operation belonged to the snapshot. There is nothing to report.
     Progress,
@@ -55,7 +54,7 @@ pub enum SaveEvent {
 }
 
 impl SnapshotWriter {
-    /// Begins to write a snapshot. Its directory was made together with the log.
+    /// Starts writing a snapshot. The directory must exist; it is created with the log.
     pub fn start(owner: LogOwner, snapshot: &Snapshot, ops: &mut DiskOps) -> Self {
         let (header, crc) = frame(owner, snapshot);
         let data = &snapshot.data;
@@ -74,7 +73,7 @@ impl SnapshotWriter {
         saver
     }
 
-    /// Creates the file of a snapshot that comes in pieces.
+    /// Creates the file for a snapshot that is written in chunks.
     pub(crate) fn create(id: LogId, ops: &mut DiskOps) -> Self {
         let temp_path: Arc<str> = path(id, "tmp").into();
         ops.push(Op::Remove { path: temp_path.clone() });
@@ -83,34 +82,35 @@ impl SnapshotWriter {
         Self { id, temp_path, path: path(id, "snap").into(), stage: SaveStage::Open(file) }
     }
 
-    /// Whether all pieces so far are durable, and more must follow.
+    /// Whether all chunks so far are durable, and more must follow.
     pub(crate) const fn wants_chunk(&self) -> bool {
         matches!(self.stage, SaveStage::Open(_))
     }
 
-    /// Writes and syncs a piece. One sync at the end would hold up the log for all pieces together.
+    /// Writes and syncs a chunk. A single sync at the end would stall the log for much longer.
     ///
     /// # Panics
-    /// If the saver [wants](Self::wants_chunk) none.
+    /// If the writer does not [want a chunk](Self::wants_chunk).
     pub(crate) fn write(&mut self, chunk: &SnapshotChunk, ops: &mut DiskOps) {
         self.write_all(chunk.writes.clone(), chunk.rest.is_none(), ops);
     }
 
-    /// As [`write`](Self::write). The file is `complete` with the last of the pieces.
+    /// Like [`write`](Self::write). `complete` marks the last chunk of the file.
     pub(super) fn write_all(&mut self, writes: Vec<FileWrite>, complete: bool, ops: &mut DiskOps) {
-        let SaveStage::Open(file) = self.stage else { unreachable!("pieces come one at a time") };
+        let SaveStage::Open(file) = self.stage else { unreachable!("chunks come one at a time") };
         for FileWrite { at, bytes } in writes {
             ops.push(Op::Write { file, at, bytes });
         }
         let ticket = ops.ticket();
-        ops.push(match planted!(RenameBeforeSync) {
-            false => Op::Sync { file, ticket },
-            true => Op::SyncDir { path: DIR.into(), ticket },
-        });
+        if planted!(RenameBeforeSync) {
+            ops.push(Op::SyncDir { path: DIR.into(), ticket });
+        } else {
+            ops.push(Op::Sync { file, ticket });
+        }
         self.stage = SaveStage::Writing { file, ticket, complete };
     }
 
-    /// The last entry that the snapshot covers.
+    /// Returns the last entry that the snapshot covers.
     pub const fn id(&self) -> LogId {
         self.id
     }
@@ -129,25 +129,24 @@ impl SnapshotWriter {
                 if let Err(error) = result {
                     return self.fail(error, ops);
                 }
-                let ticket = ops.ticket();
-                let (from, to) = (self.temp_path.clone(), self.path.clone());
-                ops.push(Op::Rename { from, to });
-                ops.push(Op::SyncDir { path: DIR.into(), ticket });
-                self.stage = SaveStage::Renaming(ticket);
+                ops.push(Op::Rename { from: self.temp_path.clone(), to: self.path.clone() });
+                self.stage = SaveStage::Renaming(sync_dir(DIR, ops));
                 SaveEvent::Progress
             }
-            (SaveStage::Renaming(ticket), result) if *ticket == done.ticket => match result {
-                Err(error) if !planted!(IgnoreFailedDirSync) => self.fail(error, ops),
-                _ => {
-                    self.stage = SaveStage::Finished;
-                    SaveEvent::Saved(self.id)
+            (SaveStage::Renaming(ticket), result) if *ticket == done.ticket => {
+                if planted!(IgnoreFailedDirSync) {
+                    // The result is ignored.
+                } else if let Err(error) = result {
+                    return self.fail(error, ops);
                 }
-            },
+                self.stage = SaveStage::Finished;
+                SaveEvent::Saved(self.id)
+            }
             _ => SaveEvent::Unrelated,
         }
     }
 
-    /// Removes the file, which the log has not marked.
+    /// Removes the file. It must not be marked in the log.
     pub(super) fn abort(&mut self, ops: &mut DiskOps) {
         match core::mem::replace(&mut self.stage, SaveStage::Finished) {
             SaveStage::Open(file) | SaveStage::Writing { file, .. } => {
@@ -155,14 +154,13 @@ impl SnapshotWriter {
                 ops.push(Op::Remove { path: self.temp_path.clone() });
             }
             SaveStage::Renaming(_) | SaveStage::Finished => {
-                ops.push(Op::Remove { path: self.path.clone() })
+                ops.push(Op::Remove { path: self.path.clone() });
             }
         }
     }
 
     fn fail(&mut self, error: &DiskError, ops: &mut DiskOps) -> SaveEvent {
-        // A file that already has its final name stays: it does not count without a mark, and it
-        // may be one that the log has marked before.
+        // A renamed file stays: it is harmless without a mark, and an earlier mark may refer to it.
         ops.push(Op::Remove { path: self.temp_path.clone() });
         self.stage = SaveStage::Finished;
         SaveEvent::Failed(error.clone())

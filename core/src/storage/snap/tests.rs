@@ -1,4 +1,4 @@
-//! Snapshot files on a disk that crashes.
+//! Tests of snapshot files, including crashes and corruption.
 
 use alloc::collections::BTreeMap;
 use alloc::format;
@@ -30,8 +30,7 @@ fn snapshot(last: LogId, data: &[u8]) -> Snapshot {
     Snapshot { last, conf, data: Bytes::copy_from_slice(data) }
 }
 
-/// Carries out up to `steps` operations of the script. Returns the last event of the saver, if it
-/// came to an end.
+/// Runs up to `steps` disk operations. Returns the writer's final event, if it finished.
 fn run(
     saver: &mut SnapshotWriter,
     ops: &mut DiskOps,
@@ -56,7 +55,7 @@ fn run(
 fn save(disk: &mut MockDisk, snapshot: &Snapshot) -> SaveEvent {
     let mut ops = DiskOps::default();
     let mut saver = SnapshotWriter::start(OWNER, snapshot, &mut ops);
-    let event = run(&mut saver, &mut ops, disk, 1000).expect("a saver comes to an end");
+    let event = run(&mut saver, &mut ops, disk, 1000).expect("the writer finishes");
     disk.run_all();
     event
 }
@@ -117,7 +116,8 @@ fn crash_leaves_complete_file_or_none() {
     let snapshot = snapshot(id(2, 9), &data);
     for steps in 0..16 {
         for seed in 1..40 {
-            let (mut disk, mut ops) = (MockDisk::default(), DiskOps::default());
+            let mut disk = MockDisk::default();
+            let mut ops = DiskOps::default();
             let mut saver = SnapshotWriter::start(OWNER, &snapshot, &mut ops);
             let event = run(&mut saver, &mut ops, &mut disk, steps);
             disk.crash(&mut TestRng(seed));
@@ -203,7 +203,7 @@ fn newest_usable_snapshot_is_chosen() {
     assert_eq!(chosen(id(0, 0), &[40]), Ok((None, vec![30, 20, 10])), "40 has no mark");
     let refusal = chosen(id(1, 15), &[10]).unwrap_err();
     assert!(refusal.hints.iter().any(|hint| hint.contains("000000000000001e.snap")), "{refusal:?}");
-    assert!(chosen(id(2, 31), &[10, 20, 30]).is_err(), "the log begins behind all of them");
+    assert!(chosen(id(2, 31), &[10, 20, 30]).is_err(), "the log begins after all snapshots");
     let nothing = choose(id(0, 0), &[], Vec::new()).unwrap();
     assert_eq!((nothing.snapshot, nothing.skipped), (None, vec![]));
 }

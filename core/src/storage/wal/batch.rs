@@ -1,4 +1,4 @@
-//! Batches and the records in them, format version 1.
+//! The encoding of WAL batches and their records, format version 1.
 //!
 //! A batch begins at a multiple of eight bytes: salt of the segment (8), length of the records (4),
 //! number of records (4), durable mark (8), chain (4), CRC (4); then the records, and zeros up to
@@ -6,10 +6,10 @@
 //! (1), zeros (3), and the content. The CRC of the batch covers its offset, its own header, and the
 //! headers of its records with their CRCs. So every byte is covered once.
 //!
-//! The chain is the CRC of the batch before, or of the segment header. It exposes stale batches:
-//! remains of a tail that was cut, but came back because the disk had not cleared it as reported.
+//! The chain is the CRC of the previous batch, or of the segment header. It detects stale batches
+//! from a truncated tail, which can reappear if the disk did not clear them as it reported.
 //!
-//! The salt is random and secret, so no client can make data that looks like a batch.
+//! The salt is random and secret, so a client cannot write a value that looks like a batch.
 
 use alloc::vec::Vec;
 
@@ -18,11 +18,10 @@ use serde::{Deserialize, Serialize};
 
 use super::cursor::Cursor;
 use super::{SnapshotMark, WalBatch, header};
-use crate::base::id::{LogId, MemberId};
+use crate::base::id::LogId;
 use crate::raft::{Entry, EntryKind, HardState};
 
-/// The space that an entry takes in a batch besides its data, in bytes. This also leaves room for
-/// the header of the batch and a hard state.
+/// The overhead of an entry in bytes, including room for the batch header and a hard state.
 pub const ENTRY_OVERHEAD: u64 = 128;
 
 const ALIGNMENT: usize = 8;
@@ -33,14 +32,10 @@ const HARD_STATE_KIND: u8 = 2;
 const SAVED_KIND: u8 = 3;
 const INSTALLED_KIND: u8 = 4;
 
-/// One record of a batch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum WalRecord {
-    /// An entry.
     Entry(Entry),
-    /// The hard state from here on.
     HardState(HardState),
-    /// A snapshot.
     Mark(SnapshotMark),
 }
 
@@ -49,37 +44,34 @@ pub(super) enum WalRecord {
 pub(super) struct UnsealedBatch(Vec<u8>);
 
 impl UnsealedBatch {
-    /// The records of `batch`.
-    ///
-    /// # Panics
-    /// If the batch is longer than 4 GiB.
+    /// Encodes the records of `batch`. Panics if they exceed 4 GiB.
     pub(super) fn new(batch: &WalBatch<'_>) -> Self {
         let data: usize = batch.entries.iter().map(|entry| entry.data.len() + 32).sum();
         let mut out = Vec::with_capacity(data + 128);
         out.resize(HEADER_LEN, 0);
-        let mut count: u32 = 0;
         if let Some(mark) = batch.mark {
             let (kind, id) = match mark {
                 SnapshotMark::Saved(id) => (SAVED_KIND, id),
                 SnapshotMark::Installed(id) => (INSTALLED_KIND, id),
             };
             put_record(&mut out, kind, |out| numbers(out, &[id.term, id.index]));
-            count += 1;
         }
         for entry in batch.entries {
             put_record(&mut out, ENTRY_KIND, |out| {
                 numbers(out, &[entry.term, entry.index]);
-                out.put_u8(entry_kind(entry.kind));
+                out.put_u8(match entry.kind {
+                    EntryKind::Normal => 0,
+                    EntryKind::ConfChange => 1,
+                });
                 out.put_slice(&entry.data);
             });
-            count += 1;
         }
         if let Some(HardState { term, vote, commit }) = batch.hard_state {
             let vote = vote.map_or(0, |vote| vote.0);
             put_record(&mut out, HARD_STATE_KIND, |out| numbers(out, &[term, vote, commit]));
-            count += 1;
         }
         let body = u32::try_from(out.len() - HEADER_LEN).expect("a batch is shorter than 4 GiB");
+        let count = split_records(&out[HEADER_LEN..]).count() as u32;
         out[8..12].copy_from_slice(&body.to_le_bytes());
         out[12..16].copy_from_slice(&count.to_le_bytes());
         out.resize(out.len().next_multiple_of(ALIGNMENT), 0);
@@ -97,38 +89,31 @@ impl UnsealedBatch {
         }
     }
 
-    /// How many bytes the batch takes in a segment.
+    /// Returns the size of the batch in a segment.
     pub(super) fn len(&self) -> u64 {
         self.0.len() as u64
     }
 
-    /// Completes the batch for the offset `at` of the segment with this salt. The segment is known
-    /// to be durable up to `mark`. `prev_crc` is the CRC of what comes before the batch.
+    /// Completes the batch for the offset `at` of the segment with this `salt`. The segment is
+    /// known to be durable up to `mark`. `prev_crc` is the CRC of the previous batch or the header.
     pub(super) fn seal(mut self, salt: u64, at: u64, mark: u64, prev_crc: u32) -> SealedBatch {
         assert!(header::LEN <= mark && mark <= at, "a batch begins after the durable part");
         assert!(at.is_multiple_of(ALIGNMENT as u64), "a batch begins at an aligned offset");
         self.0[..8].copy_from_slice(&salt.to_le_bytes());
         self.0[16..24].copy_from_slice(&mark.to_le_bytes());
         self.0[24..28].copy_from_slice(&prev_crc.to_le_bytes());
-        let crc = RawBatch::of(&self.0).map(|raw| raw.crc(at)).expect("an encoded batch is whole");
+        let crc = RawBatch::of(&self.0).expect("an encoded batch is well-formed").crc(at);
         self.0[28..32].copy_from_slice(&crc.to_le_bytes());
         SealedBatch { bytes: self.0.into(), crc }
     }
 }
 
-/// A batch as it is written.
+/// A batch that is ready to be written.
 #[derive(Debug)]
 pub(super) struct SealedBatch {
     pub(super) bytes: Bytes,
-    /// What the next batch is chained to.
+    /// The CRC that the next batch is chained to.
     pub(super) crc: u32,
-}
-
-fn entry_kind(kind: EntryKind) -> u8 {
-    match kind {
-        EntryKind::Normal => 0,
-        EntryKind::ConfChange => 1,
-    }
 }
 
 fn numbers(out: &mut Vec<u8>, numbers: &[u64]) {
@@ -149,7 +134,7 @@ fn put_record(out: &mut Vec<u8>, kind: u8, content: impl FnOnce(&mut Vec<u8>)) {
     out[start + 8] = kind;
 }
 
-/// Bytes whose lengths are those of a batch. The CRCs are not checked.
+/// A batch whose length fields are consistent, but whose CRCs are not checked yet.
 struct RawBatch<'a> {
     header: &'a [u8; HEADER_LEN],
     body: &'a [u8],
@@ -157,7 +142,7 @@ struct RawBatch<'a> {
     len: usize,
 }
 
-/// The header and content of each record, up to the first that does not fit.
+/// Yields the header and content of each record, and stops at a truncated one.
 fn split_records(body: &[u8]) -> impl Iterator<Item = (&[u8; RECORD_HEADER_LEN], &[u8])> {
     let mut cursor = Cursor::new(body);
     core::iter::from_fn(move || {
@@ -173,10 +158,11 @@ impl<'a> RawBatch<'a> {
         let header = bytes.first_chunk::<HEADER_LEN>()?;
         let mut fields = Cursor::new(&header[8..]);
         let body_len = usize::try_from(fields.u32()?).ok()?;
-        let (count, mark) = (fields.u32()?, fields.u64()?);
+        let count = fields.u32()?;
+        let mark = fields.u64()?;
         let len = HEADER_LEN.checked_add(body_len)?.checked_next_multiple_of(ALIGNMENT)?;
         let (body, padding) = bytes.get(HEADER_LEN..len)?.split_at_checked(body_len)?;
-        let (mut records, mut used) = (0_usize, 0_usize);
+        let [mut records, mut used] = [0_usize; 2];
         for (header, content) in split_records(body) {
             records += 1;
             used += header.len() + content.len();
@@ -203,16 +189,15 @@ pub(super) struct VerifiedBatch<'a> {
     body: &'a [u8],
     /// The offset up to which the segment was durable when the batch was written.
     pub(super) mark: u64,
-    /// The CRC of what comes before the batch.
+    /// The CRC of the previous batch or the segment header.
     pub(super) prev_crc: u32,
-    /// Its own CRC.
     pub(super) crc: u32,
     /// The offset for the next batch.
     pub(super) end: u64,
 }
 
 impl<'a> VerifiedBatch<'a> {
-    /// The batch at the offset `at` of a segment file, if there is one.
+    /// Returns the batch at the offset `at` of a segment file, if there is a valid one.
     pub(super) fn at(file: &'a [u8], at: u64, salt: u64) -> Option<Self> {
         let bytes = file.get(usize::try_from(at).ok()?..)?;
         if Cursor::new(bytes).u64() != Some(salt) {
@@ -220,18 +205,20 @@ impl<'a> VerifiedBatch<'a> {
         }
         let raw = RawBatch::of(bytes)?;
         let mut cursor = Cursor::new(&raw.header[HEADER_LEN - 8..]);
-        let (prev_crc, crc) = (cursor.u32()?, cursor.u32()?);
+        let [prev_crc, crc] = [cursor.u32()?, cursor.u32()?];
         let intact = (header::LEN..=at).contains(&raw.mark)
             && raw.crc(at) == crc
             && split_records(raw.body).all(|(header, content)| {
+                if planted!(AcceptTornRecord) {
+                    return true;
+                }
                 Cursor::new(&header[4..]).u32() == Some(crc32fast::hash(content))
-                    || planted!(AcceptTornRecord)
             });
         let end = at.checked_add(raw.len as u64)?;
         intact.then_some(Self { body: raw.body, mark: raw.mark, prev_crc, crc, end })
     }
 
-    /// The records; `None` for each that this release cannot read.
+    /// Decodes the records. Yields `None` for a record that this release cannot read.
     pub(super) fn records(&self) -> impl Iterator<Item = Option<WalRecord>> + use<'a> {
         split_records(self.body).map(|(header, content)| decode(header[8], Cursor::new(content)))
     }
@@ -239,29 +226,20 @@ impl<'a> VerifiedBatch<'a> {
 
 fn decode(kind: u8, mut cursor: Cursor<'_>) -> Option<WalRecord> {
     if kind == ENTRY_KIND {
-        let (term, index) = (cursor.u64()?, cursor.u64()?);
-        let [kind] = cursor.array()?;
-        let kind = match kind {
-            0 => EntryKind::Normal,
-            1 => EntryKind::ConfChange,
+        let LogId { term, index } = cursor.log_id()?;
+        let kind = match cursor.array()? {
+            [0] => EntryKind::Normal,
+            [1] => EntryKind::ConfChange,
             _ => return None,
         };
         let data = Bytes::copy_from_slice(cursor.rest());
         return Some(WalRecord::Entry(Entry { term, index, kind, data }));
     }
     let record = match kind {
-        HARD_STATE_KIND => WalRecord::HardState(HardState {
-            term: cursor.u64()?,
-            vote: Some(MemberId(cursor.u64()?)).filter(|vote| vote.0 != 0),
-            commit: cursor.u64()?,
-        }),
-        SAVED_KIND => WalRecord::Mark(SnapshotMark::Saved(log_id(&mut cursor)?)),
-        INSTALLED_KIND => WalRecord::Mark(SnapshotMark::Installed(log_id(&mut cursor)?)),
+        HARD_STATE_KIND => WalRecord::HardState(cursor.hard_state()?),
+        SAVED_KIND => WalRecord::Mark(SnapshotMark::Saved(cursor.log_id()?)),
+        INSTALLED_KIND => WalRecord::Mark(SnapshotMark::Installed(cursor.log_id()?)),
         _ => return None,
     };
     cursor.rest().is_empty().then_some(record)
-}
-
-fn log_id(cursor: &mut Cursor<'_>) -> Option<LogId> {
-    Some(LogId { term: cursor.u64()?, index: cursor.u64()? })
 }

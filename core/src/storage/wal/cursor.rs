@@ -1,40 +1,47 @@
-//! Reads little-endian numbers from untrusted bytes and never past their end.
+//! A bounds-checked reader for the little-endian fields of the files in the data directory.
 
-/// The bytes that are left to read. If too few are left, a method returns `None` and takes nothing.
+use crate::base::id::{ClusterId, LogId, LogOwner, MemberId};
+use crate::raft::HardState;
+
+/// The bytes that are left to read. Each method returns `None` if too few are left.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Cursor<'a>(&'a [u8]);
 
 impl<'a> Cursor<'a> {
-    /// Reads from the start of `bytes`.
     pub(crate) const fn new(bytes: &'a [u8]) -> Self {
         Self(bytes)
     }
 
-    /// The next `N` bytes.
     pub(crate) fn array<const N: usize>(&mut self) -> Option<[u8; N]> {
-        let (head, rest) = self.0.split_first_chunk::<N>()?;
-        self.0 = rest;
-        Some(*head)
+        self.take(N)?.try_into().ok()
     }
 
-    /// The next four bytes as a number.
     pub(crate) fn u32(&mut self) -> Option<u32> {
         self.array().map(u32::from_le_bytes)
     }
 
-    /// The next eight bytes as a number.
     pub(crate) fn u64(&mut self) -> Option<u64> {
         self.array().map(u64::from_le_bytes)
     }
 
-    /// The next `len` bytes.
-    pub(crate) fn take(&mut self, len: usize) -> Option<&'a [u8]> {
-        let (head, rest) = self.0.split_at_checked(len)?;
-        self.0 = rest;
-        Some(head)
+    pub(crate) fn log_id(&mut self) -> Option<LogId> {
+        Some(LogId { term: self.u64()?, index: self.u64()? })
     }
 
-    /// Everything that is left.
+    pub(crate) fn owner(&mut self) -> Option<LogOwner> {
+        Some(LogOwner { member: MemberId(self.u64()?), cluster: ClusterId(self.u64()?) })
+    }
+
+    pub(crate) fn hard_state(&mut self) -> Option<HardState> {
+        let term = self.u64()?;
+        let vote = Some(MemberId(self.u64()?)).filter(|vote| vote.0 != 0);
+        Some(HardState { term, vote, commit: self.u64()? })
+    }
+
+    pub(crate) fn take(&mut self, len: usize) -> Option<&'a [u8]> {
+        self.0.split_off(..len)
+    }
+
     pub(crate) const fn rest(self) -> &'a [u8] {
         self.0
     }

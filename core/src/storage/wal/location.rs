@@ -1,8 +1,7 @@
-//! The location of the log, if it is not in the data directory (`-wal-dir`).
+//! Tracks the location of the log if it is outside the data directory (`-wal-dir`).
 //!
-//! Disk operations always call it [`DIR`](super::DIR), and the platform maps that to the real
-//! location. The data directory records the location. So a start that looks for the log elsewhere
-//! does not mistake the member for a new one.
+//! Disk operations always use [`DIR`](super::DIR), which the platform maps to the real location.
+//! The data directory records it, so a member started with another `-wal-dir` is not taken for new.
 
 use alloc::format;
 use alloc::string::String;
@@ -25,7 +24,7 @@ pub(crate) fn record(dir: &str, ops: &mut DiskOps) -> AtomicWrite {
     FILE.write(dir.as_bytes(), ops)
 }
 
-/// Where the log was when the member last ran with `-wal-dir`.
+/// Returns the `-wal-dir` with which the member last ran.
 pub(crate) fn decode(file: &[u8]) -> Result<String, Refusal> {
     let content = FILE.decode(file)?;
     Ok(String::from_utf8_lossy(content).into_owned())
@@ -36,14 +35,14 @@ pub(crate) fn has_wal(listing: &[DirEntry]) -> bool {
     listing.iter().any(|entry| !entry.is_dir && name::parse(&entry.name, "wal").is_some())
 }
 
-/// The refusal if `-wal-dir` has no log, but the data directory has one.
+/// Returns the error for an empty `-wal-dir` while the data directory has a log.
 pub(crate) fn wal_in_data_dir(data_dir: &str, wal_dir: &str) -> Refusal {
     Refusal::new(format!("there is no log in -wal-dir {wal_dir}: it is in {data_dir}/quorate/wal"))
         .hint(format!("to move it: mkdir -p {wal_dir} && mv {data_dir}/quorate/wal/* {wal_dir}/"))
         .hint("to leave it there, start without -wal-dir; nothing was changed")
 }
 
-/// The refusal if both directories hold a log.
+/// Returns the error for a log in both directories.
 pub(crate) fn duplicate_wal(data_dir: &str, wal_dir: &str) -> Refusal {
     Refusal::new(format!(
         "there are two logs: one in -wal-dir {wal_dir}, one in {data_dir}/quorate/wal"
@@ -52,7 +51,7 @@ pub(crate) fn duplicate_wal(data_dir: &str, wal_dir: &str) -> Refusal {
     .hint("nothing was changed")
 }
 
-/// The refusal if there is no log where the flags say. `recorded` is its last known location.
+/// Returns the error for a missing log. `recorded` is its last known location.
 pub(crate) fn wal_not_found(data_dir: &str, wal_dir: Option<&str>, recorded: &str) -> Refusal {
     let here = match wal_dir {
         Some(dir) => format!("in -wal-dir {dir}"),

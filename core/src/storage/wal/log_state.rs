@@ -1,4 +1,4 @@
-//! The state at one point of the log, without the entries themselves.
+//! The state at one point of the WAL, without the entries.
 
 use alloc::vec::Vec;
 
@@ -8,11 +8,10 @@ use super::{MAX_MARKS, SnapshotMark};
 use crate::base::id::LogId;
 use crate::raft::HardState;
 
-/// The state at one point of the log. Writer and reader both derive it from the records, and every
-/// segment header repeats it. If the two disagree, the segment does not belong there.
+/// The writer and the reader both derive this state from the records, and every segment header
+/// repeats it. A mismatch shows that a segment does not belong to the log.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct LogState {
-    /// The newest hard state.
     pub(super) hard_state: HardState,
     /// The last entry of the log.
     pub(super) last: LogId,
@@ -21,7 +20,6 @@ pub(super) struct LogState {
 }
 
 impl LogState {
-    /// Adds a snapshot mark.
     pub(super) fn add_mark(&mut self, mark: SnapshotMark) {
         let id = mark.id();
         if matches!(mark, SnapshotMark::Installed(_)) {
@@ -36,7 +34,7 @@ impl LogState {
         }
     }
 
-    /// The index of the newest snapshot, or 0.
+    /// Returns the index of the newest snapshot, or 0.
     pub(super) fn newest_mark(&self) -> u64 {
         self.marks.last().map_or(0, |id| id.index)
     }

@@ -1,23 +1,18 @@
-//! File names made of two numbers: `%016x-%016x` and an extension.
+//! The names of WAL segments and snapshot files: `%016x-%016x` and an extension.
 
 use alloc::format;
 use alloc::string::String;
 
-/// The name for two numbers.
 pub(crate) fn format(first: u64, second: u64, extension: &str) -> String {
     format!("{first:016x}-{second:016x}.{extension}")
 }
 
-/// The two numbers of a name that [`format`] makes; `None` for every other name.
+/// Parses a name, and accepts only the exact output of [`format()`].
 pub(crate) fn parse(name: &str, extension: &str) -> Option<(u64, u64)> {
     let stem = name.strip_suffix(extension)?.strip_suffix('.')?;
     let (first, second) = stem.split_once('-')?;
-    let numbers = (hex(first)?, hex(second)?);
-    (format(numbers.0, numbers.1, extension) == name).then_some(numbers)
-}
-
-fn hex(text: &str) -> Option<u64> {
-    u64::from_str_radix(text, 16).ok()
+    let [first, second] = [first, second].map(|hex| u64::from_str_radix(hex, 16).ok());
+    Some((first?, second?)).filter(|&(first, second)| format(first, second, extension) == name)
 }
 
 #[cfg(test)]

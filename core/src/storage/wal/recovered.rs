@@ -1,32 +1,28 @@
-//! A recovered log, and how to make it writable again.
+//! The result of reading the WAL at a start, and its conversion into a writable log.
 
-use alloc::collections::VecDeque;
 use alloc::format;
 use alloc::string::String;
-use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use super::log_state::LogState;
-use super::writer::WalSegment;
+use super::writer::AppendPosition;
 use super::{DIR, Wal};
 use crate::base::disk::{DiskOps, Op};
 use crate::base::error::Refusal;
 use crate::base::id::{LogId, LogOwner};
 use crate::raft::{Entry, HardState};
 
-/// Zeros are written in pieces of this length.
 const ZERO_CHUNK_BYTES: u64 = 1 << 20;
 
-/// An incomplete end of the log that was never known to be durable. It is cut.
+/// An incomplete end of the log that was never known to be durable, and is truncated.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TornTail {
     /// The name of the segment.
     pub file: String,
-    /// How many bytes are kept.
+    /// The offset at which the segment is truncated.
     pub at: u64,
-    /// How many bytes are cut.
+    /// The number of truncated bytes.
     pub cut: u64,
 }
 
@@ -37,58 +33,36 @@ pub struct RecoveredWal {
     pub owner: LogOwner,
     /// The newest hard state. Its commit index may lag behind snapshots and entries.
     pub hard_state: HardState,
-    /// The newest snapshot marks, oldest first: only snapshots named here count.
+    /// The newest snapshot marks, oldest first. Only marked snapshots may be used.
     pub marks: Vec<LogId>,
-    /// The position before the first entry. Its term is 0 if it is unknown. That is so if later
-    /// entries replaced some of a removed segment.
+    /// The position before the first entry. Its term is 0 if it is unknown, which happens when
+    /// later entries overwrote entries of a removed segment.
     pub base: LogId,
     /// The entries after `base`, each index once.
     pub entries: Vec<Entry>,
-    /// The incomplete end that [`into_wal`](Self::into_wal) will cut.
+    /// The incomplete end that [`into_wal`](Self::into_wal) will truncate.
     pub tail: Option<TornTail>,
     pub(super) position: AppendPosition,
-}
-
-/// Where the log continues.
-#[derive(Clone, Debug)]
-pub(super) struct AppendPosition {
-    pub(super) state: LogState,
-    pub(super) segments: VecDeque<WalSegment>,
-    pub(super) temp_files: Vec<Arc<str>>,
-    pub(super) sequence: u64,
-    pub(super) salt: u64,
-    /// The offset for the next batch.
-    pub(super) end: u64,
-    /// The CRC that the next batch is chained to.
-    pub(super) prev_crc: u32,
-    /// Where the bytes of the torn tail end.
-    pub(super) written: u64,
-    /// The length of the file.
-    pub(super) len: u64,
-    /// The batches before `end` that no durable mark covers.
-    pub(super) unsynced: Bytes,
 }
 
 impl RecoveredWal {
     /// Takes the entries that follow `snapshot`. `LogId::default()` takes the whole log.
     ///
     /// # Errors
-    /// If entries between the snapshot and the log are missing, or if the log has the snapshot's
-    /// last entry with another term.
+    /// Entries are missing between the snapshot and the log, or their terms conflict.
     pub fn log_after(&mut self, snapshot: LogId) -> Result<Vec<Entry>, Refusal> {
         let LogId { term, index } = snapshot;
         let Some(skip) = index.checked_sub(self.base.index) else {
-            return Err(Refusal::new(format!(
-                "{DIR}: the log begins after entry {}, but the snapshot ends at entry {}",
-                self.base.index, index
-            ))
-            .of_data());
+            let base = self.base.index;
+            let message = format!(
+                "{DIR}: the log begins after entry {base}, but the snapshot ends at entry {index}"
+            );
+            return Err(Refusal::new(message).of_data());
         };
+        let skip = usize::try_from(skip).unwrap_or(usize::MAX);
         let log_term = match skip.checked_sub(1) {
             None => Some(self.base.term).filter(|term| *term > 0 || index == 0),
-            Some(at) => {
-                usize::try_from(at).ok().and_then(|at| self.entries.get(at)).map(|e| e.term)
-            }
+            Some(at) => self.entries.get(at).map(|entry| entry.term),
         };
         if let Some(log_term) = log_term.filter(|log_term| *log_term != term) {
             return Err(Refusal::new(format!(
@@ -96,17 +70,15 @@ impl RecoveredWal {
             ))
             .of_data());
         }
-        let skip = usize::try_from(skip).unwrap_or(usize::MAX).min(self.entries.len());
         let mut entries = core::mem::take(&mut self.entries);
-        entries.drain(..skip);
+        entries.drain(..skip.min(entries.len()));
         Ok(entries)
     }
 
-    /// Makes the log writable: removes leftovers, clears the torn tail, and makes the recovered
-    /// batches durable. Batches may be appended at once; they are written after that.
+    /// Makes the log writable: removes temporary files, clears the torn tail, and makes the
+    /// recovered batches durable. Batches may be appended at once, and are written after that.
     ///
-    /// `entropy` is a secret random number, new at each start. `segment_bytes` is the length of new
-    /// segments.
+    /// `entropy` is a secret random number for this start. New segments have `segment_bytes`.
     ///
     /// # Panics
     /// If `segment_bytes` is below [`MIN_SEGMENT_BYTES`](super::MIN_SEGMENT_BYTES).
@@ -115,19 +87,18 @@ impl RecoveredWal {
         for path in temp_files {
             ops.push(Op::Remove { path: path.clone() });
         }
-        // The recovered batches may exist only in the system's cache. If their sync failed before
-        // the restart, the cache may count them as written. Written again, they reach the disk.
+        // The recovered batches may exist only in the page cache. If their sync failed before the
+        // restart, those pages may be marked clean, so only writing them again gets them to disk.
         let mut writes = Vec::new();
-        if !unsynced.is_empty() && !planted!(TrustCache) {
+        if planted!(TrustCache) {
+            // The batches are not written again.
+        } else if !unsynced.is_empty() {
             writes.push((end - unsynced.len() as u64, unsynced.clone()));
         }
-        // The tail is overwritten, not truncated: on a full disk its space must not be lost.
+        // Zero the tail instead of shrinking the file, whose space a full disk would not give back.
         let zeros = Bytes::from(alloc::vec![0; ZERO_CHUNK_BYTES.min(written - end) as usize]);
-        let mut at = *end;
-        while at < *written {
-            let len = ZERO_CHUNK_BYTES.min(written - at);
-            writes.push((at, zeros.slice(..len as usize)));
-            at += len;
+        for at in (*end..*written).step_by(ZERO_CHUNK_BYTES as usize) {
+            writes.push((at, zeros.slice(..ZERO_CHUNK_BYTES.min(written - at) as usize)));
         }
         Wal::reopen(self.owner, entropy, segment_bytes, self.position, writes, ops)
     }

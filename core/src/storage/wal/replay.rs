@@ -1,4 +1,4 @@
-//! Reads a log from its files, in order. Refuses damage that no crash can cause.
+//! Reads the WAL at a start. Refuses a log with damage that no crash can cause.
 
 use alloc::collections::VecDeque;
 use alloc::format;
@@ -11,22 +11,20 @@ use bytes::Bytes;
 use super::batch::{VerifiedBatch, WalRecord};
 use super::header::{HeaderError, PrevSegment, SegmentHeader};
 use super::log_state::LogState;
-use super::recovered::AppendPosition;
 use super::segment::{self, SegmentScan};
-use super::writer::WalSegment;
+use super::writer::{AppendPosition, WalSegment};
 use super::{DIR, RecoveredWal, SnapshotMark, TornTail, name};
 use crate::base::disk::DirEntry;
 use crate::base::error::Refusal;
 use crate::base::id::{LogId, LogOwner};
 use crate::raft::Entry;
 
-/// Reads a log. It requests the segments one by one, so that only one is in memory besides the
-/// entries.
+/// Reads a log. It requests the segments one by one, so that only one is in memory at a time.
 ///
 /// ```text
-/// let mut replay = Replay::new(&listing)?;
-/// while let Some(path) = replay.next_file() { replay.feed(&read(path))?; }
-/// let recovered = replay.finish()?;
+/// let mut reader = WalReader::new(&listing)?;
+/// while let Some(path) = reader.next_file() { reader.feed(&read(path))?; }
+/// let recovered = reader.finish()?;
 /// ```
 #[derive(Debug)]
 pub struct WalReader {
@@ -37,7 +35,6 @@ pub struct WalReader {
     log: Option<ReplayedLog>,
 }
 
-/// A segment as its name describes it.
 #[derive(Clone, Debug)]
 struct SegmentName {
     path: Arc<str>,
@@ -45,7 +42,7 @@ struct SegmentName {
     first: u64,
 }
 
-/// What has been read so far.
+/// The log as far as it has been read.
 #[derive(Debug)]
 struct ReplayedLog {
     owner: LogOwner,
@@ -56,8 +53,8 @@ struct ReplayedLog {
     latest: LastSegment,
 }
 
-/// The segment read last.
-#[derive(Debug)]
+/// The most recently read segment.
+#[derive(Debug, Default)]
 struct LastSegment {
     path: Arc<str>,
     sequence: u64,
@@ -65,17 +62,16 @@ struct LastSegment {
     scan: SegmentScan,
     /// The length of the file.
     len: u64,
-    /// The batches that no durable mark covers. They are a copy, so that the next file can be read
-    /// into the memory of this one.
+    /// The batches that no durable mark covers. They are copied, so the file's buffer can be
+    /// reused.
     unsynced: Bytes,
 }
 
 impl WalReader {
-    /// Finds the segments in the listing of [`DIR`]. Files with names that are not the log's are
-    /// left alone.
+    /// Finds the segments in the listing of [`DIR`], and ignores unrelated files.
     ///
     /// # Errors
-    /// If a segment is missing between others, or exists twice.
+    /// A segment number is missing or duplicated.
     pub fn new(listing: &[DirEntry]) -> Result<Self, Refusal> {
         let files = || listing.iter().filter(|entry| !entry.is_dir);
         let path = |name: &str| Arc::from(format!("{DIR}/{name}"));
@@ -86,23 +82,17 @@ impl WalReader {
             })
             .collect();
         unread.sort_by_key(|listed| (listed.sequence, listed.first));
-        for pair in unread.windows(2) {
-            let [before, after] = pair else { continue };
+        for (before, after) in unread.iter().zip(unread.iter().skip(1)) {
             if before.sequence == after.sequence {
-                return Err(Refusal::new(format!(
-                    "{}: there is a second segment with this number",
-                    after.path
-                ))
-                .hint(format!("the other one is {}", before.path))
-                .of_data());
+                let message = format!("{}: there is a second segment with this number", after.path);
+                let hint = format!("the other one is {}", before.path);
+                return Err(Refusal::new(message).hint(hint).of_data());
             }
-            if before.sequence.checked_add(1) != Some(after.sequence) {
-                return Err(Refusal::new(format!(
-                    "{DIR}: segment {:016x} of the log is missing",
-                    before.sequence.saturating_add(1)
-                ))
-                .hint(format!("its neighbors are {} and {}", before.path, after.path))
-                .of_data());
+            let next = before.sequence + 1;
+            if next != after.sequence {
+                let message = format!("{DIR}: segment {next:016x} of the log is missing");
+                let hint = format!("its neighbors are {} and {}", before.path, after.path);
+                return Err(Refusal::new(message).hint(hint).of_data());
             }
         }
         let temp_files =
@@ -113,11 +103,10 @@ impl WalReader {
     /// Skips the segments that hold nothing after the entry `index`.
     #[must_use]
     pub fn skip_to(mut self, index: u64) -> Self {
-        while self.unread.get(1).is_some_and(|next| next.first <= index) {
-            let skipped = self.unread.pop_front().into_iter();
-            self.skipped.extend(
-                skipped.map(|old| WalSegment { path: old.path, base: old.first.saturating_sub(1) }),
-            );
+        while self.unread.get(1).is_some_and(|next| next.first <= index)
+            && let Some(SegmentName { path, first, .. }) = self.unread.pop_front()
+        {
+            self.skipped.push_back(WalSegment { path, base: first.saturating_sub(1) });
         }
         self
     }
@@ -127,16 +116,16 @@ impl WalReader {
         self.unread.is_empty() && self.log.is_none()
     }
 
-    /// The next file to read and feed, relative to the data directory.
+    /// Returns the next file to read and feed, relative to the data directory.
     pub fn next_file(&self) -> Option<Arc<str>> {
         self.unread.front().map(|listed| listed.path.clone())
     }
 
-    /// Takes the content of the file that [`next_file`](Self::next_file) named.
+    /// Processes the content of the [next file](Self::next_file).
     ///
     /// # Errors
-    /// If the file is damaged where a crash cannot have damaged it, was written by a later release,
-    /// or does not fit its name or the segments before it.
+    /// The file has damage that no crash can cause, was written by a later release, or does not
+    /// match its name or the previous segments.
     ///
     /// # Panics
     /// If no file was requested.
@@ -144,88 +133,71 @@ impl WalReader {
         let listed = self.unread.pop_front().expect("a file is fed only when it was requested");
         let path = &listed.path;
         let header = SegmentHeader::decode(bytes).map_err(|error| header_error(path, error))?;
-        if (header.sequence, header.first_index()) != (listed.sequence, listed.first) {
+        let SegmentHeader { sequence, salt, .. } = header;
+        let first = header.first_index();
+        if (sequence, first) != (listed.sequence, listed.first) {
             return Err(Refusal::new(format!("{path}: the header does not match the file name"))
-                .hint(format!(
-                    "the header has segment {:016x}, first entry {:016x}",
-                    header.sequence,
-                    header.first_index()
-                ))
+                .hint(format!("the header has segment {sequence:016x}, first entry {first:016x}"))
                 .of_data());
         }
         if let Some(log) = &self.log {
             log.check_continuity(path, &header)?;
         }
-        let mut log = match self.log.take() {
-            Some(log) => log,
-            None => ReplayedLog::new(&header, path),
-        };
+        let mut log = self.log.take().unwrap_or_else(|| ReplayedLog::new(&header));
         log.segments.push_back(WalSegment { path: path.clone(), base: header.state.last.index });
-        let scan = segment::read(bytes, header.salt, |at, batch| log.apply_batch(path, at, batch))?;
-        let (sequence, salt) = (header.sequence, header.salt);
+        let scan = segment::read(bytes, salt, |at, batch| log.apply_batch(path, at, batch))?;
         let offset = |at: u64| usize::try_from(at).unwrap_or(usize::MAX);
-        // There are none in a corrupt segment, which is refused later.
+        // The range is invalid in a corrupt segment, which is refused later.
         let unsynced = bytes.get(offset(scan.durable)..offset(scan.end)).unwrap_or_default();
-        let (len, unsynced) = (bytes.len() as u64, Bytes::copy_from_slice(unsynced));
+        let unsynced = Bytes::copy_from_slice(unsynced);
+        let len = bytes.len() as u64;
         log.latest = LastSegment { path: path.clone(), sequence, salt, scan, len, unsynced };
         self.log = Some(log);
         Ok(())
     }
 
-    /// The recovered log; `None` if there is no log.
+    /// Returns the recovered log, or `None` if there is no log.
     ///
     /// # Errors
-    /// If the last segment is damaged where a crash cannot have damaged it.
+    /// The last segment has damage that no crash can cause.
     ///
     /// # Panics
     /// If a requested file was not fed.
-    pub fn finish(self) -> Result<Option<RecoveredWal>, Refusal> {
+    pub fn finish(mut self) -> Result<Option<RecoveredWal>, Refusal> {
         assert!(self.unread.is_empty(), "all files of the log are fed before the end");
-        let (temp_files, mut segments) = (self.temp_files, self.skipped);
         let Some(mut log) = self.log else { return Ok(None) };
-        segments.append(&mut log.segments);
-        log.segments = segments;
-        log.finish(temp_files).map(Some)
+        self.skipped.append(&mut log.segments);
+        log.segments = self.skipped;
+        log.finish(self.temp_files).map(Some)
     }
 }
 
 impl ReplayedLog {
-    fn new(header: &SegmentHeader, path: &Arc<str>) -> Self {
-        let scan = SegmentScan { end: 0, durable: 0, written: 0, prev_crc: 0 };
-        let (sequence, salt) = (header.sequence, header.salt);
+    fn new(header: &SegmentHeader) -> Self {
         Self {
             owner: header.owner,
             state: header.state.clone(),
             base: header.state.last,
             entries: Vec::new(),
             segments: VecDeque::new(),
-            latest: LastSegment {
-                path: path.clone(),
-                sequence,
-                salt,
-                scan,
-                len: 0,
-                unsynced: Bytes::new(),
-            },
+            latest: LastSegment::default(),
         }
     }
 
     /// Checks that the segment with this header continues the log.
     fn check_continuity(&self, path: &str, header: &SegmentHeader) -> Result<(), Refusal> {
         if header.owner != self.owner {
+            let LogOwner { member, cluster } = header.owner;
             return Err(Refusal::new(format!("{path}: the segment belongs to another log"))
                 .hint(format!(
-                    "it belongs to member {} in cluster {}, but the earlier segments belong to \
-                     member {} in cluster {}",
-                    header.owner.member,
-                    header.owner.cluster,
-                    self.owner.member,
-                    self.owner.cluster
+                    "it belongs to member {member} in cluster {cluster}, but the earlier segments \
+                     belong to member {} in cluster {}",
+                    self.owner.member, self.owner.cluster
                 ))
                 .of_data());
         }
         let LastSegment { path: before, salt, scan, .. } = &self.latest;
-        // Only the first segment lacks a predecessor, and it is the first in the list.
+        // Only segment 0 lacks a predecessor, and it is always read first.
         let previous = header.previous.unwrap_or(PrevSegment { salt: 0, end: 0 });
         if previous.salt != *salt {
             return Err(Refusal::new(format!("{path}: the segment does not follow {before}"))
@@ -236,11 +208,11 @@ impl ReplayedLog {
             return Err(corrupt(before, scan.end, previous.end));
         }
         if scan.end > previous.end || header.state != self.state {
-            return Err(Refusal::new(format!(
-                "{path}: the segment does not continue {before}, which ends at offset {}",
-                scan.end
-            ))
-            .of_data());
+            let end = scan.end;
+            let message = format!(
+                "{path}: the segment does not continue {before}, which ends at offset {end}"
+            );
+            return Err(Refusal::new(message).of_data());
         }
         Ok(())
     }
@@ -252,33 +224,30 @@ impl ReplayedLog {
         batch: &VerifiedBatch<'_>,
     ) -> Result<(), Refusal> {
         for record in batch.records() {
-            let result = match record {
-                None => Err("holds a record that this release cannot read"),
-                Some(WalRecord::HardState(hard_state)) => {
-                    self.state.hard_state = hard_state;
-                    Ok(())
-                }
-                Some(WalRecord::Mark(mark)) => {
-                    self.state.add_mark(mark);
-                    if let SnapshotMark::Installed(id) = mark {
-                        self.base = id;
-                        self.entries.clear();
-                    }
-                    Ok(())
-                }
-                Some(WalRecord::Entry(entry)) => self.append_entry(entry),
-            };
-            result.map_err(|cause| {
+            self.apply_record(record).map_err(|cause| {
                 Refusal::new(format!("{path}: the batch at offset {at} {cause}")).of_data()
             })?;
         }
         Ok(())
     }
 
+    fn apply_record(&mut self, record: Option<WalRecord>) -> Result<(), &'static str> {
+        match record.ok_or("holds a record that this release cannot read")? {
+            WalRecord::HardState(hard_state) => self.state.hard_state = hard_state,
+            WalRecord::Mark(mark) => {
+                self.state.add_mark(mark);
+                if let SnapshotMark::Installed(id) = mark {
+                    self.base = id;
+                    self.entries.clear();
+                }
+            }
+            WalRecord::Entry(entry) => self.append_entry(entry)?,
+        }
+        Ok(())
+    }
+
     fn append_entry(&mut self, entry: Entry) -> Result<(), &'static str> {
-        let Some(before) = entry.index.checked_sub(1) else {
-            return Err("holds an entry with index 0");
-        };
+        let before = entry.index.checked_sub(1).ok_or("holds an entry with index 0")?;
         if before > self.state.last.index {
             return Err("holds an entry that does not follow the one before");
         }
@@ -288,8 +257,8 @@ impl ReplayedLog {
         match before.checked_sub(self.base.index) {
             Some(keep) => self.entries.truncate(usize::try_from(keep).unwrap_or(usize::MAX)),
             None => {
-                // The replaced entries were in a segment that is gone. A snapshot covers what was
-                // before them, or the segment would still be there.
+                // The overwritten entries were in a removed segment, so a snapshot covers all
+                // before.
                 self.entries.clear();
                 self.base = LogId { term: 0, index: before };
             }
@@ -323,15 +292,8 @@ impl ReplayedLog {
             len,
             unsynced,
         };
-        Ok(RecoveredWal {
-            owner: self.owner,
-            hard_state: self.state.hard_state,
-            marks: self.state.marks,
-            base: self.base,
-            entries: self.entries,
-            tail,
-            position,
-        })
+        let Self { owner, state: LogState { hard_state, marks, .. }, base, entries, .. } = self;
+        Ok(RecoveredWal { owner, hard_state, marks, base, entries, tail, position })
     }
 }
 

@@ -1,12 +1,12 @@
-//! Reads the batches of one segment file, and finds out where they end and why.
+//! Scans the batches of one WAL segment, and distinguishes a torn tail from corruption.
 
 use core::ops::Range;
 
 use super::batch::VerifiedBatch;
 use super::header;
 
-/// The end of the usable batches, and what follows them.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// The extent of the valid batches in a segment, and of the data after them.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct SegmentScan {
     /// The end of the last batch that follows the header without a gap.
     pub(super) end: u64,
@@ -19,14 +19,13 @@ pub(super) struct SegmentScan {
 }
 
 impl SegmentScan {
-    /// Whether data is damaged that was durable. No crash can do that.
+    /// Whether durable data is damaged, which no crash can cause.
     pub(super) const fn is_corrupt(&self) -> bool {
         self.durable > self.end
     }
 }
 
-/// Passes the batches of a segment to `visit`, until there are no more or `visit` fails. The header
-/// must be sound.
+/// Passes each batch of a segment to `visit`, until that fails. The header must be valid.
 pub(super) fn read<E>(
     file: &[u8],
     salt: u64,
@@ -44,16 +43,11 @@ pub(super) fn read<E>(
         prev_crc = batch.crc;
     }
     let written = written_len(file).max(end);
-    Ok(SegmentScan {
-        end,
-        durable: durable.max(max_durable_mark(file, end..written, salt)),
-        written,
-        prev_crc,
-    })
+    let durable = durable.max(max_durable_mark(file, end..written, salt));
+    Ok(SegmentScan { end, durable, written, prev_crc })
 }
 
-/// The end of the last byte that is not zero. Most of a segment is reserved space that is still
-/// zero, so the search goes by blocks.
+/// Returns the offset after the last non-zero byte. Skips the preallocated zeros block by block.
 fn written_len(file: &[u8]) -> u64 {
     const BLOCK_BYTES: usize = 256;
     let is_zero = |block: &&[u8]| block.iter().fold(0, |all, byte| all | byte) == 0;
@@ -62,9 +56,10 @@ fn written_len(file: &[u8]) -> u64 {
     rest.iter().rposition(|byte| *byte != 0).map_or(0, |at| at as u64 + 1)
 }
 
-/// The highest durable mark of the batches that begin in a range, or 0.
+/// Returns the highest durable mark of the batches that begin in `range`, or 0.
 fn max_durable_mark(file: &[u8], range: Range<u64>, salt: u64) -> u64 {
-    let (mut at, mut durable) = (range.start, 0);
+    let mut at = range.start;
+    let mut durable = 0;
     while at < range.end {
         match VerifiedBatch::at(file, at, salt) {
             Some(batch) => {

@@ -1,4 +1,4 @@
-//! The spare segment. It takes over when the current one is full.
+//! The preallocated spare WAL segment, which takes over when the current one is full.
 
 use alloc::format;
 use alloc::sync::Arc;
@@ -11,34 +11,33 @@ use crate::base::disk::{DiskError, DiskOps, FileId, Op, Ticket};
 /// The next segment, before it has its final name.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum SpareSegment {
-    /// There is none.
     Absent,
-    /// Its space is being reserved.
+    /// Its space is being allocated.
     Allocating(FileId, Ticket),
     /// Its space is being made durable.
     Syncing(FileId, Ticket),
-    /// It can be used.
     Ready(FileId),
     /// There was no space for it.
     Full(DiskError),
 }
 
 impl SpareSegment {
-    /// The temporary path. A segment gets its final name once its header is durable.
+    /// Returns the temporary path, which the segment has until its header is durable.
     pub(super) fn path() -> Arc<str> {
         format!("{DIR}/spare.tmp").into()
     }
 
-    /// Begins to make a spare of `len` bytes.
+    /// Starts allocating a spare of `len` bytes.
     pub(super) fn prepare(len: u64, ops: &mut DiskOps) -> Self {
-        let (file, ticket) = (ops.file(), ops.ticket());
+        let file = ops.file();
+        let ticket = ops.ticket();
         ops.push(Op::Remove { path: Self::path() });
         ops.push(Op::Create { file, path: Self::path() });
         ops.push(Op::Preallocate { file, len, ticket });
         Self::Allocating(file, ticket)
     }
 
-    /// The ticket of the pending operation.
+    /// Returns the ticket of the pending operation.
     pub(super) const fn ticket(&self) -> Option<Ticket> {
         match self {
             Self::Allocating(_, ticket) | Self::Syncing(_, ticket) => Some(*ticket),

@@ -1,4 +1,4 @@
-//! The log on a disk that crashes.
+//! Tests of the WAL on a mock disk that can crash, fail and fill up.
 
 mod corruption;
 mod crash;

@@ -1,9 +1,8 @@
-//! Writes the log.
+//! Appends batches to the WAL, and rotates and removes its segments.
 //!
-//! A batch is written to the current segment at once, unless the segment is being repaired or
-//! replaced: then it waits in a queue. A new segment takes over in steps, and each waits for the
-//! one before: the old segment is durable, the new header is durable, the new name is durable. So
-//! after a crash, a segment that exists proves that the one before it is complete.
+//! A batch is written at once, or queued while the current segment is being repaired or replaced.
+//! A rotation syncs the old segment, then the new header, then the new name. So after a crash, the
+//! existence of a segment proves that its predecessor is complete.
 
 use alloc::collections::VecDeque;
 use alloc::format;
@@ -16,14 +15,14 @@ use serde::{Deserialize, Serialize};
 use super::batch::UnsealedBatch;
 use super::header::{self, PrevSegment, SegmentHeader};
 use super::log_state::LogState;
-use super::recovered::AppendPosition;
 use super::repair::SegmentRepair;
 use super::spare::SpareSegment;
 use super::{DIR, MIN_SEGMENT_BYTES, SnapshotMark, WalBatch, WalEvent, name};
 use crate::base::disk::{DiskError, DiskOps, FileId, Op, OpResult, Ticket};
 use crate::base::id::{LogId, LogOwner};
 use crate::raft::HardState;
-use crate::storage::snap;
+use crate::storage::disk_state::{ROOT, SNAP};
+use crate::storage::{sync_dir, sync_dirs};
 
 /// The write-ahead log of a member.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -43,16 +42,35 @@ pub struct Wal {
     inflight: VecDeque<InflightBatch>,
     /// The index of the newest snapshot mark that is durable.
     durable_mark: u64,
-    /// How many segments to keep, even if nothing needs them.
+    /// The number of segments to keep, even if they are not needed.
     min_segments: usize,
-    /// Nothing needs the entries before this index.
+    /// The entries before this index are not needed.
     needed_from: u64,
     to_remove: VecDeque<Arc<str>>,
     removing: Option<Ticket>,
     failed: bool,
 }
 
-/// A segment file that holds a part of the log.
+/// The point at which a recovered log continues.
+#[derive(Clone, Debug)]
+pub(super) struct AppendPosition {
+    pub(super) state: LogState,
+    pub(super) segments: VecDeque<WalSegment>,
+    pub(super) temp_files: Vec<Arc<str>>,
+    pub(super) sequence: u64,
+    pub(super) salt: u64,
+    /// The offset for the next batch.
+    pub(super) end: u64,
+    /// The CRC that the next batch is chained to.
+    pub(super) prev_crc: u32,
+    /// The end of the torn tail.
+    pub(super) written: u64,
+    /// The length of the file.
+    pub(super) len: u64,
+    /// The batches before `end` that no durable mark covers.
+    pub(super) unsynced: Bytes,
+}
+
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct WalSegment {
     pub(super) path: Arc<str>,
@@ -60,7 +78,7 @@ pub(super) struct WalSegment {
     pub(super) base: u64,
 }
 
-/// The segment that is written to.
+/// The segment that batches are appended to.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct ActiveSegment {
     file: FileId,
@@ -68,21 +86,19 @@ struct ActiveSegment {
     salt: u64,
     /// The offset for the next batch.
     end: u64,
-    /// The CRC that it is chained to.
+    /// The CRC that the next batch is chained to.
     prev_crc: u32,
     /// Everything before this offset is known to be durable.
     durable: u64,
-    /// Space is reserved up to this offset.
+    /// Space is preallocated up to this offset.
     limit: u64,
 }
 
-/// What must finish before batches can be written.
+/// Batches are written only in `Open`, and queued in all other stages.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 enum WalStage {
-    /// Nothing.
     Open,
-    /// The end of the segment is being rewritten, after a start or because the disk had no space
-    /// for it.
+    /// The end of the segment is being rewritten, after a restart or a full disk.
     Repairing(SegmentRepair),
     /// The segment is full. Waits for a spare, and for the written batches to be durable.
     Cutting,
@@ -92,12 +108,11 @@ enum WalStage {
     Renaming(FileId, SegmentHeader, Vec<Ticket>),
 }
 
-/// A batch that waits to be written.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct QueuedBatch {
     ticket: Ticket,
     bytes: UnsealedBatch,
-    /// Whether it may use the space that is reserved for votes and marks.
+    /// Whether the batch may use the space that is reserved for votes and marks.
     may_use_reserve: bool,
     mark: Option<SnapshotMark>,
     last: Option<LogId>,
@@ -137,7 +152,7 @@ impl Wal {
             state.add_mark(SnapshotMark::Installed(base));
         }
         ops.push(Op::MakeDir { path: DIR.into() });
-        ops.push(Op::MakeDir { path: snap::DIR.into() });
+        ops.push(Op::MakeDir { path: SNAP.into() });
         let mut wal = Self::with_stage(owner, entropy, segment_bytes, state, WalStage::Cutting);
         wal.advance(ops);
         wal
@@ -153,7 +168,7 @@ impl Wal {
         ops: &mut DiskOps,
     ) -> Self {
         let AppendPosition { state, segments, sequence, salt, end, prev_crc, len, .. } = position;
-        let path = &segments.back().expect("a log that was found has a segment").path;
+        let path = &segments.back().expect("a recovered log has a segment").path;
         let (repair, file) = SegmentRepair::begin(writes, path, ops);
         let mut wal =
             Self::with_stage(owner, entropy, segment_bytes, state, WalStage::Repairing(repair));
@@ -192,30 +207,34 @@ impl Wal {
         }
     }
 
-    /// Replaces all that waits for the disk by zeros, and forgets the last checksum. The log then
-    /// still does the same, but writes nothing that could be read again.
+    /// Zeroes all pending data and the last checksum, for a recording. The log then emits the same
+    /// operations, but their content is unreadable.
     pub(crate) fn zero(&mut self) {
         let zero = |bytes: &mut Bytes| *bytes = alloc::vec![0; bytes.len()].into();
-        self.inflight.iter_mut().for_each(|flight| zero(&mut flight.bytes));
-        self.queue.iter_mut().for_each(|queued| queued.bytes.zero());
+        for flight in &mut self.inflight {
+            zero(&mut flight.bytes);
+        }
+        for queued in &mut self.queue {
+            queued.bytes.zero();
+        }
         if let WalStage::Repairing(repair) = &mut self.stage {
-            repair.for_each_write(zero);
+            for (_, bytes) in &mut repair.writes {
+                zero(bytes);
+            }
         }
         if let Some(current) = &mut self.current {
             current.prev_crc = 0;
         }
     }
 
-    /// Appends a batch. [`WalEvent::Durable`] with this ticket or a later one reports that it is
-    /// durable.
+    /// Appends a batch. It is durable after [`WalEvent::Durable`] with this ticket or a later one.
     ///
-    /// Entries should be appended only if the log [has room](Self::has_room) for them. Without room
-    /// they are written all the same. If the disk then has no space, the log waits until it has
-    /// some. A batch without entries needs no room: some is reserved for those.
+    /// Append entries only if the log [has room](Self::has_room). They are written regardless, but
+    /// the log then stalls if the disk is full. Batches without entries use reserved space.
     ///
     /// # Panics
-    /// If the entries are not consecutive, leave a gap after the log, or if a saved snapshot covers
-    /// more than the log holds; or if the batch is longer than 4 GiB.
+    /// If the entries are not consecutive or leave a gap, a saved snapshot is ahead of the log, or
+    /// the batch exceeds 4 GiB.
     pub fn append(&mut self, batch: &WalBatch<'_>, ops: &mut DiskOps) -> Ticket {
         if let Some(SnapshotMark::Installed(id)) = batch.mark {
             self.last = id;
@@ -249,17 +268,17 @@ impl Wal {
     pub fn handle(&mut self, done: &OpResult, ops: &mut DiskOps) -> WalEvent {
         let ticket = done.ticket;
         let flight = self.inflight.iter().position(|flight| flight.ticket == ticket);
-        let spare = self.spare.ticket() == Some(ticket);
-        let removal = self.removing == Some(ticket);
-        if flight.is_none() && !spare && !removal && !self.stage.waits_for(ticket) {
+        let is_spare = self.spare.ticket() == Some(ticket);
+        let is_removal = self.removing == Some(ticket);
+        if flight.is_none() && !is_spare && !is_removal && !self.stage.waits_for(ticket) {
             return WalEvent::Unrelated;
         }
         if self.failed {
             return WalEvent::Progress;
         }
-        if let Err(error) = &done.result
-            && !(planted!(IgnoreFailedSync) && flight.is_some())
-        {
+        if planted!(IgnoreFailedSync) && flight.is_some() {
+            // The result is ignored.
+        } else if let Err(error) = &done.result {
             if error.kind.is_lack() && self.handle_no_space(done.ticket, error, ops) {
                 self.advance(ops);
                 return WalEvent::RoomChanged;
@@ -267,42 +286,40 @@ impl Wal {
             self.failed = true;
             return WalEvent::Fault(error.clone());
         }
-        let event = if matches!(self.stage, WalStage::Repairing(_)) && !spare && !removal {
+        let event = if matches!(self.stage, WalStage::Repairing(_)) && !is_spare && !is_removal {
             self.handle_repair_done(ticket)
         } else if let Some(at) = flight {
             self.handle_synced(at)
-        } else if spare {
+        } else if is_spare {
             self.spare.advance(ops);
             match self.spare {
                 SpareSegment::Ready(_) => WalEvent::RoomChanged,
                 _ => WalEvent::Progress,
             }
-        } else if removal {
+        } else if is_removal {
             self.handle_removed(ops);
             WalEvent::Progress
         } else {
-            self.advance_stage(ticket, ops)
+            self.advance_stage(ticket, ops);
+            WalEvent::Progress
         };
         self.advance(ops);
         event
     }
 
-    /// Handles an operation that failed for lack of space. Returns whether the log can go on.
+    /// Handles an operation that failed for lack of space. Returns whether the log can continue.
     ///
-    /// Space is reserved for everything that is written, but a copy-on-write file system takes new
-    /// space all the same. Batches that are not durable yet are kept in memory, and written again
-    /// when there is space.
+    /// Even preallocated writes can fail on a copy-on-write file system. So batches stay in memory
+    /// until they are durable, and are written again once there is space.
     fn handle_no_space(&mut self, ticket: Ticket, error: &DiskError, ops: &mut DiskOps) -> bool {
-        if self.removing != Some(ticket) {
-            self.remove_all_but(0, ops);
-        }
-        if self.spare.ticket() == Some(ticket) {
-            self.spare.discard(error.clone(), ops);
+        if self.removing == Some(ticket) {
+            // The segment stays first in the removal queue.
+            self.removing = None;
             return true;
         }
-        if self.removing == Some(ticket) {
-            // The segment stays the next one to be removed.
-            self.removing = None;
+        self.remove_all_but(0, ops);
+        if self.spare.ticket() == Some(ticket) {
+            self.spare.discard(error.clone(), ops);
             return true;
         }
         match &mut self.stage {
@@ -325,7 +342,6 @@ impl Wal {
         true
     }
 
-    /// Records a finished operation of the repair.
     fn handle_repair_done(&mut self, ticket: Ticket) -> WalEvent {
         let WalStage::Repairing(repair) = &mut self.stage else { return WalEvent::Progress };
         if !repair.handle_done(ticket) {
@@ -341,7 +357,7 @@ impl Wal {
         WalEvent::Durable(last.ticket)
     }
 
-    /// Whether a batch of `bytes` bytes fits into the space that is already reserved. For entries,
+    /// Whether a batch of `bytes` bytes fits into the preallocated space. For entries,
     /// `bytes` is the length of their data plus [`ENTRY_OVERHEAD`](super::ENTRY_OVERHEAD) for each.
     ///
     /// A batch that is longer than a segment has room once a spare segment is ready.
@@ -358,7 +374,7 @@ impl Wal {
         let long = bytes > self.capacity() && next > 0;
         !self.failed
             && match &self.stage {
-                WalStage::Repairing(repair) if repair.space_error().is_some() => false,
+                WalStage::Repairing(repair) if repair.space_error.is_some() => false,
                 WalStage::Open | WalStage::Repairing(_) => fits(current) || fits(next) || long,
                 WalStage::Cutting | WalStage::WritingHeader(..) | WalStage::Renaming(..) => {
                     fits(next) || long
@@ -374,16 +390,16 @@ impl Wal {
         }
     }
 
-    /// The error of a full disk: there was no space for the next segment, or for a batch.
+    /// Returns the disk error if there was no space for the next segment or for a batch.
     pub const fn full(&self) -> Option<&DiskError> {
         match (&self.stage, &self.spare) {
             (_, SpareSegment::Full(error)) => Some(error),
-            (WalStage::Repairing(repair), _) => repair.space_error(),
+            (WalStage::Repairing(repair), _) => repair.space_error.as_ref(),
             _ => None,
         }
     }
 
-    /// Retries what failed because the disk was full.
+    /// Retries the operations that failed because the disk was full.
     pub fn retry(&mut self, ops: &mut DiskOps) {
         if self.failed {
             return;
@@ -392,18 +408,20 @@ impl Wal {
             && let (Some(current), Some(segment)) = (&mut self.current, self.segments.back())
             && repair.can_retry()
         {
-            // After an error the old handle would go on reporting it.
+            // The old handle would keep reporting the error.
             ops.push(Op::Close { file: current.file });
-            let writes = repair.take_writes();
+            let writes = core::mem::take(&mut repair.writes);
             (*repair, current.file) = SegmentRepair::begin(writes, &segment.path, ops);
         }
-        if matches!(self.spare, SpareSegment::Full(_)) && !planted!(NeverRetrySpare) {
+        if planted!(NeverRetrySpare) {
+            // The spare stays unallocated.
+        } else if matches!(self.spare, SpareSegment::Full(_)) {
             self.spare = SpareSegment::prepare(self.segment_bytes, ops);
         }
         self.remove_next(ops);
     }
 
-    /// Keeps this many segments while the disk has space, even if nothing needs them.
+    /// Keeps at least this many segments while the disk has space.
     pub const fn keep(&mut self, segments: usize) {
         self.min_segments = segments;
     }
@@ -415,7 +433,7 @@ impl Wal {
         self.remove_all_but(self.min_segments, ops);
     }
 
-    /// Removes all segments that nothing needs, because something else lacks space.
+    /// Removes all unneeded segments, to free space on a full disk.
     pub fn free_space(&mut self, ops: &mut DiskOps) {
         self.remove_all_but(0, ops);
     }
@@ -429,23 +447,23 @@ impl Wal {
         self.remove_next(ops);
     }
 
-    /// The newest snapshot marks that were written, oldest first.
+    /// Returns the newest snapshot marks that were written, oldest first.
     pub fn marks(&self) -> &[LogId] {
         &self.state.marks
     }
 
-    /// The space for batches in an empty segment, without the reserve.
+    /// Returns the space for batches in an empty segment, without the reserve.
     fn capacity(&self) -> u64 {
         self.segment_bytes - header::LEN - self.reserve()
     }
 
-    /// The space at the end of a segment that is kept for batches without entries, so that a
-    /// member with a full disk can still vote and make room.
+    /// Returns the space at the end of a segment that is reserved for batches without entries, so
+    /// that a member with a full disk can still vote and mark a snapshot.
     const fn reserve(&self) -> u64 {
         if self.segment_bytes < 1 << 20 { 4 << 10 } else { 64 << 10 }
     }
 
-    /// Does what can be done without waiting.
+    /// Makes all progress that does not depend on a pending disk operation.
     fn advance(&mut self, ops: &mut DiskOps) {
         if self.failed {
             return;
@@ -506,7 +524,7 @@ impl Wal {
         let batch = bytes.seal(current.salt, current.end, current.durable, current.prev_crc);
         current.prev_crc = batch.crc;
         let bytes = batch.bytes;
-        let (file, at) = (current.file, current.end);
+        let ActiveSegment { file, end: at, .. } = *current;
         current.end += bytes.len() as u64;
         let flight = InflightBatch { ticket, at, bytes: bytes.clone(), mark, synced: false };
         self.inflight.push_back(flight);
@@ -524,7 +542,7 @@ impl Wal {
         self.inflight[at].synced = true;
         let mut event = WalEvent::Progress;
         while let Some(flight) = self.inflight.pop_front_if(|flight| flight.synced) {
-            let current = self.current.as_mut().expect("what was written has a segment");
+            let current = self.current.as_mut().expect("a written batch has a segment");
             current.durable = flight.end();
             if let Some(mark) = flight.mark {
                 self.durable_mark = mark.id().index;
@@ -534,7 +552,6 @@ impl Wal {
         event
     }
 
-    /// Writes the header of the next segment.
     fn write_header(&mut self, file: FileId, ops: &mut DiskOps) {
         let current = self.current.as_ref();
         let sequence = current.map_or(0, |current| current.sequence + 1);
@@ -552,7 +569,7 @@ impl Wal {
     }
 
     /// Advances the stage, which waited for the operation with this ticket.
-    fn advance_stage(&mut self, ticket: Ticket, ops: &mut DiskOps) -> WalEvent {
+    fn advance_stage(&mut self, ticket: Ticket, ops: &mut DiskOps) {
         self.stage = match core::mem::replace(&mut self.stage, WalStage::Open) {
             stage @ (WalStage::Open | WalStage::Cutting | WalStage::Repairing(_)) => stage,
             WalStage::WritingHeader(file, header, _) => {
@@ -569,18 +586,15 @@ impl Wal {
                 }
             }
         };
-        WalEvent::Progress
     }
 
     fn rename_spare(&self, header: &SegmentHeader, ops: &mut DiskOps) -> Vec<Ticket> {
         ops.push(Op::Rename { from: SpareSegment::path(), to: path_of(header) });
-        // The directories above are as new as the first segment.
-        let first = self.current.is_none();
-        let dirs: &[&str] = if first { &[DIR, "quorate", ""] } else { &[DIR] };
+        // For the first segment, the parent directories are new too.
+        let dirs: &[&str] = if self.current.is_none() { &[DIR, ROOT, ""] } else { &[DIR] };
         sync_dirs(if planted!(NameNotSynced) { &[""] } else { dirs }, ops)
     }
 
-    /// Makes the next segment the current one.
     fn activate_segment(&mut self, file: FileId, header: &SegmentHeader, ops: &mut DiskOps) {
         if let Some(old) = self.current.take() {
             ops.push(Op::Close { file: old.file });
@@ -611,10 +625,8 @@ impl Wal {
             && !self.failed
             && let Some(path) = self.to_remove.front().cloned()
         {
-            let ticket = ops.ticket();
             ops.push(Op::Remove { path });
-            ops.push(Op::SyncDir { path: DIR.into(), ticket });
-            self.removing = Some(ticket);
+            self.removing = Some(sync_dir(DIR, ops));
         }
     }
 
@@ -640,20 +652,9 @@ impl WalStage {
 }
 
 impl InflightBatch {
-    /// The offset after the batch.
     fn end(&self) -> u64 {
         self.at + self.bytes.len() as u64
     }
-}
-
-/// Makes the names in directories durable. Returns the tickets.
-pub(super) fn sync_dirs(dirs: &[&str], ops: &mut DiskOps) -> Vec<Ticket> {
-    let mut sync = |dir: &&str| {
-        let ticket = ops.ticket();
-        ops.push(Op::SyncDir { path: Arc::from(*dir), ticket });
-        ticket
-    };
-    dirs.iter().map(&mut sync).collect()
 }
 
 fn path_of(header: &SegmentHeader) -> Arc<str> {

@@ -1,12 +1,11 @@
-//! Changes of users, roles and permissions.
+//! Applies changes to the users, roles and permissions of the v3 API.
 
 use alloc::string::String;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use super::ranges::covers_keys;
-use super::role::RoleEntry;
+use super::role::{RoleEntry, covers_keys};
 use super::session::Sessions;
 use super::{AuthError, ROOT, UserEntry, Users, UsersState, password};
 use crate::proto::auth::{
@@ -17,10 +16,10 @@ use crate::proto::auth::{
 use crate::proto::log::Proposal;
 
 impl Users {
-    /// Carries out a proposal that changes users, roles or permissions. The answer to a successful
-    /// one is an empty message. `None` if it is a proposal of another kind.
+    /// Applies a proposal that changes users, roles or permissions. Returns `None` for any other
+    /// proposal. On success, the client's response is an empty message.
     ///
-    /// The caller has [authorized](super::Image::authorize) the proposal, and has
+    /// The caller must have [authorized](super::UsersImage::authorize) the proposal and
     /// [hashed](super::password) its password.
     pub fn change(&mut self, proposal: &Proposal) -> Option<Result<(), AuthError>> {
         Some(match proposal {
@@ -43,14 +42,14 @@ impl Users {
     }
 }
 
-/// Each of these checks everything before it changes anything.
+// Each method validates its request before it changes anything.
 impl UsersState {
     fn enable(&mut self) -> Result<(), AuthError> {
         let root = self.users.get(ROOT).ok_or(AuthError::NoRootUser)?;
         if !root.has_role(ROOT) {
             return Err(AuthError::RootWithoutRole);
         }
-        // This takes no revision, as in etcd.
+        // As in etcd, enabling auth does not increment the revision.
         self.enabled = true;
         Ok(())
     }
@@ -111,7 +110,7 @@ impl UsersState {
         if request.role != ROOT {
             self.role(&request.role)?;
         }
-        // To grant it again is fine, and takes no revision.
+        // Granting a role twice succeeds, and does not increment the revision.
         if let Err(position) = user.roles.binary_search(&request.role) {
             user.roles.insert(position, request.role.clone());
             self.users.insert_mut(request.user.clone(), user);
@@ -169,7 +168,7 @@ impl UsersState {
         if !covers_keys(key, range_end) || !PermissionType::is_valid(*perm_type) {
             return Err(AuthError::InvalidAuthManagement);
         }
-        // Copies, so that the permission does not keep the whole entry in memory.
+        // Copy the keys, so that the permission does not keep the whole log entry in memory.
         let [key, range_end] = [key, range_end].map(|bytes| Bytes::copy_from_slice(bytes));
         let role = role.with(Permission { perm_type: *perm_type, key, range_end });
         self.roles.insert_mut(request.name.clone(), role);

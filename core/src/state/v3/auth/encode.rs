@@ -1,7 +1,7 @@
-//! The state as bytes, for snapshots: a version, then a message in protobuf.
+//! Encodes the v3 auth state for snapshots: a version byte, then a protobuf message.
 //!
-//! The bytes depend only on the replicated state. The records of users and roles are those that etcd
-//! has in its database, with one field of our own.
+//! The encoding depends only on the replicated state. Users and roles have the same records as in
+//! etcd's database, with one additional field.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -16,16 +16,16 @@ use crate::base::redact::Redact;
 use crate::base::time::WallTime;
 use crate::proto::auth::{Permission, UserAddOptions};
 
-/// The version of the form.
-const VERSION: u8 = 1;
+/// The format version, which is the first byte of the encoding.
+pub(crate) const USERS_VERSION: u8 = 1;
 
-/// Why bytes are no state of users and roles.
+/// An error from decoding users and roles.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[error("not a state of users and roles: {0}")]
 pub struct UsersDecodeError(&'static str);
 
 impl UsersDecodeError {
-    /// Another release has written them.
+    /// The data has a format version that this release does not support.
     pub const UNKNOWN_VERSION: Self = Self("an unknown version");
 }
 
@@ -53,7 +53,7 @@ struct UserRecord {
     roles: Vec<String>,
     #[prost(message, optional, tag = "4")]
     options: Option<UserAddOptions>,
-    /// etcd has none.
+    /// Not in etcd's record.
     #[prost(uint64, tag = "100")]
     password_revision: u64,
 }
@@ -101,18 +101,18 @@ impl RoleRecord {
             *range_end = redact.range_end(key, range_end).into_owned().into();
             *key = redact.key(key).into_owned().into();
         }
-        // Roles keep their permissions in the order of the keys.
+        // Redaction changes the order of the keys, so sort again.
         Self { permissions: RoleEntry::new(self.permissions).permissions().to_vec(), ..self }
     }
 }
 
 impl UsersImage {
-    /// The state as bytes.
+    /// Encodes the state for a snapshot.
     pub fn encode(&self) -> Vec<u8> {
         self.encode_with(None)
     }
 
-    /// The state as bytes, with other keys and tokens.
+    /// Encodes the state, optionally with redacted keys and tokens.
     pub(crate) fn encode_with(&self, redact: Option<&dyn Redact>) -> Vec<u8> {
         let UsersState { enabled, revision, users, roles, sessions } = self.state();
         let users = users.iter().map(|(name, user)| UserRecord::of(name, user));
@@ -134,12 +134,12 @@ impl UsersImage {
             sessions: sessions.collect(),
         };
         let mut out = Vec::with_capacity(1 + section.encoded_len());
-        out.push(VERSION);
+        out.push(USERS_VERSION);
         section.encode_raw(&mut out);
         out
     }
 
-    /// The users as etcd stores them: their names, and their records.
+    /// Returns the name and record of each user, as etcd stores them.
     pub fn user_records(&self) -> impl Iterator<Item = (Vec<u8>, Vec<u8>)> {
         self.state().users.iter().map(|(name, user)| {
             let record = UserRecord { password_revision: 0, ..UserRecord::of(name, user) };
@@ -147,14 +147,13 @@ impl UsersImage {
         })
     }
 
-    /// The roles as etcd stores them: their names, and their records.
+    /// Returns the name and record of each role, as etcd stores them.
     pub fn role_records(&self) -> impl Iterator<Item = (Vec<u8>, Vec<u8>)> {
         let roles = self.state().roles.iter();
         roles.map(|(name, role)| (name.clone().into(), RoleRecord::of(name, role).encode_to_vec()))
     }
 
-    /// The state in etcd's database: the records of users and of roles. Logins are not in it, and so
-    /// end.
+    /// Builds the state from the records in etcd's database, which contains no sessions.
     ///
     /// # Errors
     /// A record is malformed.
@@ -168,8 +167,7 @@ impl UsersImage {
         let mut section = UsersSection { enabled, revision, ..UsersSection::default() };
         for user in users {
             let user = UserRecord::decode(user).map_err(malformed)?;
-            // etcd does not note when a password was set. What is older than now counts no longer, as
-            // in etcd.
+            // etcd does not record when a password was set, so all older credentials are invalid.
             section.users.push(UserRecord { password_revision: revision, ..user });
         }
         for role in roles {
@@ -178,27 +176,23 @@ impl UsersImage {
         section.into_state().map(Self::new)
     }
 
-    /// Reads what [`encode`](Self::encode) has written.
+    /// Decodes the output of [`encode`](Self::encode).
     ///
     /// # Errors
-    /// If it was not written so.
+    /// The version is unknown, or the data is malformed or not canonical.
     pub fn decode(section: &[u8]) -> Result<Self, UsersDecodeError> {
-        let Some((&VERSION, message)) = section.split_first() else {
+        let Some((&USERS_VERSION, message)) = section.split_first() else {
             return Err(UsersDecodeError::UNKNOWN_VERSION);
         };
         let message =
             UsersSection::decode(message).map_err(|_| UsersDecodeError("malformed records"))?;
         let image = Self::new(message.into_state()?);
-        // This finds records that are twice there, in disorder or of an unknown kind.
-        if image.encode() == section {
-            Ok(image)
-        } else {
-            Err(UsersDecodeError("records in disorder"))
-        }
+        // Re-encoding detects duplicate, unsorted and unknown records.
+        (image.encode() == section).then_some(image).ok_or(UsersDecodeError("records in disorder"))
     }
 }
 
-/// The letters before the dot are the secret.
+/// Redacts the secret part of a token: the letters before the dot.
 fn redacted_token(token: &str, redact: Option<&dyn Redact>) -> String {
     let Some((letters, index)) = token.split_once('.') else { return token.into() };
     let letters = redact.map_or_else(|| letters.into(), |redact| redact.secret(letters));

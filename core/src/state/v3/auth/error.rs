@@ -1,7 +1,6 @@
-//! Why a request is refused.
+//! The errors of authentication and authorization in the v3 API.
 
-/// Why a request is refused. Clients match the texts, which are those of etcd without its prefix
-/// `etcdserver: `.
+/// An auth error. Clients match the messages, which are etcd's without the prefix `etcdserver: `.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AuthError {
     /// A new user without a name, or a request without credentials.
@@ -16,23 +15,23 @@ pub enum AuthError {
     /// The change would lock everybody out, or the permission covers no key.
     #[error("invalid auth management")]
     InvalidAuthManagement,
-    /// The user has got another password since the credentials were issued.
+    /// The user's password has changed since the credentials were issued.
     #[error("revision of auth store is old")]
     OldAuthRevision,
-    /// The request to grant a permission names none.
+    /// A request to grant a permission contains no permission.
     #[error("permission not given")]
     PermissionNotGiven,
     /// The user lacks a permission.
     #[error("permission denied")]
     PermissionDenied,
-    /// Only the v2 API has authentication on, and its roles do not give the client all keys.
+    /// Auth is enabled only for the v2 API, and the client's v2 roles do not cover all keys.
     #[error(
         "permission denied: auth is on for the v2 API only, and its roles do not give this client \
          all keys (without a password, the role is guest). Turn on auth for the v3 API, or extend \
          the role"
     )]
     DeniedByV2,
-    /// The v2 API has authentication on, and the client is not its root.
+    /// Auth is enabled for the v2 API, and the client lacks the v2 role `root`.
     #[error(
         "permission denied: auth is on for the v2 API, so this needs a v2 user with the role root. \
          Send its name and password by HTTP basic authentication, as curl -u does"
@@ -56,22 +55,22 @@ pub enum AuthError {
     /// There is no such role.
     #[error("role name not found")]
     RoleNotFound,
-    /// The user does not have the role that it would lose.
+    /// The role to revoke is not granted to the user.
     #[error("role is not granted to the user")]
     RoleNotGranted,
-    /// The role does not have the permission that it would lose.
+    /// The permission to revoke is not granted to the role.
     #[error("permission is not granted to the role")]
     PermissionNotGranted,
-    /// A login while authentication is off.
+    /// A login while auth is disabled.
     #[error("authentication is not enabled")]
     AuthNotEnabled,
-    /// The token is unknown, or its session has ended.
+    /// The token is unknown or has expired.
     #[error("invalid auth token")]
     InvalidAuthToken,
 }
 
 impl AuthError {
-    /// Whether the client lacks a permission. A newer state may have it.
+    /// Whether the client lacks a permission, which a newer auth state may grant.
     pub const fn is_denial(self) -> bool {
         matches!(self, Self::PermissionDenied | Self::DeniedByV2 | Self::NeedsV2Root)
     }

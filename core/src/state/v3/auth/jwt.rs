@@ -1,10 +1,8 @@
-//! Signed tokens: JSON Web Tokens with the claims of etcd.
+//! JSON Web Tokens with etcd's claims. The driver holds the keys, and signs and verifies.
 //!
-//! Such a token names the user, so it needs no session, and every member with the same keys accepts
-//! it. It also names the auth revision at which the password was right. It counts until it expires, or
-//! until the user gets another password. etcd ends all tokens with any change of any user.
-//!
-//! The keys are the driver's: it signs and verifies. Everything else is decided here.
+//! A JWT names its user, so it needs no session, and every member with the same keys accepts it. It
+//! also names the auth revision at which the password was verified. It is valid until it expires or
+//! the user's password changes. etcd invalidates all tokens on any change to any user.
 
 use alloc::collections::BTreeMap;
 use alloc::format;
@@ -23,10 +21,9 @@ use super::{AuthError, UsersImage};
 use crate::base::time::{Duration, WallTime};
 use crate::proto::log::RequestHeader;
 
-/// How many verified tokens are remembered.
 const MAX_CACHED_TOKENS: usize = 4096;
 
-/// How tokens are signed.
+/// A JWT signing algorithm.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct JwtAlgorithm {
     /// The kind of key.
@@ -35,12 +32,12 @@ pub struct JwtAlgorithm {
     pub digest: HashAlgorithm,
 }
 
-/// The kinds of keys, by the beginnings of their algorithms' names.
+/// A family of signing algorithms, identified by the prefix of the algorithm name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum KeyFamily {
     /// `RS`: RSA with the padding of PKCS #1.
     Rsa,
-    /// `PS`: RSA with random padding.
+    /// `PS`: RSA with PSS padding.
     RsaPss,
     /// `ES`: ECDSA, on the curve with as many bits as the digest; 521 with SHA-512.
     Ecdsa,
@@ -48,7 +45,7 @@ pub enum KeyFamily {
     Hmac,
 }
 
-/// Digests by their names.
+/// The hash function of a signing algorithm.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum HashAlgorithm {
     /// SHA-256
@@ -60,7 +57,7 @@ pub enum HashAlgorithm {
 }
 
 impl JwtAlgorithm {
-    /// The name in the header of tokens, such as `RS256`.
+    /// Returns the name in the token header, such as `RS256`.
     pub fn name(self) -> String {
         let family = match self.family {
             KeyFamily::Rsa => "RS",
@@ -76,49 +73,48 @@ impl JwtAlgorithm {
         format!("{family}{bits}")
     }
 
-    /// The algorithm with this name, in letters of any case.
+    /// Looks up an algorithm by its name, ignoring case.
     pub fn named(name: &str) -> Option<Self> {
         let families = [KeyFamily::Rsa, KeyFamily::RsaPss, KeyFamily::Ecdsa, KeyFamily::Hmac];
         let digests = [HashAlgorithm::Sha256, HashAlgorithm::Sha384, HashAlgorithm::Sha512];
-        let all =
-            families.iter().flat_map(|family| digests.iter().map(move |digest| (family, digest)));
-        let mut all = all.map(|(family, digest)| Self { family: *family, digest: *digest });
+        let mut all =
+            families.into_iter().flat_map(|family| digests.map(|digest| Self { family, digest }));
         all.find(|algorithm| algorithm.name().eq_ignore_ascii_case(name))
     }
 }
 
-/// How a member makes tokens.
+/// The settings for issuing and accepting JWTs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct JwtOptions {
-    /// How they are signed.
+    /// The signing algorithm.
     pub algorithm: JwtAlgorithm,
-    /// How long they are valid.
+    /// The TTL of issued tokens.
     pub ttl: Duration,
-    /// Whether this member has the key to sign them. Without it, it only accepts those of others.
+    /// Whether this member has the signing key. Without it, the member only verifies tokens.
     pub issues: bool,
 }
 
-/// What a token says.
+/// The claims of a token.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Claims {
     /// The user.
     pub user: String,
-    /// An auth revision at which the password was right.
+    /// An auth revision at which the password was verified.
     pub revision: u64,
-    /// From when on the token is valid, in seconds since the Unix epoch.
+    /// The start of the validity period, in Unix seconds.
     pub begin: Option<i64>,
-    /// When it expires, in the same seconds. Tokens of this server always do.
+    /// The expiry time, in Unix seconds. Tokens issued by Quorate always have one.
     pub end: Option<i64>,
 }
 
 #[derive(Deserialize)]
 struct JwtHeader {
     alg: String,
-    /// Extensions without which the token must not be accepted. None is known.
+    /// Critical extensions. None is supported, so a token with this field is rejected.
     crit: Option<IgnoredAny>,
 }
 
-/// The claims by the names that etcd gives them.
+/// The claims under etcd's names.
 #[derive(Serialize, Deserialize)]
 struct JwtPayload {
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -134,13 +130,13 @@ struct JwtPayload {
 }
 
 impl Claims {
-    /// The claims of a user whose password was right at this revision.
+    /// Creates the claims for a user whose password was verified at `revision`.
     pub fn new(user: String, revision: u64, now: WallTime, ttl: Duration) -> Self {
         let ttl = i64::try_from(ttl.as_secs()).unwrap_or(i64::MAX);
         Self { user, revision, begin: None, end: Some(unix_seconds(now).saturating_add(ttl)) }
     }
 
-    /// The part of the token that is to be signed.
+    /// Returns the signing input: the encoded header and payload.
     pub fn to_sign(&self, algorithm: JwtAlgorithm) -> String {
         let header = format!(r#"{{"alg":"{}","typ":"JWT"}}"#, algorithm.name());
         let payload = JwtPayload {
@@ -151,7 +147,7 @@ impl Claims {
             revision: self.revision.into(),
             username: self.user.clone(),
         };
-        let payload = serde_json::to_vec(&payload).expect("texts and numbers can be written");
+        let payload = serde_json::to_vec(&payload).expect("strings and numbers are serializable");
         format!("{}.{}", URL_SAFE_NO_PAD.encode(header), URL_SAFE_NO_PAD.encode(payload))
     }
 
@@ -162,23 +158,22 @@ impl Claims {
     }
 }
 
-/// The token with this [signed part](Claims::to_sign) and signature.
+/// Builds a token from its [signing input](Claims::to_sign) and signature.
 pub fn join_token(signed: &str, signature: &[u8]) -> String {
     format!("{signed}.{}", URL_SAFE_NO_PAD.encode(signature))
 }
 
-/// Tokens whose signatures were verified, by their digests. To verify one takes longer than most
-/// requests.
+/// A cache of verified tokens, keyed by digest. Verification takes longer than most requests.
 #[derive(Debug, Default)]
 pub struct JwtCache(BTreeMap<[u8; 32], Arc<Claims>>);
 
 impl JwtCache {
-    /// What a verified token says.
+    /// Returns the claims of a cached token.
     pub fn get(&self, token: &str) -> Option<Arc<Claims>> {
         self.0.get(&<[u8; 32]>::from(Sha256::digest(token))).cloned()
     }
 
-    /// Remembers a token. If there are too many, the others are forgotten.
+    /// Adds a verified token. If the cache is full, it is cleared first.
     pub fn add(&mut self, token: &str, claims: &Arc<Claims>) {
         if self.0.len() >= MAX_CACHED_TOKENS {
             self.0.clear();
@@ -190,15 +185,15 @@ impl JwtCache {
 /// A token whose signature is not verified yet.
 #[derive(Debug, PartialEq, Eq)]
 pub struct UnverifiedJwt<'a> {
-    /// What is signed.
+    /// The signing input: the encoded header and payload.
     pub signed: &'a str,
     /// The signature.
     pub signature: Vec<u8>,
 }
 
 impl<'a> UnverifiedJwt<'a> {
-    /// Reads a token. `None` if it is none, or is signed in another way: a client must not choose
-    /// that.
+    /// Parses a token. Returns `None` if it is malformed or uses another algorithm: a client must
+    /// not be able to choose the algorithm.
     pub fn read(token: &'a str, algorithm: JwtAlgorithm) -> Option<Self> {
         let (signed, signature) = token.rsplit_once('.')?;
         let (header, _) = signed.split_once('.')?;
@@ -208,18 +203,16 @@ impl<'a> UnverifiedJwt<'a> {
         is_supported.then_some(Self { signed, signature })
     }
 
-    /// The claims, after the signature was verified. `None` if they are not those of a user, or are
-    /// for another service.
+    /// Returns the claims, or `None` if they are malformed or for another audience. The caller must
+    /// verify the signature first.
     pub fn claims(&self) -> Option<Claims> {
         let (_, payload) = self.signed.split_once('.')?;
         let JwtPayload { aud, exp, iat, nbf, revision, username } = decode_part(payload)?;
         if aud.is_some_and(|audience| !is_accepted_audience(&audience)) {
             return None;
         }
-        let time = |time: Option<Number>| match time {
-            Some(time) => to_integer(&time).map(Some),
-            None => Some(None),
-        };
+        let time =
+            |time: Option<Number>| time.map_or(Some(None), |time| to_integer(&time).map(Some));
         Some(Claims {
             user: username,
             revision: u64::try_from(to_integer(&revision)?).ok()?,
@@ -230,12 +223,12 @@ impl<'a> UnverifiedJwt<'a> {
 }
 
 impl UsersImage {
-    /// The user that a signed token names, as the header of a log entry. `now` is the time on the
-    /// leader's clock for times to live.
+    /// Identifies the user of a verified JWT, and returns the header for its log entry. `now` is
+    /// the time on the leader's TTL clock.
     ///
     /// # Errors
-    /// The token has expired, or its user was deleted or has got another password since. Or the
-    /// token names an auth revision that this image has not reached.
+    /// The token has expired, its user was deleted, or the password has changed. Or the token names
+    /// an auth revision that this image has not reached.
     pub fn identify_signed(
         &self,
         claims: &Claims,
@@ -245,19 +238,18 @@ impl UsersImage {
             return Ok(RequestHeader::ANONYMOUS);
         }
         let user = self.state().users.get(&claims.user);
-        // A revision in the future would outlive the user's next password.
+        // A token with a future revision would survive the user's next password change.
         let is_current = user.is_some_and(|user| {
             (user.password_revision..=self.revision()).contains(&claims.revision)
         });
         if !is_current || !claims.hold_at(now) {
             return Err(AuthError::InvalidAuthToken);
         }
-        let (username, auth_revision) = (claims.user.clone(), claims.revision);
-        Ok(RequestHeader { id: 0, username, auth_revision })
+        Ok(RequestHeader { id: 0, username: claims.user.clone(), auth_revision: claims.revision })
     }
 }
 
-/// Whether the claim `aud` names this service. One key may sign tokens for several (RFC 7519, 4.1.3).
+/// Whether the `aud` claim names this service. Services may share a key (RFC 7519, 4.1.3).
 fn is_accepted_audience(audience: &Value) -> bool {
     let names = audience.as_array().map_or_else(|| core::slice::from_ref(audience), Vec::as_slice);
     names.iter().any(|name| matches!(name.as_str(), Some("etcd" | "quorate")))
@@ -267,7 +259,7 @@ fn decode_part<T: for<'a> Deserialize<'a>>(part: &str) -> Option<T> {
     serde_json::from_slice(&URL_SAFE_NO_PAD.decode(part).ok()?).ok()
 }
 
-/// Some programs write whole numbers with a fraction.
+/// Accepts floats too, because some issuers write integers with a fraction.
 fn to_integer(number: &Number) -> Option<i64> {
     number.as_i64().or_else(|| number.as_f64().map(|number| number as i64))
 }

@@ -1,14 +1,13 @@
-//! Passwords in proposals.
+//! Replaces the passwords in v3 proposals by their hashes, so that the log contains no password.
 //!
-//! A hash takes long on purpose, and needs chance. So it is computed outside of the state machine,
-//! before the request is proposed, and the log holds no password:
+//! Hashing is deliberately slow and needs a random salt, so it runs outside the state machine:
 //!
 //! 1. [`take`] takes the password out of the request.
 //! 2. The caller hashes it.
 //! 3. [`set_hash`] puts the hash into the request.
 //!
-//! etcd 3.4 writes passwords into the log, and each member hashes them by itself. Such an entry
-//! [`lacks_hash`], and takes the same three steps before it is applied.
+//! etcd 3.4 writes plaintext passwords to the log, and each member hashes them. [`lacks_hash`]
+//! detects such an entry, which goes through the same steps before it is applied.
 
 use alloc::string::String;
 
@@ -19,8 +18,8 @@ use super::{AuthError, UsersImage};
 use crate::proto::auth::{UserAddRequest, UserChangePasswordRequest};
 use crate::proto::log::Proposal;
 
-/// Takes the password out of a proposal. A hash that is already there is dropped, since clients
-/// cannot choose it. `None` if the proposal needs no hash.
+/// Takes the password out of a proposal, and drops any hash supplied by the client. Returns `None`
+/// if the proposal needs no hash.
 pub fn take(proposal: &mut Proposal) -> Option<String> {
     let needed = needs_hash(proposal);
     let (password, hash) = password_fields(proposal)?;
@@ -36,8 +35,8 @@ pub fn set_hash(proposal: &mut Proposal, hash: &str) {
     }
 }
 
-/// Gives a user a password with this hash, unless it has it already or is not to have any. `None` if
-/// there is nothing to do.
+/// Returns a proposal that sets a user's password hash. Returns `None` if the user does not exist,
+/// already has this hash, or was created without a password.
 pub(crate) fn reset_proposal(users: &UsersImage, name: &str, hash: &str) -> Option<Proposal> {
     let user = users.state().user(name).ok()?;
     if user.no_password || user.password == hash {
@@ -49,7 +48,7 @@ pub(crate) fn reset_proposal(users: &UsersImage, name: &str, hash: &str) -> Opti
     Some(proposal)
 }
 
-/// Whether an entry of the log holds a password instead of its hash.
+/// Whether a log entry contains a plaintext password instead of its hash.
 pub fn lacks_hash(proposal: &Proposal) -> bool {
     let hash = match proposal {
         Proposal::UserAdd(request) => &request.hashed_password,
@@ -79,7 +78,7 @@ fn password_fields(proposal: &mut Proposal) -> Option<(&mut String, &mut String)
     }
 }
 
-/// The hash in a proposal. Without one, no password fits.
+/// Decodes the base64 hash in a proposal.
 pub(super) fn decode(hashed_password: &str) -> Result<String, AuthError> {
     let hash = STANDARD.decode(hashed_password).ok();
     let hash = hash.and_then(|hash| String::from_utf8(hash).ok());
@@ -138,6 +137,6 @@ mod tests {
         let mut request = add("secret", "", true);
         assert!(!lacks_hash(&request));
         assert_eq!(take(&mut request), None);
-        assert_eq!(request, add("", "", true), "it does not get into the log");
+        assert_eq!(request, add("", "", true), "the password stays out of the log");
     }
 }

@@ -1,40 +1,37 @@
-//! What a user may do.
+//! Checks v3 requests against the permissions of a user.
 
 use alloc::collections::BTreeSet;
 use alloc::vec;
 use alloc::vec::Vec;
 
-use super::ranges::{KeyRange, RangeEnd};
-use super::role::{KeyAccess, RoleEntry};
+use super::role::{KeyAccess, KeyRange, RangeEnd, RoleEntry};
 use super::{AuthError, ROOT, UserEntry, UsersImage};
 use crate::proto::kv::{DeleteRangeRequest, Operation, PutRequest, TxnRequest};
 use crate::proto::log::{Proposal, RequestHeader};
 use crate::proto::maintenance::AlarmAction;
 use crate::proto::watch::WatchCreateRequest;
 
-/// What a user may do, at one version of users and roles. If a check fails, the error is a
-/// [denial](AuthError::is_denial).
+/// A user's permissions at one auth revision. Failed checks are [denials](AuthError::is_denial).
 #[derive(Clone)]
 pub struct UserPermissions<'a>(PermissionScope<'a>);
 
 #[derive(Clone)]
 enum PermissionScope<'a> {
-    /// Authentication is off, or the user has the role `root`.
+    /// Auth is disabled, or the user has the role `root`.
     All,
-    /// Only the v2 API has authentication on. Its roles do not know the keys of the v3 API, so they
-    /// decide about all of them alike.
+    /// Auth is enabled only for the v2 API. Its roles allow or deny all v3 keys alike.
     ByV2 { read: bool, write: bool },
-    /// The roles permit it.
+    /// The user's roles decide.
     Limited { name: &'a str, user: Option<&'a UserEntry>, roles: Vec<&'a RoleEntry> },
 }
 
 impl UsersImage {
-    /// The rights of a [caller](Self::identify). To have any is enough for requests that concern no
-    /// keys: to grant a lease, to list members or alarms, to get the status of a member.
+    /// Returns the permissions of an [identified](Self::identify) caller. Success alone authorizes
+    /// requests without keys: granting a lease, listing members or alarms, and getting the status.
     ///
     /// # Errors
     /// - The request has no user.
-    /// - The user has got another password since.
+    /// - The user's password has changed since `caller` was identified.
     pub fn rights<'a>(
         &'a self,
         caller: &'a RequestHeader,
@@ -58,7 +55,7 @@ impl UsersImage {
         Ok(UserPermissions(PermissionScope::Limited { name, user, roles }))
     }
 
-    /// Whether a proposal is allowed. `keys_of` returns the keys of a lease.
+    /// Checks that `caller` may make a proposal. `keys_of` returns the keys of a lease.
     ///
     /// # Errors
     /// Those of [`rights`](Self::rights), and [`AuthError::PermissionDenied`].
@@ -72,7 +69,7 @@ impl UsersImage {
         K: IntoIterator<Item: AsRef<[u8]>>,
     {
         match proposal {
-            // The v2 API has users of its own. The others come from members, not from users.
+            // The v2 API has separate users. Logins and lease checkpoints come from members.
             Proposal::V2(_) | Proposal::Authenticate(_) | Proposal::LeaseCheckpoint(_) => Ok(()),
             _ => self.rights(caller)?.may_propose(proposal, keys_of),
         }
@@ -80,18 +77,18 @@ impl UsersImage {
 }
 
 impl UserPermissions<'_> {
-    /// The rights of an administrator.
+    /// The permissions of an administrator.
     pub const ALL: Self = Self(PermissionScope::All);
 
-    /// The rights of a client that may read or write all keys by the roles of the v2 API.
+    /// Returns the permissions of a client whose v2 roles allow reading or writing all keys.
     pub const fn by_v2(read: bool, write: bool) -> Self {
         Self(PermissionScope::ByV2 { read, write })
     }
 
-    /// Whether the user may have a proposal written to the log. `keys_of` returns the keys of a lease.
+    /// Checks that the user may make a proposal. `keys_of` returns the keys of a lease.
     ///
     /// # Errors
-    /// It may not.
+    /// The user lacks a required permission.
     pub fn may_propose<K>(
         &self,
         proposal: &Proposal,
@@ -119,7 +116,8 @@ impl UserPermissions<'_> {
             Proposal::Alarm(request) if request.action == AlarmAction::Get as i32 => {
                 self.may_list()
             }
-            // This ends only history, and the client may delete all keys. Kubernetes needs it.
+            // Compaction only drops history, and this client may delete all keys. Kubernetes needs
+            // it.
             Proposal::Compaction(_)
                 if matches!(self.0, PermissionScope::ByV2 { write: true, .. }) =>
             {
@@ -131,11 +129,11 @@ impl UserPermissions<'_> {
         }
     }
 
-    /// Whether the user may do what concerns the whole cluster: change users, roles, members and
-    /// alarms, compact, copy or compare whole databases, move the leadership.
+    /// Checks that the user may administer the cluster: change users, roles, members and alarms,
+    /// compact, snapshot or hash the database, and transfer leadership.
     ///
     /// # Errors
-    /// It may not.
+    /// The user lacks the role `root`.
     pub const fn may_administer(&self) -> Result<(), AuthError> {
         match self.0 {
             PermissionScope::All => Ok(()),
@@ -144,53 +142,53 @@ impl UserPermissions<'_> {
         }
     }
 
-    /// Whether the user may have leases at all. Each user of the v3 API may. To renew one, it must also
-    /// be allowed to [write its keys](Self::may_write_each).
+    /// Checks that the user may use leases, which every v3 user may. Renewing a lease also requires
+    /// permission to [write its keys](Self::may_write_each).
     ///
     /// # Errors
-    /// It may not.
+    /// The client's v2 roles do not allow writing all keys.
     pub const fn may_lease(&self) -> Result<(), AuthError> {
         self.require(!matches!(self.0, PermissionScope::ByV2 { write: false, .. }))
     }
 
-    /// Whether the user may list leases and alarms. Each user of the v3 API may.
+    /// Checks that the user may list leases and alarms, which every v3 user may.
     ///
     /// # Errors
-    /// It may not.
+    /// The client's v2 roles do not allow reading all keys.
     pub const fn may_list(&self) -> Result<(), AuthError> {
         self.require(!matches!(self.0, PermissionScope::ByV2 { read: false, .. }))
     }
 
-    /// Whether the user may read a range of keys, now or as a watch.
+    /// Checks that the user may read or watch a range of keys.
     ///
     /// # Errors
-    /// It may not.
+    /// The user's read permissions do not cover the range.
     pub fn may_read(&self, key: &[u8], range_end: &[u8]) -> Result<(), AuthError> {
         self.require(self.covers(KeyAccess::Read, key, range_end))
     }
 
-    /// Whether the user may write or delete a range of keys.
+    /// Checks that the user may write or delete a range of keys.
     ///
     /// # Errors
-    /// It may not.
+    /// The user's write permissions do not cover the range.
     pub fn may_write(&self, key: &[u8], range_end: &[u8]) -> Result<(), AuthError> {
         self.require(self.covers(KeyAccess::Write, key, range_end))
     }
 
-    /// Whether the user may watch. The answer holds for this version: a watch lives longer than that.
+    /// Checks that the user may create a watch. Check again when the permissions change.
     ///
     /// # Errors
-    /// It may not.
+    /// The user's read permissions do not cover the watched range.
     pub fn may_watch(&self, request: &WatchCreateRequest) -> Result<(), AuthError> {
-        // Without a key, the watch begins with the first key that can exist.
+        // An empty key stands for the smallest possible key.
         let key = if request.key.is_empty() { &[0][..] } else { &request.key };
         self.may_read(key, &request.range_end)
     }
 
-    /// Whether the user may read all of these keys. It must, to see them as those of a lease.
+    /// Checks that the user may read all `keys`, as required to list the keys of a lease.
     ///
     /// # Errors
-    /// It may not.
+    /// The user may not read one of the keys.
     pub fn may_read_each(
         &self,
         keys: impl IntoIterator<Item: AsRef<[u8]>>,
@@ -198,11 +196,10 @@ impl UserPermissions<'_> {
         self.require(self.covers_each(KeyAccess::Read, keys))
     }
 
-    /// Whether the user may write all of these keys. It must, to end or renew their lease, or to attach
-    /// a key to it.
+    /// Checks that the user may write all `keys`, as required to revoke, renew or use their lease.
     ///
     /// # Errors
-    /// It may not.
+    /// The user may not write one of the keys.
     pub fn may_write_each(
         &self,
         keys: impl IntoIterator<Item: AsRef<[u8]>>,
@@ -210,11 +207,10 @@ impl UserPermissions<'_> {
         self.require(self.covers_each(KeyAccess::Write, keys))
     }
 
-    /// Whether the user may do everything that a transaction could do, in either branch. `keys_of`
-    /// returns the keys of a lease.
+    /// Checks the compares and both branches of a transaction. `keys_of` returns a lease's keys.
     ///
     /// # Errors
-    /// It may not.
+    /// The user lacks a permission for a compare or an operation.
     pub fn may_txn<K>(
         &self,
         request: &TxnRequest,
@@ -226,7 +222,7 @@ impl UserPermissions<'_> {
         if matches!(self.0, PermissionScope::All) {
             return Ok(());
         }
-        // Many operations can name one lease with many keys.
+        // Check each lease only once: many operations can name the same large lease.
         let mut leases = BTreeSet::new();
         let mut stack = vec![request];
         while let Some(TxnRequest { compare, success, failure }) = stack.pop() {
@@ -248,7 +244,7 @@ impl UserPermissions<'_> {
         leases.into_iter().try_for_each(|lease| self.may_use_lease(lease, &keys_of))
     }
 
-    /// Whether the user may write a key, apart from its lease.
+    /// Checks a put, except for its lease.
     fn may_put(&self, request: &PutRequest) -> Result<(), AuthError> {
         self.may_write(&request.key, b"")?;
         if request.prev_kv { self.may_read(&request.key, b"") } else { Ok(()) }
@@ -260,7 +256,7 @@ impl UserPermissions<'_> {
         if *prev_kv { self.may_read(key, range_end) } else { Ok(()) }
     }
 
-    /// The end of a lease deletes its keys.
+    /// Requires write permission for the keys of a lease, because its expiry deletes them.
     fn may_use_lease<K>(&self, lease: i64, keys_of: impl Fn(i64) -> K) -> Result<(), AuthError>
     where
         K: IntoIterator<Item: AsRef<[u8]>>,
@@ -268,7 +264,6 @@ impl UserPermissions<'_> {
         if lease == 0 { Ok(()) } else { self.may_write_each(keys_of(lease)) }
     }
 
-    /// Users see their own roles.
     fn may_see_user(&self, target: &str) -> Result<(), AuthError> {
         match &self.0 {
             PermissionScope::Limited { name, .. } if *name == target => Ok(()),
@@ -276,7 +271,6 @@ impl UserPermissions<'_> {
         }
     }
 
-    /// Users see the permissions of their roles.
     fn may_see_role(&self, role: &str) -> Result<(), AuthError> {
         match &self.0 {
             PermissionScope::Limited { user: Some(user), .. } if user.has_role(role) => Ok(()),
@@ -294,7 +288,7 @@ impl UserPermissions<'_> {
         }
     }
 
-    /// The roles that decide about single keys, or the answer for all keys alike.
+    /// Returns the roles to consult, or as `Err` the decision that applies to all keys.
     const fn roles(&self, access: KeyAccess) -> Result<&Vec<&RoleEntry>, bool> {
         match (&self.0, access) {
             (PermissionScope::All, _) => Err(true),
@@ -329,7 +323,7 @@ impl UserPermissions<'_> {
             Ok(roles) => roles,
             Err(allowed) => return allowed,
         };
-        // The keys of a lease come in order. So the next one is mostly in the same range.
+        // The keys of a lease are sorted, so the next key is usually in the same range.
         let mut last: Option<&KeyRange> = None;
         keys.into_iter().all(|key| {
             let key = key.as_ref();
@@ -340,7 +334,7 @@ impl UserPermissions<'_> {
     }
 }
 
-/// Of the ranges that contain a key, one for each role, the one that ends last.
+/// Returns the permitted range that contains `key` and extends furthest.
 fn furthest_range<'a>(
     roles: &[&'a RoleEntry],
     access: KeyAccess,

@@ -1,4 +1,4 @@
-//! Answers to those who ask about users and roles. Their heads are left to the caller.
+//! Read-only requests about v3 users and roles. The caller fills in the response headers.
 
 use alloc::vec;
 
@@ -11,12 +11,12 @@ use crate::proto::auth::{
 };
 
 impl UsersImage {
-    /// Whether authentication is on.
+    /// Returns whether auth is enabled, and the auth revision.
     pub fn status(&self) -> AuthStatusResponse {
         AuthStatusResponse { header: None, enabled: self.enabled(), auth_revision: self.revision() }
     }
 
-    /// The roles of a user.
+    /// Returns the roles of a user.
     ///
     /// # Errors
     /// There is no such user.
@@ -25,15 +25,15 @@ impl UsersImage {
         Ok(UserGetResponse { header: None, roles: user.roles.clone() })
     }
 
-    /// All users.
+    /// Lists all users.
     pub fn users(&self) -> UserListResponse {
         UserListResponse { header: None, users: self.state().users.keys().cloned().collect() }
     }
 
-    /// The permissions of a role.
+    /// Returns the permissions of a role.
     ///
     /// # Errors
-    /// There is no such role. That includes `root`, unless somebody has added it.
+    /// There is no such role. This includes `root`, unless it was added explicitly.
     pub fn role(&self, request: &RoleRequest) -> Result<RoleGetResponse, AuthError> {
         let role = self.state().role(&request.role)?;
         let perm = if request.role == ROOT {
@@ -45,15 +45,15 @@ impl UsersImage {
         Ok(RoleGetResponse { header: None, perm })
     }
 
-    /// All roles.
+    /// Lists all roles.
     pub fn roles(&self) -> RoleListResponse {
         RoleListResponse { header: None, roles: self.state().roles.keys().cloned().collect() }
     }
 
-    /// The hash that the password of a login must match.
+    /// Returns the hash that a user's password must match.
     ///
     /// # Errors
-    /// - Authentication is off.
+    /// - Auth is disabled.
     /// - There is no such user, or it has no password.
     pub fn password_hash(&self, name: &str) -> Result<&str, AuthError> {
         if !self.enabled() {

@@ -1,21 +1,20 @@
-//! Roles.
+//! Roles of the v3 API, and the key ranges that their permissions cover.
 
 use alloc::vec::Vec;
 
-use super::ranges::RangeSet;
+use bytes::Bytes;
+
 use crate::proto::auth::{Permission, PermissionType};
 
-/// A role with its permissions.
 #[derive(Clone, Debug, Default)]
 pub(super) struct RoleEntry {
-    /// By key and end. No two have the same range.
+    /// Sorted by key and range end, without duplicate ranges.
     permissions: Vec<Permission>,
-    /// What may be read, and what may be written. They follow from the permissions.
+    /// The readable and writable ranges, derived from `permissions`.
     read: RangeSet,
     write: RangeSet,
 }
 
-/// What a request does with keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum KeyAccess {
     Read,
@@ -23,7 +22,7 @@ pub(super) enum KeyAccess {
 }
 
 impl RoleEntry {
-    /// A role with these permissions. Of several with the same range, the first counts.
+    /// Creates a role. If several permissions have the same range, the first one wins.
     pub(super) fn new(mut permissions: Vec<Permission>) -> Self {
         permissions.sort_by(|one, other| range(one).cmp(&range(other)));
         permissions.dedup_by(|later, first| range(later) == range(first));
@@ -32,8 +31,11 @@ impl RoleEntry {
             let allows = |allowed: i32| allowed == access as i32 || allowed == both as i32;
             RangeSet::merged(permissions.iter().filter(|permission| allows(permission.perm_type)))
         };
-        let (read, write) = (merged(PermissionType::Read), merged(PermissionType::Write));
-        Self { permissions, read, write }
+        Self {
+            read: merged(PermissionType::Read),
+            write: merged(PermissionType::Write),
+            permissions,
+        }
     }
 
     pub(super) fn permissions(&self) -> &[Permission] {
@@ -47,29 +49,91 @@ impl RoleEntry {
         }
     }
 
-    /// The role with one more permission. It replaces the one with the same range.
+    /// Returns a copy with `permission` added. It replaces any permission with the same range.
     pub(super) fn with(&self, permission: Permission) -> Self {
-        let mut permissions = self.permissions.clone();
-        match self.position(range(&permission)) {
-            Ok(index) => permissions[index] = permission,
-            Err(index) => permissions.insert(index, permission),
-        }
-        Self::new(permissions)
+        Self::new([&[permission], self.permissions()].concat())
     }
 
-    /// The role without the permission for exactly this range. `None` if it has none.
+    /// Returns a copy without the permission for exactly this range, or `None` if there is none.
     pub(super) fn without(&self, key: &[u8], range_end: &[u8]) -> Option<Self> {
-        let index = self.position((key, range_end)).ok()?;
         let mut permissions = self.permissions.clone();
-        permissions.remove(index);
+        permissions.remove(permissions.iter().position(|other| range(other) == (key, range_end))?);
         Some(Self::new(permissions))
-    }
-
-    fn position(&self, target: (&[u8], &[u8])) -> Result<usize, usize> {
-        self.permissions.binary_search_by(|permission| range(permission).cmp(&target))
     }
 }
 
 fn range(permission: &Permission) -> (&[u8], &[u8]) {
     (&permission.key, &permission.range_end)
+}
+
+/// The exclusive end of a key range.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum RangeEnd<T> {
+    Before(T),
+    Unbounded,
+}
+
+impl<T: AsRef<[u8]>> RangeEnd<T> {
+    /// Interprets a `range_end` field. Returns `None` for a single key.
+    pub(super) fn from_range_end(range_end: T) -> Option<Self> {
+        match range_end.as_ref() {
+            [] => None,
+            [0] => Some(Self::Unbounded),
+            _ => Some(Self::Before(range_end)),
+        }
+    }
+
+    fn is_after(&self, key: &[u8]) -> bool {
+        match self {
+            Self::Before(end) => key < end.as_ref(),
+            Self::Unbounded => true,
+        }
+    }
+}
+
+/// Whether a range contains any key. The empty key is not a valid key.
+pub(super) fn covers_keys(key: &[u8], range_end: &[u8]) -> bool {
+    !key.is_empty() && RangeEnd::from_range_end(range_end).is_none_or(|end| end.is_after(key))
+}
+
+/// A non-empty key range.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct KeyRange {
+    from: Bytes,
+    pub(super) end: RangeEnd<Bytes>,
+}
+
+impl KeyRange {
+    pub(super) fn contains(&self, key: &[u8]) -> bool {
+        *self.from <= *key && self.end.is_after(key)
+    }
+}
+
+/// Sorted key ranges that neither overlap nor touch.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct RangeSet(Vec<KeyRange>);
+
+impl RangeSet {
+    /// Merges the ranges of `permissions`, which must be sorted by key.
+    fn merged<'a>(permissions: impl Iterator<Item = &'a Permission>) -> Self {
+        let mut merged: Vec<KeyRange> = Vec::new();
+        for Permission { key, range_end, .. } in permissions {
+            let end = RangeEnd::from_range_end(range_end.clone());
+            // A single key is a range that ends before the key's successor.
+            let end = end.unwrap_or_else(|| RangeEnd::Before([key, &[0][..]].concat().into()));
+            match merged.last_mut() {
+                _ if !end.is_after(key) => {}
+                Some(last) if last.end >= RangeEnd::Before(key.clone()) => {
+                    last.end = end.max(last.end.clone());
+                }
+                _ => merged.push(KeyRange { from: key.clone(), end }),
+            }
+        }
+        Self(merged)
+    }
+
+    pub(super) fn containing(&self, key: &[u8]) -> Option<&KeyRange> {
+        let later = self.0.partition_point(|range| *range.from <= *key);
+        self.0[..later].last().filter(|range| range.end.is_after(key))
+    }
 }

@@ -1,11 +1,10 @@
-//! Sessions: logins with a token.
+//! Sessions (logins with a simple token), and the identification of v3 clients.
 //!
-//! They are replicated, so they survive restarts and elections. A session ends when nobody has used
-//! it for its time to live. No entry is written for each use: the member that sees one proposes to
-//! renew the session only if the last renewal is some time ago ([`UsersImage::renewal`]). So an unused
-//! session lives up to a tenth longer than it must.
+//! Sessions are replicated, so they survive restarts and elections. A session expires when it is
+//! unused for its TTL. To save log entries, a member proposes a [renewal](UsersImage::renewal) only
+//! after a tenth of the TTL, so a session lives up to a tenth longer than its TTL.
 //!
-//! All times are those of the leader's clock for times to live.
+//! All times come from the leader's TTL clock.
 
 use alloc::borrow::ToOwned as _;
 use alloc::format;
@@ -14,24 +13,23 @@ use alloc::string::String;
 use archery::ArcTK;
 use rpds::{RedBlackTreeMap, RedBlackTreeSet};
 
-use super::{AuthError, Users, UsersImage, UsersState};
+use super::{AuthError, ROOT, Users, UsersImage, UsersState};
 use crate::base::time::{Duration, WallTime};
 use crate::proto::auth::AuthenticateResponse;
 use crate::proto::log::{LoginRequest, RequestHeader};
 
-/// How many sessions are kept. One more ends the one that has not been renewed for the longest time.
+/// The maximum number of sessions. Beyond it, the least recently renewed session is evicted.
 pub const MAX_SESSIONS: usize = 1 << 16;
 
-/// From this many sessions on, the logins of one user share a token. So a flood of
-/// logins does not reach [`MAX_SESSIONS`], where it would end the sessions of other users.
+/// The number of sessions from which logins of the same user share a token. This keeps a flood of
+/// logins from reaching [`MAX_SESSIONS`] and evicting the sessions of other users.
 const TOKEN_SHARING_THRESHOLD: usize = MAX_SESSIONS / 4;
 
-/// How often a session in use is renewed during its time to live.
 const RENEWALS_PER_TTL: u32 = 10;
 
 const TOKEN_ALPHABET: &[u8; 52] = b"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ";
 
-/// Draws the letters of a new token, for [`LoginRequest::simple_token`].
+/// Generates the random part of a token, for [`LoginRequest::simple_token`].
 pub fn generate_token(random: [u8; 32]) -> String {
     let (pairs, _) = random.as_chunks::<2>();
     let letter = |pair: &[u8; 2]| {
@@ -41,14 +39,13 @@ pub fn generate_token(random: [u8; 32]) -> String {
     pairs.iter().map(letter).collect()
 }
 
-/// The index of the log entry that a token comes from. A member that has not applied that entry yet
-/// cannot know the token. `None` if it is no token of a session.
+/// Returns the log index of the login that issued a token, or `None` if it is not a session token.
+/// A member does not know the token until it has applied that entry.
 pub fn login_index(token: &str) -> Option<u64> {
     let (_, index) = token.split_once('.')?;
     index.parse().ok()
 }
 
-/// A login with a token.
 #[derive(Clone)]
 pub(super) struct Session {
     pub(super) token: String,
@@ -58,14 +55,12 @@ pub(super) struct Session {
     pub(super) renewed: WallTime,
 }
 
-/// All sessions.
 #[derive(Clone)]
 pub(super) struct Sessions {
-    /// By the index of the login.
+    /// Keyed by the log index of the login.
     by_index: RedBlackTreeMap<u64, Session, ArcTK>,
-    /// The same by their last renewal.
     by_renewal: RedBlackTreeSet<(WallTime, u64), ArcTK>,
-    /// The index of each user's last login, while its session is kept.
+    /// The log index of each user's latest login, as long as that session exists.
     latest: RedBlackTreeMap<String, u64, ArcTK>,
 }
 
@@ -109,7 +104,6 @@ impl Sessions {
     }
 }
 
-/// When a session ends that is not renewed again.
 fn expires_at(renewed: WallTime, ttl: Duration) -> WallTime {
     add_duration(renewed, ttl.saturating_add(ttl / RENEWALS_PER_TTL))
 }
@@ -119,9 +113,44 @@ fn add_duration(time: WallTime, elapsed: Duration) -> WallTime {
     WallTime::from_unix_nanos(time.unix_nanos().saturating_add(nanos))
 }
 
+/// Returns the header for a member's internal proposals, such as lease expiry, compaction and
+/// alarms. It is authorized regardless of changes to users and roles.
+pub fn internal_header() -> RequestHeader {
+    RequestHeader { id: 0, username: ROOT.to_owned(), auth_revision: u64::MAX }
+}
+
 impl UsersImage {
-    /// The session of a token. `None` if there is none, or if it has ended.
-    pub(super) fn session(&self, token: &str, now: WallTime, ttl: Duration) -> Option<&Session> {
+    /// Identifies the client of a request, and returns the header for its log entry. The caller
+    /// adds the request ID. The header is empty if auth is disabled.
+    ///
+    /// - `token` is a session token. For a JWT, use [`identify_signed`](Self::identify_signed).
+    /// - `common_name` comes from a required and verified client certificate, and is used only
+    ///   without a token. If no such user exists, the client has no permissions.
+    /// - `now` is the time on the leader's TTL clock, and `ttl` is the idle timeout of a session.
+    ///
+    /// # Errors
+    /// - The token is invalid. This member may not have applied the login yet; see
+    ///   [`login_index`](super::login_index).
+    /// - There are no credentials.
+    pub fn identify(
+        &self,
+        token: Option<&str>,
+        common_name: Option<&str>,
+        now: WallTime,
+        ttl: Duration,
+    ) -> Result<RequestHeader, AuthError> {
+        if !self.enabled() {
+            return Ok(RequestHeader::default());
+        }
+        let name = match token {
+            Some(token) => &self.session(token, now, ttl).ok_or(AuthError::InvalidAuthToken)?.user,
+            None => common_name.filter(|name| !name.is_empty()).ok_or(AuthError::EmptyUserName)?,
+        };
+        Ok(RequestHeader { id: 0, username: name.to_owned(), auth_revision: self.revision() })
+    }
+
+    /// Returns the session of a token, unless it has expired or the password has changed.
+    fn session(&self, token: &str, now: WallTime, ttl: Duration) -> Option<&Session> {
         let session = self.state().sessions.by_index.get(&login_index(token)?)?;
         let user = self.state().users.get(&session.user)?;
         let is_live = now < expires_at(session.renewed, ttl);
@@ -129,37 +158,36 @@ impl UsersImage {
         (valid && constant_time_eq(&session.token, token)).then_some(session)
     }
 
-    /// The same users and roles, without any login.
     pub(crate) fn without_sessions(&self) -> Self {
         Self::new(UsersState { sessions: Sessions::default(), ..self.state().clone() })
     }
 
-    /// Checks that a user still has the password that was right at an auth revision.
+    /// Checks that a user's password has not changed since the auth revision `checked`.
     ///
     /// # Errors
-    /// - Authentication is off.
+    /// - Auth is disabled.
     /// - There is no such user, or it has no password.
-    /// - The user has got another password since the check. The caller checks again.
+    /// - The password has changed. The caller should verify it again.
     pub fn confirm(&self, name: &str, checked: u64) -> Result<(), AuthError> {
         self.password_hash(name)?;
         let password_revision = self.state().user(name)?.password_revision;
-        // etcd leaves the revision out, and repeats logins by itself.
+        // Entries from etcd have no revision, because etcd retries such logins itself.
         if checked != 0 && checked < password_revision {
             return Err(AuthError::OldAuthRevision);
         }
         Ok(())
     }
 
-    /// The session to renew because its token is used at `now`, by the index of its login. `None` if
-    /// it was renewed recently. One proposal is enough for all uses until it is applied. `ttl` is how long a session lives after its last use.
+    /// Returns the login index of the session to renew when `token` is used at `now`. Returns
+    /// `None` if the session is invalid or was renewed recently. One pending proposal covers all
+    /// uses. `ttl` is the idle timeout of a session.
     pub fn renewal(&self, token: &str, now: WallTime, ttl: Duration) -> Option<u64> {
         let session = self.session(token, now, ttl)?;
-        (now >= add_duration(session.renewed, ttl / RENEWALS_PER_TTL))
-            .then(|| login_index(token))?
+        login_index(token).filter(|_| now >= add_duration(session.renewed, ttl / RENEWALS_PER_TTL))
     }
 
-    /// The token to give to a user who has just shown its password, instead of a new one. There is one if
-    /// sessions are scarce, and that of the user's last login has a whole `ttl` left.
+    /// Returns an existing token to reuse for a successful login. Tokens are reused only if there
+    /// are many sessions, and the user's latest one has a full `ttl` left.
     pub(crate) fn shared_token(&self, user: &str, now: WallTime, ttl: Duration) -> Option<&str> {
         let Sessions { by_index, latest, .. } = &self.state().sessions;
         let index = latest.get(user).filter(|_| by_index.size() >= TOKEN_SHARING_THRESHOLD)?;
@@ -167,7 +195,7 @@ impl UsersImage {
         self.renewal(token, now, ttl).is_none().then_some(token)
     }
 
-    /// When the first session ends, if none is renewed until then.
+    /// Returns when the next session expires, unless it is renewed first.
     pub fn first_session_end(&self, ttl: Duration) -> Option<WallTime> {
         let (renewed, _) = self.state().sessions.by_renewal.first()?;
         Some(expires_at(*renewed, ttl))
@@ -175,17 +203,15 @@ impl UsersImage {
 }
 
 impl Users {
-    /// Begins a session after a login. The caller has checked the password against the
-    /// [hash](UsersImage::password_hash), and has set the auth revision of that moment in `header`.
-    /// `index` is that of the log entry.
+    /// Starts a session for the login at log index `index`. The caller must have verified the
+    /// password against its [hash](UsersImage::password_hash), at the auth revision in `header`.
     ///
-    /// A request without letters for a token begins no session, and the answer has no token. That is
-    /// for logins with signed tokens.
+    /// A JWT login has an empty `simple_token`. It starts no session and returns no token.
     ///
     /// # Errors
-    /// - Authentication is off.
+    /// - Auth is disabled.
     /// - There is no such user, or it has no password.
-    /// - The user has got another password since the check. The caller checks again.
+    /// - The password has changed since it was verified. The caller should verify it again.
     pub fn log_in(
         &mut self,
         request: &LoginRequest,
@@ -209,8 +235,7 @@ impl Users {
         Ok(AuthenticateResponse { header: None, token })
     }
 
-    /// Renews [sessions](UsersImage::renewal), by the indexes of their logins. Those that have ended are
-    /// passed over.
+    /// [Renews](UsersImage::renewal) sessions by login index. Removed sessions are skipped.
     pub fn renew_sessions(&mut self, logins: impl IntoIterator<Item = u64>, now: WallTime) {
         let sessions = &mut self.state_mut().sessions;
         for index in logins {
@@ -221,8 +246,8 @@ impl Users {
         }
     }
 
-    /// Forgets the sessions that have ended by `now`. All members must do so at the same entry, with
-    /// the same times.
+    /// Removes the sessions that have expired by `now`. All members must call this at the same log
+    /// entry, with the same arguments.
     pub fn end_sessions(&mut self, now: WallTime, ttl: Duration) {
         let sessions = &mut self.state_mut().sessions;
         while let Some(&(renewed, index)) = sessions.by_renewal.first()
@@ -233,7 +258,7 @@ impl Users {
     }
 }
 
-/// Compares every byte, so that the time does not show where the first difference is.
+/// Compares every byte, so that the timing does not reveal the position of the first difference.
 fn constant_time_eq(one: &str, other: &str) -> bool {
     let differences = one.bytes().zip(other.bytes()).map(|(one, other)| one ^ other);
     one.len() == other.len() && differences.fold(0, |all, difference| all | difference) == 0

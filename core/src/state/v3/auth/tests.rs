@@ -1,4 +1,4 @@
-//! Tests of the whole, and what they share.
+//! Helpers for the tests of v3 auth.
 
 mod jwt;
 mod permissions;
@@ -20,7 +20,7 @@ use crate::proto::auth::{
 };
 use crate::proto::log::Proposal;
 
-/// Carries out a change, with the password as its own hash.
+/// Applies a change, using the password as its own hash.
 fn change(users: &mut Users, mut proposal: Proposal) -> Result<(), AuthError> {
     if let Some(password) = password::take(&mut proposal) {
         password::set_hash(&mut proposal, &password);
@@ -29,8 +29,11 @@ fn change(users: &mut Users, mut proposal: Proposal) -> Result<(), AuthError> {
 }
 
 fn add_user(name: &str, password: &str) -> Proposal {
-    let (name, password) = (name.to_string(), password.to_string());
-    Proposal::UserAdd(UserAddRequest { name, password, ..UserAddRequest::default() })
+    Proposal::UserAdd(UserAddRequest {
+        name: name.into(),
+        password: password.into(),
+        ..UserAddRequest::default()
+    })
 }
 
 fn delete_user(name: &str) -> Proposal {
@@ -38,19 +41,17 @@ fn delete_user(name: &str) -> Proposal {
 }
 
 fn change_password(name: &str, password: &str) -> Proposal {
-    let (name, password) = (name.to_string(), password.to_string());
+    let [name, password] = [name, password].map(String::from);
     let request = UserChangePasswordRequest { name, password, hashed_password: String::new() };
     Proposal::UserChangePassword(request)
 }
 
 fn grant_role(user: &str, role: &str) -> Proposal {
-    let (user, role) = (user.to_string(), role.to_string());
-    Proposal::UserGrantRole(UserGrantRoleRequest { user, role })
+    Proposal::UserGrantRole(UserGrantRoleRequest { user: user.into(), role: role.into() })
 }
 
 fn revoke_role(name: &str, role: &str) -> Proposal {
-    let (name, role) = (name.to_string(), role.to_string());
-    Proposal::UserRevokeRole(UserRevokeRoleRequest { name, role })
+    Proposal::UserRevokeRole(UserRevokeRoleRequest { name: name.into(), role: role.into() })
 }
 
 fn add_role(name: &str) -> Proposal {
@@ -76,7 +77,7 @@ fn revoke(role: &str, key: &[u8], range_end: &[u8]) -> Proposal {
 const ENABLE: Proposal = Proposal::AuthEnable(EmptyRequest {});
 const DISABLE: Proposal = Proposal::AuthDisable(EmptyRequest {});
 
-/// A state with authentication, after these changes.
+/// Applies `changes`, then enables auth.
 fn enabled_after(changes: impl IntoIterator<Item = Proposal>) -> Users {
     let mut users = Users::new();
     let root = [add_user(ROOT, "root's"), grant_role(ROOT, ROOT)];
@@ -86,7 +87,7 @@ fn enabled_after(changes: impl IntoIterator<Item = Proposal>) -> Users {
     users
 }
 
-/// Short keys, many of which are neighbours.
+/// Generates short keys, many of which are adjacent.
 fn any_key() -> impl Strategy<Value = Vec<u8>> {
     prop::collection::vec(0..3_u8, 0..4)
 }

@@ -1,19 +1,18 @@
-//! Builds a keyspace from its records, in the order in which they were made.
+//! Builds a keyspace from records in revision order, for checkpoints and imports from etcd.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-use super::image::{KeyspaceImage, KeyspaceState};
 use super::lease::Lease;
 use super::record::{KeyRecord, Payload, RecordMeta};
+use super::{KeyspaceImage, KeyspaceState};
 use crate::state::tree::Tree;
 
-/// A keyspace that is being built. The caller checks the order of the records.
+/// A keyspace under construction. The caller validates the order of the records.
 pub(super) struct KeyspaceBuilder {
     state: KeyspaceState,
 }
 
-/// The content of a record.
 pub(super) struct RecordDraft<'a> {
     /// The builder sets the position and the depth.
     pub(super) meta: RecordMeta,
@@ -22,7 +21,7 @@ pub(super) struct RecordDraft<'a> {
     pub(super) lease: i64,
 }
 
-/// The revisions of a keyspace: see [`KeyspaceState`].
+/// The revision fields of [`KeyspaceState`].
 #[derive(Clone, Copy)]
 pub(super) struct Revisions {
     pub(super) last: i64,
@@ -32,17 +31,17 @@ pub(super) struct Revisions {
 
 impl KeyspaceBuilder {
     pub(super) fn new() -> Self {
-        Self { state: KeyspaceImage::initial().state().clone() }
+        Self { state: KeyspaceState::new() }
     }
 
-    /// The last record of a key so far.
     pub(super) fn latest(&self, key: &[u8]) -> Option<&KeyRecord> {
         self.state.keys.get(key)
     }
 
-    /// Adds a key as it was before the history. It replaces an earlier record of the key, and a deletion
-    /// removes that. All of these come before the first change.
+    /// Adds a record that is older than the history. It replaces any earlier record of the key, and
+    /// a tombstone removes the key.
     pub(super) fn add_base(&mut self, draft: RecordDraft<'_>) -> KeyRecord {
+        assert!(self.state.history.first().is_none(), "base records must precede all changes");
         let RecordDraft { meta, key, value, lease } = draft;
         let record = KeyRecord::new(meta, Payload::key(key), value, lease);
         let replaced = if record.is_live() {
@@ -57,7 +56,6 @@ impl KeyspaceBuilder {
         record
     }
 
-    /// Adds a change to the history.
     pub(super) fn add_change(&mut self, draft: RecordDraft<'_>) -> KeyRecord {
         let before = self.latest(draft.key).cloned();
         let meta = RecordMeta {
@@ -73,7 +71,7 @@ impl KeyspaceBuilder {
         record
     }
 
-    /// The keys of each lease that a key names, in order.
+    /// Returns the sorted keys that are attached to each lease.
     pub(super) fn keys_by_lease(&self) -> BTreeMap<i64, Vec<KeyRecord>> {
         let mut attached = BTreeMap::<i64, Vec<KeyRecord>>::new();
         for record in self.state.keys.iter().filter(|record| record.lease() != 0) {
@@ -82,7 +80,7 @@ impl KeyspaceBuilder {
         attached
     }
 
-    /// The keyspace, with leases that ascend by ID.
+    /// Returns the keyspace. `leases` must be sorted by ID.
     pub(super) fn finish(self, revisions: Revisions, leases: Vec<Lease>) -> KeyspaceImage {
         let Revisions { last, compacted, swept } = revisions;
         let leases = Tree::from_sorted(leases);

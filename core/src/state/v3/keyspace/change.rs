@@ -1,4 +1,4 @@
-//! One change of a key, and its links to earlier changes of the same key.
+//! An entry of the v3 history: one change to a key, linked to earlier changes of that key.
 
 use core::fmt;
 
@@ -8,30 +8,30 @@ use super::record::KeyRecord;
 use super::sequence::PersistentQueue;
 use crate::proto::kv::{Event, EventType, KeyValue};
 
-/// A change of a key, together with the key before it. Cloning is cheap.
+/// A put or deletion of a key, together with the key's previous record. Cloning is cheap.
 #[derive(Clone)]
 pub struct KeyChange {
     after: KeyRecord,
     before: Option<KeyRecord>,
-    /// The distance to an earlier change of the same key, which may be far back; 0 for none.
+    /// The distance in the history to an earlier change of the same key, or 0 for none.
     skip: u32,
-    /// What the change did to the number of keys. It spares a look at the records.
+    /// The change in the number of live keys, cached to avoid reading the records.
     key_delta: i8,
 }
 
 impl KeyChange {
-    /// The key. The first call takes memory that stays as long as the change does. Use
-    /// [`raw_key`](Self::raw_key) to look at many keys.
+    /// Returns the key. The first call allocates a copy that lives as long as the change, so use
+    /// [`raw_key`](Self::raw_key) to scan many keys.
     pub fn key(&self) -> &Bytes {
         self.after.shared_key()
     }
 
-    /// The key as it is in memory.
+    /// Returns the key without allocating.
     pub fn raw_key(&self) -> &[u8] {
         self.after.key()
     }
 
-    /// The revision that made the change.
+    /// Returns the revision of the change.
     pub fn revision(&self) -> i64 {
         self.after.mod_revision
     }
@@ -41,7 +41,7 @@ impl KeyChange {
         !self.after.is_live()
     }
 
-    /// The change as clients see it, on demand with the key before it.
+    /// Converts the change to a watch event, with the previous key-value pair if `prev_kv` is set.
     pub fn event(&self, prev_kv: bool) -> Event {
         let kind = if self.is_deletion() { EventType::Delete } else { EventType::Put };
         Event {
@@ -51,40 +51,46 @@ impl KeyChange {
         }
     }
 
-    /// The key before the change, if it existed.
+    /// Returns the key-value pair before the change, if the key existed.
     pub fn prev_kv(&self) -> Option<KeyValue> {
         self.before.as_ref().filter(|before| before.is_live()).map(KeyRecord::to_kv)
     }
 
-    /// A change that follows others. It gains `key_delta` keys.
+    /// Creates the change that will be appended to `changes`.
     pub(super) fn new(
         after: KeyRecord,
         before: Option<KeyRecord>,
         key_delta: i8,
         changes: &PersistentQueue<Self>,
     ) -> Self {
+        if let Some(before) = &before {
+            debug_assert_eq!(before.key(), after.key(), "a change links records of one key");
+            debug_assert!(before.position < after.position, "a change links to an older record");
+        }
+        debug_assert!(
+            after.is_live() || (after.value_len() == 0 && after.lease() == 0),
+            "a tombstone has no value or lease"
+        );
         let far = before.as_ref().and_then(|before| skip_from(before, changes));
         let skip = far.and_then(|far| u32::try_from(after.position - far).ok()).unwrap_or(0);
         Self { after, before, skip, key_delta }
     }
 
-    /// The earlier change to which the link leads.
+    /// Follows the skip link.
     pub(super) fn skip_target<'a>(&self, changes: &'a PersistentQueue<Self>) -> Option<&'a Self> {
         let skip = Some(u64::from(self.skip)).filter(|skip| *skip > 0)?;
         changes.get(self.after.position.checked_sub(skip)?)
     }
 
-    /// What the change did to the number of keys.
     pub(super) fn key_delta(&self) -> i64 {
         self.key_delta.into()
     }
 
-    /// The record that the change made.
     pub(super) fn after(&self) -> &KeyRecord {
         &self.after
     }
 
-    /// The record before the change. It may be that of a deletion.
+    /// Returns the key's previous record, which may be a tombstone.
     pub(super) fn before(&self) -> Option<&KeyRecord> {
         self.before.as_ref()
     }
@@ -96,11 +102,11 @@ impl fmt::Debug for KeyChange {
     }
 }
 
-/// Where the link of a change leads that follows `before`. If the last two links skip equally many
-/// changes of the key, it skips over both. So a search takes logarithmic time.
+/// Returns the skip link's target for the change after `before`. If the last two links skip equally
+/// many changes of the key, the new link skips both. This makes searches logarithmic.
 fn skip_from(before: &KeyRecord, changes: &PersistentQueue<KeyChange>) -> Option<u64> {
     if before.depth == 0 {
-        // Most chains are short. To look at the first change would take longer than all the rest.
+        // Most chains are short, and looking up the first change would dominate the cost.
         return Some(before.position).filter(|position| *position >= changes.start());
     }
     let last = changes.get(before.position)?;

@@ -1,34 +1,31 @@
-//! Forgetting old versions.
+//! Compacts the v3 history, and sweeps the compacted records from memory.
 
 use serde::{Deserialize, Serialize};
 
-use super::image::{KeyspaceImage, KeyspaceState};
 use super::record::{KeyRecord, RecordId};
-use super::segment;
-use super::{Keyspace, KeyspaceError};
+use super::{Keyspace, KeyspaceError, KeyspaceImage, KeyspaceState};
 use crate::proto::kv::{CompactionRequest, CompactionResponse};
 
 /// A record that was swept.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct DroppedRecord {
     pub(crate) id: RecordId,
-    /// About how many bytes it takes in a segment.
+    /// Its approximate size in a segment.
     pub(crate) bytes: u32,
 }
 
 impl DroppedRecord {
     fn of(record: &KeyRecord) -> Self {
-        let bytes = record.key().len() + record.value_len() + segment::RECORD_OVERHEAD;
-        Self { id: record.id(), bytes: u32::try_from(bytes).unwrap_or(u32::MAX) }
+        Self { id: record.id(), bytes: u32::try_from(record.segment_bytes()).unwrap_or(u32::MAX) }
     }
 }
 
 impl Keyspace {
-    /// Drops the history before a revision. Readers see that at once. The memory is freed by
-    /// [`sweep`](Self::sweep).
+    /// Compacts the history before a revision. This takes effect for readers at once, and
+    /// [`sweep`](Self::sweep) frees the memory.
     ///
     /// # Errors
-    /// If the revision is in the future, or not after that of the last compaction.
+    /// The revision is in the future, or not after the compacted revision.
     pub fn compact(
         &mut self,
         request: &CompactionRequest,
@@ -43,16 +40,16 @@ impl Keyspace {
         Ok(CompactionResponse::default())
     }
 
-    /// Frees the memory of at most `steps` changes that are compacted. Returns whether more are
-    /// left. Answers and hashes do not depend on it.
+    /// Frees at most `steps` compacted changes, and returns whether more remain. Sweeping does not
+    /// affect responses or hashes.
     ///
-    /// Watches can still read what is not swept. So give them a moment after a compaction.
+    /// Watches can still read unswept changes, so give them time to catch up after a compaction.
     pub fn sweep(&mut self, steps: usize) -> bool {
         self.sweep_before(self.image.compacted(), steps, drop)
     }
 
-    /// As [`sweep`](Self::sweep), for the changes before `revision` only. `on_drop` sees each record
-    /// that no checkpoint needs any more.
+    /// Like [`sweep`](Self::sweep), but only for changes before `revision`. Calls `on_drop` for
+    /// each record that checkpoints no longer need.
     pub(crate) fn sweep_before(
         &mut self,
         revision: i64,
@@ -71,7 +68,7 @@ impl Keyspace {
 }
 
 impl KeyspaceImage {
-    /// The same keys at a revision that is higher by `by`, to which they are compacted.
+    /// Bumps the revision by `by`, and compacts the keyspace to the new revision.
     #[must_use]
     pub fn raised(mut self, by: i64) -> Self {
         let state = self.state_mut();
@@ -83,15 +80,14 @@ impl KeyspaceImage {
         self
     }
 
-    /// About how many bytes are kept only until the next compaction: those of keys as they were before
-    /// the changes of the compacted revision. Nobody can read them.
+    /// Returns the approximate size of the records that the compacted revision overwrote. No range
+    /// can read them, but they stay until the next compaction.
     pub(crate) fn unreadable_bytes(&self) -> u64 {
         let compacted = self.compacted();
         let last = self.changes(compacted).take_while(|change| change.revision() == compacted);
         last.map(|change| change.before().map_or(0, |before| before.bytes())).sum()
     }
 
-    /// Whether the history begins with a change that is compacted.
     pub(crate) fn needs_sweep(&self) -> bool {
         self.has_changes_before(self.compacted())
     }
@@ -102,25 +98,28 @@ impl KeyspaceImage {
 }
 
 impl KeyspaceState {
-    /// Forgets the oldest change.
+    /// Removes the oldest change from the history.
     fn sweep_first(&mut self, mut on_drop: impl FnMut(DroppedRecord)) {
         let Some(change) = self.history.first().cloned() else { return };
+        assert!(change.revision() < self.compacted, "only compacted changes are swept");
         self.history.pop_front();
         self.swept = change.revision();
         if let Some(before) = change.before() {
             self.size.remove(before);
-            // A deletion was reported when its own change was swept.
+            // A tombstone was already reported when its own change was swept.
             if before.is_live() {
                 on_drop(DroppedRecord::of(before));
             }
         }
-        if change.is_deletion() && !planted!(KeepSweptDeletion) {
-            on_drop(DroppedRecord::of(change.after()));
-        }
-        // A deleted key stays in the tree as long as its deletion can be read.
         let after = change.after();
+        if planted!(KeepSweptDeletion) {
+            // The tombstone stays in its segment.
+        } else if change.is_deletion() {
+            on_drop(DroppedRecord::of(after));
+        }
+        // A tombstone stays in the tree until its change is swept.
+        let is_removed = if planted!(SweepNewest) { true } else { change.is_deletion() };
         let latest = self.keys.get(change.raw_key());
-        let is_removed = change.is_deletion() || planted!(SweepNewest);
         if is_removed && latest.is_some_and(|key| key.position == after.position) {
             self.keys.remove(change.raw_key());
             self.size.remove(after);

@@ -1,22 +1,22 @@
-//! How much memory a response takes, found before it is built.
+//! Estimates the memory of a v3 response, in bytes, before the response is built.
 //!
-//! Each function stops counting once the sum exceeds `limit`, so a refusal is cheap.
+//! Counting stops once the sum exceeds `limit`, so rejecting a large request is cheap.
 
 use core::ops::ControlFlow;
 
 use super::KeyspaceImage;
-use super::range::passes_filters;
 use super::record::KeyRecord;
-use crate::proto::kv::{DeleteRangeRequest, Operation, PutRequest, RangeRequest, TxnRequest};
+use crate::proto::kv::{
+    DeleteRangeRequest, Operation, PutRequest, RangeRequest, SortOrder, TxnRequest,
+};
 use crate::proto::log::Proposal;
-use crate::state::span::KeySpan;
 
-/// Bytes that a key takes in a response besides its text: the message, its allocations, its encoding.
+/// The overhead of a key-value pair in a response: the message, its allocations and its encoding.
 pub(crate) const KEY_OVERHEAD: usize = 256;
 
 /// A key and its value are in memory twice: in the message, and encoded.
-const fn key_cost(text_bytes: usize) -> usize {
-    KEY_OVERHEAD + 2 * text_bytes
+const fn key_cost(payload_bytes: usize) -> usize {
+    KEY_OVERHEAD + 2 * payload_bytes
 }
 
 fn record_cost(record: &KeyRecord) -> usize {
@@ -24,7 +24,7 @@ fn record_cost(record: &KeyRecord) -> usize {
 }
 
 impl KeyspaceImage {
-    /// Bytes of memory for the response to a write.
+    /// Estimates the response to a write.
     pub(crate) fn write_cost(&self, proposal: &Proposal, limit: usize) -> usize {
         match proposal {
             Proposal::Put(put) => self.put_cost(put),
@@ -34,8 +34,8 @@ impl KeyspaceImage {
         }
     }
 
-    /// Bytes of memory for the response to a read. If it is sorted and cut off, the first keys stand for
-    /// those that will be chosen.
+    /// Estimates the response to a read. For a sorted read with a limit, the first keys in key
+    /// order stand in for the keys that will be returned.
     pub(crate) fn range_cost(&self, request: &RangeRequest, limit: usize) -> usize {
         let state = self.state();
         let Ok(revision) = state.resolve_revision(request.revision) else { return 0 };
@@ -44,16 +44,10 @@ impl KeyspaceImage {
         }
         let mut remaining = if request.limit > 0 { request.limit } else { i64::MAX };
         let mut cost = 0;
-        let span = KeySpan::new(&request.key, &request.range_end);
-        state.visit(span, revision, false, request.min_mod_revision, |record| {
-            if passes_filters(request, record) {
-                remaining -= 1;
-                cost += if request.keys_only {
-                    key_cost(record.key().len())
-                } else {
-                    record_cost(record)
-                };
-            }
+        state.visit_matching(request, revision, SortOrder::Ascend, |record| {
+            remaining -= 1;
+            cost +=
+                if request.keys_only { key_cost(record.key().len()) } else { record_cost(record) };
             if remaining > 0 && cost <= limit {
                 ControlFlow::Continue(())
             } else {
@@ -63,7 +57,7 @@ impl KeyspaceImage {
         cost
     }
 
-    /// Bytes of memory for the response to a transaction, whichever branches it takes.
+    /// Estimates the response to a transaction, assuming the more expensive branches.
     pub(crate) fn txn_cost(&self, txn: &TxnRequest, limit: usize) -> usize {
         self.branches_cost(txn, &PutCosts::of(txn), limit)
     }
@@ -95,11 +89,12 @@ impl KeyspaceImage {
         if !delete.prev_kv {
             return 0;
         }
-        let (key, range_end) = (delete.key.clone(), delete.range_end.clone());
+        let key = delete.key.clone();
+        let range_end = delete.range_end.clone();
         self.range_cost(&RangeRequest { key, range_end, ..RangeRequest::default() }, limit)
     }
 
-    /// Bytes by which a write makes the store larger beyond its own length: the values that it keeps.
+    /// Returns how much a write grows the store beyond its own length, due to `ignore_value`.
     pub(crate) fn retained_value_bytes(&self, proposal: &Proposal) -> u64 {
         let mut bytes = 0;
         let mut count = |put: &PutRequest| {
@@ -116,7 +111,7 @@ impl KeyspaceImage {
     }
 }
 
-/// The cost of the keys that a transaction writes. Its own reads may return them.
+/// The cost of the keys that a transaction writes, which its own reads may return.
 #[derive(Default)]
 struct PutCosts {
     total: usize,
@@ -142,7 +137,7 @@ impl PutCosts {
     }
 }
 
-/// The decoder limits the depth.
+/// Recurses into nested transactions, whose depth the protobuf decoder limits.
 fn for_each_put(txn: &TxnRequest, visit: &mut impl FnMut(&PutRequest)) {
     for operation in txn.success.iter().chain(&txn.failure) {
         match &operation.request {
@@ -165,8 +160,8 @@ mod tests {
     use crate::state::v3::keyspace::Keyspace;
 
     fn put(number: usize, len: usize) -> PutRequest {
-        let (key, value) = (format!("k{number:04}").into(), vec![7; len].into());
-        PutRequest { key, value, ..PutRequest::default() }
+        let value = vec![7; len].into();
+        PutRequest { key: format!("k{number:04}").into(), value, ..PutRequest::default() }
     }
 
     fn all() -> RangeRequest {
@@ -180,7 +175,9 @@ mod tests {
 
     fn keyspace() -> Keyspace {
         let mut keys = Keyspace::new();
-        (0..100).for_each(|number| drop(keys.put(&put(number, 10 * number)).unwrap()));
+        for number in 0..100 {
+            keys.put(&put(number, 10 * number)).unwrap();
+        }
         keys
     }
 
@@ -196,7 +193,8 @@ mod tests {
             vec![Operation::Put(PutRequest { prev_kv: true, ..put(99, 0) })],
             txn_writes.chain(vec![read(); 60]).collect::<Vec<_>>(),
         ] {
-            let (mut keys, txn) = (keyspace(), txn(operations));
+            let mut keys = keyspace();
+            let txn = txn(operations);
             let cost = keys.as_image().txn_cost(&txn, usize::MAX);
             let encoded = keys.txn(&txn).unwrap().response.encoded_len();
             assert!((2 * encoded..4 * encoded).contains(&cost), "{cost} for {encoded}");

@@ -1,28 +1,25 @@
-//! The keyspace as bytes, for snapshots.
+//! Encodes the v3 keyspace for snapshots.
 //!
-//! The bytes depend only on what clients can see: not on how far a compaction is swept, nor on how
-//! the trees have grown. So members with equal keyspaces write equal snapshots.
+//! The encoding depends only on the state that clients can observe, not on sweep progress or tree
+//! shape. So members with equal keyspaces write equal snapshots.
 //!
 //! ```text
 //! section = 1 (the version) revision compacted+1 changes keys leases
-//! keys    = { common length+1 rest older count change*count } 0 0
-//! older   = 0                                            if the key is not older than the history
+//! keys    = { common length+1 rest base count change*count } 0 0
+//! base    = 0                                            if no record is older than the history
 //!         | version create_revision mod_revision sub lease length value
 //! change  = number revision sub 0                        a deletion
 //!         | number revision sub length+1 value lease
 //! leases  = count { id granted_ttl remaining_ttl }*count
 //! ```
 //!
-//! - Integers are varints as in protobuf. Those that can be negative (leases and their times) are
-//!   zigzag.
-//! - The history has all changes from the compacted revision on. `changes` is how many there are.
-//!   Only a keyspace of etcd may lack those of the compacted revision itself ([`records`]).
-//! - Keys are in order. `common` is how many bytes a key shares with the key before it, and `rest`
-//!   are the others.
-//! - The changes of a key are in order. `varint` is the place of a change in the history, counted
-//!   from 1. `varint` and `revision` are written as the difference to the change before it, or to 0.
-//!   `sub` is the place within the revision. All else follows from the changes before it.
-//! - The keys of a lease are those that name it.
+//! - Integers are protobuf varints. Lease IDs and TTLs can be negative, and are zigzag-encoded.
+//! - `changes` is the number of changes from the compacted revision on. Only a keyspace imported
+//!   from etcd may lack the changes of the compacted revision itself ([`records`]).
+//! - Keys are sorted and prefix-compressed: `common` bytes of the previous key, then `rest`.
+//! - `number` is the 1-based position of a change in the history. `number` and `revision` are
+//!   deltas to the key's previous change, or to 0. `sub` is the sub-revision.
+//! - Versions, create revisions and the keys of each lease are derived while decoding.
 
 mod decode;
 mod records;
@@ -32,39 +29,39 @@ use core::borrow::Borrow;
 
 use bytes::Bytes;
 
-use super::image::{KeyspaceImage, KeyspaceState};
 use super::record::{KeyRecord, RecordMeta};
+use super::{KeyspaceImage, KeyspaceState};
 use crate::base::redact::Redact;
 use crate::state::tree::common_prefix_len;
 
 pub use decode::KeyspaceDecodeError;
 pub use records::{RecordError, RecordImporter};
 
-/// The version of the form.
-const VERSION: u8 = 1;
+/// The format version, which is the first byte of the encoding.
+pub(crate) const KEYSPACE_VERSION: u8 = 1;
 
-/// The greatest revision that is accepted. It leaves room for all that can ever be written.
+/// The highest accepted revision. It is low enough that later writes cannot overflow.
 pub(super) const MAX_REVISION: u64 = 1 << 62;
 
 impl KeyspaceImage {
-    /// The keyspace as bytes.
+    /// Encodes the keyspace for a snapshot.
     pub fn encode(&self) -> Vec<u8> {
         let mut out = Vec::with_capacity(usize::try_from(self.bytes() / 2).unwrap_or(0));
         KeyspaceEncoder::default().write(self, None, usize::MAX, &mut out);
         out
     }
 
-    /// The length of what [`encode`](Self::encode) returns. No value is read.
+    /// Returns the length of the encoding, without reading any value.
     pub(crate) fn encoded_len(&self) -> u64 {
         let mut counter = ByteCounter(0);
         KeyspaceEncoder::default().write_to(self, None, usize::MAX, &mut counter);
         counter.0
     }
 
-    /// Whether both have the same encoding, which is never in memory as a whole.
+    /// Compares the encodings of two images chunk by chunk.
     pub(crate) fn has_same_encoding(&self, other: &Self) -> bool {
         const CHUNK_BYTES: usize = 1 << 20;
-        // Equal keyspaces pause at the same places.
+        // Equal keyspaces have the same chunk boundaries.
         let mut sides = [self, other].map(|image| (image, KeyspaceEncoder::default()));
         loop {
             let [ours, theirs] = sides.each_mut().map(|(image, encoder)| {
@@ -77,39 +74,40 @@ impl KeyspaceImage {
         }
     }
 
-    /// Reads what [`encode`](Self::encode) has written.
+    /// Decodes the output of [`encode`](Self::encode).
     ///
     /// # Errors
-    /// If it was not written so.
+    /// The version is unknown, or the data is malformed.
     pub fn decode(section: &[u8]) -> Result<Self, KeyspaceDecodeError> {
-        decode::decode(section, None).map(Self::new)
+        Self::decode_in(None, section)
     }
 
-    /// As [`decode`](Self::decode), but long values stay in `file`, of which `section` is a slice.
-    pub(crate) fn decode_in(file: &Bytes, section: &[u8]) -> Result<Self, KeyspaceDecodeError> {
-        decode::decode(section, Some(file)).map(Self::new)
+    /// Like [`decode`](Self::decode), but long values stay in `file`, which contains `section`.
+    pub(crate) fn decode_in(
+        file: Option<&Bytes>,
+        section: &[u8],
+    ) -> Result<Self, KeyspaceDecodeError> {
+        decode::decode(section, file).map(Self::new)
     }
 }
 
-/// Writes one image, at once or in chunks.
+/// Encodes one image, at once or in chunks.
 #[derive(Clone, Default)]
 pub(crate) struct KeyspaceEncoder {
-    /// The last record of the key in which the last chunk has ended.
+    /// The latest record of the key at which the previous chunk ended.
     last: Option<KeyRecord>,
-    /// The changes of that key that are not written yet.
     changes: PendingChanges<KeyRecord>,
 }
 
-/// Changes of one key that are to be written.
+/// The changes of one key that remain to be written.
 #[derive(Clone)]
 struct PendingChanges<R> {
-    /// The newest is the first.
+    /// Newest first.
     pending: Vec<R>,
-    /// The position and the revision of the change before them.
+    /// The position and revision of the last written change.
     before: (u64, i64),
 }
 
-/// Takes the encoded bytes.
 trait Sink {
     fn is_full(&self, limit: usize) -> bool;
 
@@ -118,12 +116,11 @@ trait Sink {
     fn put_value(&mut self, record: &KeyRecord, redact: Option<&dyn Redact>);
 }
 
-/// Counts bytes instead of keeping them.
 struct ByteCounter(u64);
 
 impl KeyspaceEncoder {
-    /// Appends whole records to `out`, until that has `limit` bytes. Returns true once all is written.
-    /// Hidden keys have another order, so they are written at once.
+    /// Appends whole records until `out` has `limit` bytes, and returns true when done. Redaction
+    /// reorders the keys, so a redacted keyspace is written at once.
     pub(crate) fn write(
         &mut self,
         image: &KeyspaceImage,
@@ -143,7 +140,7 @@ impl KeyspaceEncoder {
     ) -> bool {
         let state = image.state();
         if self.last.is_none() {
-            out.put(&[VERSION]);
+            out.put(&[KEYSPACE_VERSION]);
             varint(out, state.revision.cast_unsigned());
             varint(out, state.compacted.saturating_add(1).cast_unsigned());
             varint(out, state.history.len_since(state.compacted));
@@ -178,7 +175,7 @@ impl KeyspaceEncoder {
     }
 }
 
-/// Writes the keys, each with its last record. Once `out` has `limit` bytes, pauses and returns the
+/// Writes the keys, given with their latest records. Once `out` has `limit` bytes, returns an
 /// encoder that resumes there.
 fn write_keys<'a>(
     out: &mut impl Sink,
@@ -196,7 +193,7 @@ fn write_keys<'a>(
             |record: &&KeyRecord| record.mod_revision >= state.compacted && record.position > 0;
         while let Some(record) = base.filter(is_change) {
             changes.pending.push(record);
-            // Most keys have one record. To look for another would take longer than all the rest.
+            // Most keys have one record, and a lookup in the history would dominate the cost.
             let change = state.history.get(record.position).filter(|_| record.depth > 0);
             base = change.and_then(|change| change.before());
         }
@@ -298,16 +295,16 @@ fn write_base_record(out: &mut impl Sink, record: &KeyRecord, redact: Option<&dy
     out.put_value(record, redact);
 }
 
-fn varint(out: &mut impl Sink, mut varint: u64) {
-    while varint >= 0x80 {
-        out.put(&[varint as u8 | 0x80]);
-        varint >>= 7;
+fn varint(out: &mut impl Sink, mut value: u64) {
+    while value >= 0x80 {
+        out.put(&[value as u8 | 0x80]);
+        value >>= 7;
     }
-    out.put(&[varint as u8]);
+    out.put(&[value as u8]);
 }
 
-fn zigzag(out: &mut impl Sink, zigzag: i64) {
-    varint(out, ((zigzag << 1) ^ (zigzag >> 63)).cast_unsigned());
+fn zigzag(out: &mut impl Sink, value: i64) {
+    varint(out, ((value << 1) ^ (value >> 63)).cast_unsigned());
 }
 
 #[cfg(test)]

@@ -1,8 +1,7 @@
-//! How many keys a range has gained since a revision.
+//! An index for counting the keys in a range at an old revision.
 //!
-//! The number of keys at an old revision is the present one without what was gained since. To look
-//! at all keys that were created or deleted since could take long. So most of them are kept in
-//! sorted blocks too.
+//! The old count is the current count minus the net growth since then. Scanning all changes for
+//! that could be slow, so creations and deletions are also kept in blocks that are sorted by key.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -15,39 +14,36 @@ use crate::state::span::KeySpan;
 /// The number of creations and deletions in a block.
 const BLOCK_KEYS: usize = if cfg!(test) { 4 } else { 1024 };
 
-/// The most changes for one block. All others only change keys.
+/// The maximum number of changes per block, including updates of existing keys.
 const MAX_BLOCK_CHANGES: u64 = if cfg!(test) { 16 } else { 1 << 16 };
 
-/// The blocks of a history.
 #[derive(Clone)]
 pub(super) struct KeyCountIndex {
     blocks: PersistentQueue<KeyBlock>,
     /// The position after the last block.
     end: u64,
-    /// How many keys were created or deleted since.
+    /// The number of creations and deletions since `end`.
     pending: usize,
 }
 
-/// The keys that were created or deleted by a part of the history, in order.
+/// The sorted keys that were created or deleted at the history positions `start..end`.
 #[derive(Clone)]
 struct KeyBlock {
-    /// The position of the first change.
     start: u64,
-    /// The position after the last change.
     end: u64,
     created: Arc<[KeyRecord]>,
     deleted: Arc<[KeyRecord]>,
 }
 
 impl KeyCountIndex {
-    /// For a history whose changes before `end` are not put into blocks.
+    /// Creates an index for the changes from position `end` on.
     pub(super) fn new(end: u64) -> Self {
         Self { blocks: PersistentQueue::new(), end, pending: 0 }
     }
 
-    /// Takes note of a new change, and whether it has created or deleted a key.
-    pub(super) fn add(&mut self, changes_count: bool, changes: &PersistentQueue<KeyChange>) {
-        self.pending += usize::from(changes_count);
+    /// Accounts for the newest of `changes`.
+    pub(super) fn add(&mut self, key_delta: i8, changes: &PersistentQueue<KeyChange>) {
+        self.pending += usize::from(key_delta != 0);
         if self.pending < BLOCK_KEYS && changes.end() - self.end < MAX_BLOCK_CHANGES {
             return;
         }
@@ -57,19 +53,25 @@ impl KeyCountIndex {
             records.sort_unstable_by(|a, b| a.key().cmp(b.key()));
             records.into()
         };
-        let (created, deleted) = (sorted(1), sorted(-1));
-        self.blocks.push(KeyBlock { start: self.end, end: changes.end(), created, deleted });
-        (self.end, self.pending) = (changes.end(), 0);
+        let end = changes.end();
+        self.blocks.push(KeyBlock {
+            start: self.end,
+            end,
+            created: sorted(1),
+            deleted: sorted(-1),
+        });
+        self.end = end;
+        self.pending = 0;
     }
 
-    /// Forgets what is before the start of a history.
+    /// Drops the oldest block if it ends before the position `start`.
     pub(super) fn drop_before(&mut self, start: u64) {
         if self.blocks.get(self.blocks.start()).is_some_and(|block| block.end <= start) {
             self.blocks.pop_front();
         }
     }
 
-    /// How many keys a span has gained from a position on.
+    /// Returns the net number of keys that `span` has gained from the position `at` on.
     pub(super) fn since(
         &self,
         mut at: u64,

@@ -1,4 +1,4 @@
-//! The checksum by which members compare their keys.
+//! Computes etcd's `HashKV` checksum, by which members compare their keyspaces.
 
 use alloc::vec::Vec;
 use core::ops::ControlFlow;
@@ -7,9 +7,8 @@ use crc::{CRC_32_ISCSI, Crc, Table};
 use prost::Message as _;
 use serde::{Deserialize, Serialize};
 
-use super::KeyspaceError;
-use super::image::{KeyspaceImage, KeyspaceState};
 use super::record::KeyRecord;
+use super::{KeyspaceError, KeyspaceImage, KeyspaceState};
 use crate::state::span::KeySpan;
 
 const CASTAGNOLI: Crc<u32, Table<16>> = Crc::<u32, Table<16>>::new(&CRC_32_ISCSI);
@@ -21,27 +20,25 @@ pub struct KvHash {
     pub hash: u32,
     /// The last revision that it covers.
     pub revision: i64,
-    /// The revision of the last compaction; −1 before the first one. Members that were compacted
-    /// differently have different checksums.
+    /// The compacted revision, or −1. Checksums are comparable only if this is equal.
     pub compacted: i64,
 }
 
 impl KeyspaceImage {
-    /// The checksum that etcd has for the same history, up to a revision; 0 means the current one.
-    /// It covers the records of etcd's database, which are built anew here. So it takes time in
-    /// proportion to the size of the keyspace.
+    /// Computes the same checksum as etcd up to `revision`; 0 means the current revision. This
+    /// rebuilds etcd's database records, so it takes time linear in the size of the keyspace.
     ///
     /// # Errors
-    /// If the revision is not after the last compaction, or is in the future.
+    /// The revision is in the future, or not after the compacted revision.
     pub fn hash_kv(&self, revision: i64) -> Result<KvHash, KeyspaceError> {
         let state = self.state();
         let mut digest = CASTAGNOLI.digest();
         digest.update(b"key");
         if revision < 0 {
-            // As in etcd, no key is that old.
+            // As in etcd, a negative revision covers no record.
             return Ok(KvHash { hash: digest.finalize(), revision, compacted: state.compacted });
         }
-        // The keys of that revision can be read, but the compaction has changed their records.
+        // That revision is readable, but the compaction has removed some of its records.
         if revision > 0 && revision == state.compacted {
             return Err(KeyspaceError::Compacted);
         }
@@ -56,10 +53,8 @@ impl KeyspaceImage {
         for record in state.base_records(revision) {
             add(record);
         }
-        for change in self.changes(state.compacted.saturating_add(1)) {
-            if change.revision() > revision {
-                break;
-            }
+        let changes = self.changes(state.compacted.saturating_add(1));
+        for change in changes.take_while(|change| change.revision() <= revision) {
             add(change.after());
         }
         Ok(KvHash { hash: digest.finalize(), revision, compacted: state.compacted })
@@ -67,22 +62,22 @@ impl KeyspaceImage {
 }
 
 impl KeyspaceState {
-    /// The records from before the compaction that still count at a revision, in their order.
+    /// Returns the records up to the compacted revision that are live at `revision`, oldest first.
     pub(super) fn base_records(&self, revision: i64) -> Vec<&KeyRecord> {
-        // etcd leaves out records that are overwritten by the time of `revision`, unless no key
-        // exists then: in that case all that the compaction has kept counts.
+        // etcd omits records that are overwritten by `revision`. But if no key exists at that
+        // revision, it includes all records that the compaction kept.
         let revision = match self.count(KeySpan::ALL, revision) {
             0 => self.compacted,
             _ => revision,
         };
         let mut records = Vec::new();
-        self.visit(KeySpan::ALL, revision, false, i64::MIN, |record| {
+        self.visit(KeySpan::ALL, revision, |record| {
             if record.mod_revision <= self.compacted {
                 records.push(record);
             }
             ControlFlow::Continue(())
         });
-        records.sort_unstable_by_key(|record| (record.mod_revision, record.sub));
+        records.sort_unstable_by_key(|record| record.id());
         records
     }
 }

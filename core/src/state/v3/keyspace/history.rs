@@ -1,9 +1,8 @@
-//! All changes since the last compaction, in their order.
+//! The v3 history: all changes since the last compaction, in order.
 //!
-//! Each change has the record before it. So the changes of one key are a chain, from the last one
-//! down. Some links skip many changes, so that an old version of a key with very many versions is
-//! found in few steps. The chain ends where the history begins: a compaction only has to forget the
-//! oldest changes.
+//! Each change points to the key's previous record, so the changes of a key form a chain from
+//! newest to oldest. Skip links find an old version of a frequently written key in a few steps. A
+//! chain ends where the history begins, so a compaction only has to drop the oldest changes.
 
 use super::change::KeyChange;
 use super::growth::KeyCountIndex;
@@ -19,30 +18,28 @@ pub(super) struct ChangeHistory {
 }
 
 impl ChangeHistory {
-    pub(super) fn new() -> Self {
-        Self::from_changes(PersistentQueue::new())
-    }
-
-    /// A history that continues from changes.
     pub(super) fn from_changes(changes: PersistentQueue<KeyChange>) -> Self {
         Self { key_counts: KeyCountIndex::new(changes.end()), changes }
     }
 
-    /// The position that the record of the next change must name.
     pub(super) fn next_position(&self) -> u64 {
         self.changes.end()
     }
 
-    /// Adds a change.
+    /// Appends a change. `after.position` must be the [next position](Self::next_position).
     pub(super) fn push(&mut self, after: KeyRecord, before: Option<KeyRecord>) {
+        assert_eq!(after.position, self.next_position(), "a record stores its own position");
+        debug_assert!(
+            self.get(after.position - 1).is_none_or(|last| last.revision() <= after.mod_revision),
+            "the history is ordered by revision"
+        );
         let existed = before.as_ref().is_some_and(|before| before.is_live());
         let key_delta = i8::from(after.is_live()) - i8::from(existed);
         self.changes.push(KeyChange::new(after, before, key_delta, &self.changes));
-        self.key_counts.add(key_delta != 0, &self.changes);
+        self.key_counts.add(key_delta, &self.changes);
     }
 
-    /// The first change of a key after `revision`, if there was one. `latest` is the key's last
-    /// record.
+    /// Returns the first change after `revision` of the key whose latest record is `latest`.
     pub(super) fn first_after(&self, latest: &KeyRecord, revision: i64) -> Option<&KeyChange> {
         if latest.mod_revision <= revision {
             return None;
@@ -59,50 +56,43 @@ impl ChangeHistory {
         }
     }
 
-    /// The record of a key at a revision. `None` if the key did not exist then.
+    /// Returns the record of a key at `revision`, or `None` if the key did not exist then.
     pub(super) fn record_at<'a>(
         &'a self,
         latest: &'a KeyRecord,
         revision: i64,
     ) -> Option<&'a KeyRecord> {
-        let record = match self.first_after(latest, revision) {
-            Some(change) => change.before(),
-            None => Some(latest),
-        };
+        let record = self.first_after(latest, revision).map_or(Some(latest), KeyChange::before);
         record.filter(|record| record.is_live())
     }
 
-    /// The changes from a revision on, as far as they are kept.
+    /// Returns the unswept changes from `revision` on.
     pub(super) fn since(&self, revision: i64) -> impl Iterator<Item = &KeyChange> {
         self.changes.iter_from(self.position_of(revision))
     }
 
-    /// How many changes there are from a revision on.
     pub(super) fn len_since(&self, revision: i64) -> u64 {
         self.changes.end() - self.position_of(revision)
     }
 
-    /// How many keys a span has gained from a revision on.
+    /// Returns the net number of keys that `span` has gained from `revision` on.
     pub(super) fn key_delta_since(&self, revision: i64, span: KeySpan<'_>) -> i64 {
         self.key_counts.since(self.position_of(revision), &self.changes, span)
     }
 
-    /// The position of the first change from a revision on.
+    /// Returns the position of the first change at or after `revision`.
     pub(super) fn position_of(&self, revision: i64) -> u64 {
         self.changes.partition_point(|change| change.revision() < revision)
     }
 
-    /// The oldest change.
     pub(super) fn first(&self) -> Option<&KeyChange> {
         self.changes.get(self.changes.start())
     }
 
-    /// The change at a position.
     pub(super) fn get(&self, position: u64) -> Option<&KeyChange> {
         self.changes.get(position)
     }
 
-    /// Forgets the oldest change.
     pub(super) fn pop_front(&mut self) {
         self.changes.pop_front();
         self.key_counts.drop_before(self.changes.start());

@@ -1,35 +1,34 @@
-//! Leases: times to live that keys can share.
+//! The leases of the v3 API: TTLs that several keys can share.
 //!
-//! Only the grants, the keys and what was left at times are replicated. The leader counts the time,
-//! and proposes to revoke what has ended.
+//! Only grants, attached keys and checkpoints of the remaining TTL are replicated. The leader keeps
+//! the time, and proposes to revoke expired leases.
 
 use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use super::image::{KeyspaceImage, KeyspaceState};
 use super::record::KeyRecord;
 use super::write::WriteTxn;
-use super::{Keyspace, KeyspaceError, WriteResult};
+use super::{Keyspace, KeyspaceError, KeyspaceImage, KeyspaceState, WriteResult};
 use crate::proto::lease::{
     LeaseGrantRequest, LeaseGrantResponse, LeaseRevokeRequest, LeaseRevokeResponse,
 };
 use crate::proto::log::LeaseCheckpointRequest;
 use crate::state::tree::{Tree, TreeEntry};
 
-/// The longest time to live, in seconds.
+/// The maximum TTL, in seconds.
 pub const MAX_TTL: i64 = 9_000_000_000;
 
 /// A lease.
 #[derive(Clone)]
 pub struct Lease {
-    /// The ID in a form whose bytes have the same order.
+    /// The ID, encoded so that bytewise order matches numeric order.
     sort_key: [u8; 8],
     granted_ttl: i64,
     remaining_ttl: i64,
     /// The lease clock at the last checkpoint.
     checkpointed_at: i64,
-    /// The last records of its keys.
+    /// The latest records of the attached keys.
     keys: Tree<KeyRecord>,
 }
 
@@ -43,29 +42,30 @@ impl Lease {
         Self { sort_key: sort_key(id), granted_ttl, remaining_ttl, checkpointed_at: 0, keys }
     }
 
-    /// The ID.
+    /// Returns the lease ID.
     pub fn id(&self) -> i64 {
         i64::from_be_bytes(self.sort_key) ^ i64::MIN
     }
 
-    /// The time to live that was granted, in seconds.
+    /// Returns the granted TTL, in seconds.
     pub fn granted_ttl(&self) -> i64 {
         self.granted_ttl
     }
 
-    /// What was left at the last checkpoint, in seconds; 0 if there was none since the lease was
-    /// last renewed. [`KeyspaceImage::remaining_ttl`] also counts the time since.
+    /// Returns the remaining TTL at the last checkpoint in seconds, or 0 if there was none since
+    /// the last renewal. [`KeyspaceImage::remaining_ttl`] also subtracts the time since the
+    /// checkpoint.
     pub fn remaining_ttl(&self) -> i64 {
         self.remaining_ttl
     }
 
-    /// The keys, in order. The first call takes memory that stays as long as the keys do. Use
-    /// [`raw_keys`](Self::raw_keys) to look at many.
+    /// Returns the attached keys in order. The first call allocates copies that live as long as the
+    /// keys, so use [`raw_keys`](Self::raw_keys) to scan many.
     pub fn keys(&self) -> impl Iterator<Item = &Bytes> {
         self.keys.iter().map(KeyRecord::shared_key)
     }
 
-    /// The keys as they are in memory, in order.
+    /// Returns the attached keys in order, without allocating.
     pub fn raw_keys(&self) -> impl Iterator<Item = &[u8]> {
         self.keys.iter().map(KeyRecord::key)
     }
@@ -82,13 +82,13 @@ fn sort_key(id: i64) -> [u8; 8] {
 }
 
 impl KeyspaceImage {
-    /// A lease.
+    /// Looks up a lease by its ID.
     pub fn lease(&self, id: i64) -> Option<&Lease> {
         self.state().lease(id)
     }
 
-    /// The most seconds that the log leaves one of this image's leases, but at least 1. It is 0 if the
-    /// lease has no checkpoint, so that the leader may have renewed it at any time.
+    /// Returns an upper bound on the remaining TTL of `lease` in seconds, at least 1. Returns 0 if
+    /// the lease has no checkpoint, because the leader may then have renewed it at any time.
     pub fn remaining_ttl(&self, lease: &Lease) -> i64 {
         let elapsed = self.state().lease_clock - lease.checkpointed_at;
         match lease.remaining_ttl {
@@ -97,22 +97,22 @@ impl KeyspaceImage {
         }
     }
 
-    /// All leases, by ID.
+    /// Returns all leases, ordered by ID.
     pub fn leases(&self) -> impl Iterator<Item = &Lease> {
         self.state().leases.iter()
     }
 }
 
 impl Keyspace {
-    /// Grants a lease. The caller draws the ID and raises the time to live to the least one.
+    /// Grants a lease. The caller generates the ID and enforces the minimum TTL.
     ///
     /// # Errors
-    /// If the ID is taken or 0, or if the time to live is too long.
+    /// The ID is 0 or already in use, or the TTL exceeds [`MAX_TTL`].
     pub fn grant(
         &mut self,
         request: &LeaseGrantRequest,
     ) -> Result<LeaseGrantResponse, KeyspaceError> {
-        let (id, ttl) = (request.id, request.ttl);
+        let LeaseGrantRequest { id, ttl } = *request;
         if id == 0 {
             return Err(KeyspaceError::LeaseNotFound);
         }
@@ -126,10 +126,10 @@ impl Keyspace {
         Ok(LeaseGrantResponse { id, ttl, ..LeaseGrantResponse::default() })
     }
 
-    /// Ends a lease, and deletes its keys in their order.
+    /// Revokes a lease, and deletes its keys in order.
     ///
     /// # Errors
-    /// If there is no such lease.
+    /// There is no such lease.
     pub fn revoke(
         &mut self,
         request: &LeaseRevokeRequest,
@@ -140,18 +140,19 @@ impl Keyspace {
             records.pop();
         }
         let state = self.image.state_mut();
-        // Without it, the keys need not be detached one by one.
+        // Remove the lease first, so that its keys need not be detached one by one.
         state.leases.remove(&sort_key(request.id));
         let mut writer = WriteTxn::new(state, 0);
         writer.delete(records);
         Ok(WriteResult { response: LeaseRevokeResponse::default(), changes: writer.into_changes() })
     }
 
-    /// Notes what is left of leases. Those that do not exist are skipped. For the ID 0, the number is
-    /// the seconds that have passed for all leases.
+    /// Records the remaining TTLs of leases, and skips unknown leases. For the ID 0,
+    /// `remaining_ttl` instead holds the seconds that have elapsed for all leases.
     pub fn checkpoint(&mut self, request: &LeaseCheckpointRequest) {
         for checkpoint in &request.checkpoints {
-            let (remaining_ttl, clock) = (checkpoint.remaining_ttl, self.image.state().lease_clock);
+            let remaining_ttl = checkpoint.remaining_ttl;
+            let clock = self.image.state().lease_clock;
             if checkpoint.id == 0 {
                 self.image.state_mut().lease_clock = clock.saturating_add(remaining_ttl.max(0));
             } else if let Some(lease) = self.image.lease(checkpoint.id) {
@@ -167,7 +168,7 @@ impl KeyspaceState {
         self.leases.get(&sort_key(id))
     }
 
-    /// Moves a key to the lease that its new record names, from the lease `before`; 0 is none.
+    /// Moves a key from the lease `before` to the lease of its new record. 0 means no lease.
     pub(super) fn attach(&mut self, record: &KeyRecord, before: i64) {
         let lease_id = record.lease();
         if before != 0

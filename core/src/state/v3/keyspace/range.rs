@@ -1,42 +1,37 @@
-//! Reading keys, at any revision that is not compacted.
+//! Range reads of the v3 keyspace, at any revision that is not compacted.
 
 use alloc::vec::Vec;
 use core::ops::ControlFlow;
 
-use super::KeyspaceError;
-use super::image::{KeyspaceImage, KeyspaceState};
 use super::record::{KeyRecord, RecordMeta};
+use super::{KeyspaceError, KeyspaceImage, KeyspaceState};
 use crate::proto::kv::{KeyValue, RangeRequest, RangeResponse, SortOrder, SortTarget};
 use crate::state::span::KeySpan;
 use crate::state::tree::SubtreeStats;
 
-/// To look at one key takes about as long as to find what this many changes did to a span.
+/// Visiting one key costs about as much as computing the key count delta of this many changes.
 const CHANGES_PER_KEY: u64 = if cfg!(test) { 4 } else { 100 };
 
 impl KeyspaceImage {
-    /// Reads a key or a range of keys. The answer has no header.
+    /// Reads a key or a range of keys. The response has no header.
     ///
     /// # Errors
-    /// If the revision is compacted, or is in the future.
+    /// The revision is compacted, or in the future.
     pub fn range(&self, request: &RangeRequest) -> Result<RangeResponse, KeyspaceError> {
         self.state().range(request)
     }
 
-    /// The keys of a range in their order, as long as `keep_going` returns true. It sees each key that is
-    /// taken. Of the request, the range, the revision, the filters and `keys_only` count.
+    /// Returns the keys of a range in order, up to and including the first for which `keep_going`
+    /// returns false. Uses only the range, revision, filters and `keys_only` of the request.
     pub(crate) fn range_while(
         &self,
         request: &RangeRequest,
         mut keep_going: impl FnMut(&KeyValue) -> bool,
     ) -> Vec<KeyValue> {
         let state = self.state();
-        let span = KeySpan::new(&request.key, &request.range_end);
         let revision = if request.revision > 0 { request.revision } else { state.revision };
         let mut kvs = Vec::new();
-        state.visit(span, revision, false, request.min_mod_revision, |record| {
-            if !passes_filters(request, record) {
-                return ControlFlow::Continue(());
-            }
+        state.visit_matching(request, revision, SortOrder::Ascend, |record| {
             let kv = to_key_value(request, record);
             let keep_going = keep_going(&kv);
             kvs.push(kv);
@@ -60,7 +55,7 @@ impl KeyspaceState {
             Vec::from_iter(record.filter(include))
         } else {
             response.count = i64::try_from(self.count(span, revision)).unwrap_or(i64::MAX);
-            let (records, more) = self.select(request, span, revision);
+            let (records, more) = self.select(request, revision);
             response.more = more;
             records
         };
@@ -68,7 +63,7 @@ impl KeyspaceState {
         Ok(response)
     }
 
-    /// The revision that a request means.
+    /// Validates the revision of a request. Zero or less means the current revision.
     pub(super) fn resolve_revision(&self, revision: i64) -> Result<i64, KeyspaceError> {
         match revision {
             ..=0 => Ok(self.revision),
@@ -78,13 +73,13 @@ impl KeyspaceState {
         }
     }
 
-    /// How many keys there are in a span at a revision.
+    /// Counts the keys in `span` at `revision`.
     pub(super) fn count(&self, span: KeySpan<'_>, revision: i64) -> usize {
         let current = self.keys.count(span);
         let next = revision.saturating_add(1);
         if self.history.len_since(next) / CHANGES_PER_KEY > current as u64 {
             let mut count = 0;
-            self.visit(span, revision, false, i64::MIN, |_| {
+            self.visit(span, revision, |_| {
                 count += 1;
                 ControlFlow::Continue(())
             });
@@ -93,13 +88,36 @@ impl KeyspaceState {
         usize::try_from(current as i64 - self.history.key_delta_since(next, span)).unwrap_or(0)
     }
 
-    /// Visits the keys of a span as they were at a revision, in order or `backwards`, until `visit`
-    /// breaks. Keys whose last change is older than `newest` may be left out.
+    /// Visits the keys of `span` at `revision` in ascending order, until `visit` breaks.
     pub(super) fn visit<'a>(
         &'a self,
         span: KeySpan<'_>,
         revision: i64,
-        backwards: bool,
+        visit: impl FnMut(&'a KeyRecord) -> ControlFlow<()>,
+    ) {
+        self.walk(span, revision, SortOrder::Ascend, i64::MIN, visit);
+    }
+
+    /// Visits the keys at `revision` that match the range and filters of `request`.
+    pub(super) fn visit_matching<'a>(
+        &'a self,
+        request: &RangeRequest,
+        revision: i64,
+        order: SortOrder,
+        mut visit: impl FnMut(&'a KeyRecord) -> ControlFlow<()>,
+    ) {
+        let span = KeySpan::new(&request.key, &request.range_end);
+        self.walk(span, revision, order, request.min_mod_revision, |record| {
+            if passes_filters(request, record) { visit(record) } else { ControlFlow::Continue(()) }
+        });
+    }
+
+    /// May skip keys that were last modified before `min_revision`.
+    fn walk<'a>(
+        &'a self,
+        span: KeySpan<'_>,
+        revision: i64,
+        order: SortOrder,
         min_revision: i64,
         mut visit: impl FnMut(&'a KeyRecord) -> ControlFlow<()>,
     ) {
@@ -114,33 +132,27 @@ impl KeyspaceState {
         let should_descend = |summary: SubtreeStats| {
             summary.max_rev >= min_revision && (summary.live > 0 || summary.max_rev > revision)
         };
-        let _ = self.keys.walk(span, backwards, should_descend, &mut visit_record);
+        let _ =
+            self.keys.walk(span, order == SortOrder::Descend, should_descend, &mut visit_record);
     }
 
-    /// The records of an answer, and whether the limit has cut some off.
-    fn select(
-        &self,
-        request: &RangeRequest,
-        span: KeySpan<'_>,
-        revision: i64,
-    ) -> (Vec<&KeyRecord>, bool) {
+    /// Returns the records for a response, and whether the limit truncated them.
+    fn select(&self, request: &RangeRequest, revision: i64) -> (Vec<&KeyRecord>, bool) {
         if request.count_only {
             return (Vec::new(), false);
         }
         let target = request.sort_target();
         let descending = request.sort_order() == SortOrder::Descend;
-        let in_order = target == SortTarget::Key;
+        let by_key = target == SortTarget::Key;
         let limit = usize::try_from(request.limit).ok().filter(|limit| *limit > 0);
         let limit = limit.unwrap_or(usize::MAX);
-        // If the request names no order, etcd reads one key more than the limit, and sorts only these.
+        // Without a sort order or filter, etcd reads `limit + 1` keys and sorts only those.
         let sorts_all = request.sort_order() != SortOrder::None || is_filtered(request);
-        let max_records = if in_order || !sorts_all { limit.saturating_add(1) } else { usize::MAX };
+        let max_records = if by_key || !sorts_all { limit.saturating_add(1) } else { usize::MAX };
         let mut records = Vec::new();
-        let backwards = in_order && descending;
-        self.visit(span, revision, backwards, request.min_mod_revision, |record| {
-            if passes_filters(request, record) {
-                records.push(record);
-            }
+        let order = if by_key { request.sort_order() } else { SortOrder::Ascend };
+        self.visit_matching(request, revision, order, |record| {
+            records.push(record);
             if records.len() < max_records {
                 ControlFlow::Continue(())
             } else {
@@ -153,8 +165,8 @@ impl KeyspaceState {
                 records.iter().map(|record| (record.value(), *record)).collect();
             keyed.sort_by(|(a, _), (b, _)| if descending { b.cmp(a) } else { a.cmp(b) });
             records = keyed.into_iter().map(|(_, record)| record).collect();
-        } else if !in_order {
-            // Keys that are equal in this respect stay in their order.
+        } else if !by_key {
+            // The sort is stable, so ties stay in key order.
             records.sort_by(|a, b| {
                 let (a, b) = if descending { (b, a) } else { (a, b) };
                 match target {
@@ -171,12 +183,10 @@ impl KeyspaceState {
     }
 }
 
-/// A key as the request wants to see it.
 fn to_key_value(request: &RangeRequest, record: &KeyRecord) -> KeyValue {
     if request.keys_only { record.to_kv_without_value() } else { record.to_kv() }
 }
 
-/// Whether a request has filters.
 const fn is_filtered(request: &RangeRequest) -> bool {
     request.min_mod_revision != 0
         || request.max_mod_revision != 0
@@ -184,8 +194,7 @@ const fn is_filtered(request: &RangeRequest) -> bool {
         || request.max_create_revision != 0
 }
 
-/// Whether a key passes the filters of a request.
-pub(super) fn passes_filters(request: &RangeRequest, kv: &RecordMeta) -> bool {
+fn passes_filters(request: &RangeRequest, kv: &RecordMeta) -> bool {
     let within =
         |revision, min, max| (min == 0 || revision >= min) && (max == 0 || revision <= max);
     within(kv.mod_revision, request.min_mod_revision, request.max_mod_revision)

@@ -1,7 +1,7 @@
-//! One write or deletion of a key.
+//! The in-memory record of one version of a v3 key: a put or a tombstone.
 //!
-//! A million small keys take most of a member's memory. So a record is one piece of memory, in which
-//! the key and the value follow the numbers. What few records have is apart.
+//! Millions of small keys can dominate a member's memory. So a record is a single allocation, with
+//! key and value after the header. Rarely used fields are in a separate allocation.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -13,78 +13,78 @@ use once_cell::race::OnceBox;
 use serde::{Deserialize, Serialize};
 use triomphe::ThinArc;
 
-use super::segment::SegmentId;
-use super::value::LongValue;
+use super::value::{LongValue, SegmentId};
 use crate::proto::kv::KeyValue;
 use crate::state::tree::TreeEntry;
 
-/// Records share keys from this length on. It is the first length that does not fit in a byte with
-/// [`EXTERNAL_KEY`].
+/// Keys of at least this length are stored outside the record, and shared between records.
 const LONG_KEY_LEN: usize = EXTERNAL_KEY as usize;
 
-/// What a record has in place of the length of a long key.
+/// The length byte of a record whose key is stored outside it.
 const EXTERNAL_KEY: u8 = u8::MAX;
 
-/// Values from this size on are outside the record: readers share them, and they can stay on disk.
-/// For shorter ones, the reference would take about as much memory as the value.
+/// Values of at least this length are stored outside the record, so that readers can share them and
+/// they can stay on disk. For shorter values, the reference would cost about as much as the value.
 pub(super) const LONG_VALUE_LEN: usize = 128;
 
-/// Values from this size on are not copied, if they are most of their log entry. The entry itself may
-/// be a slice of a message with many entries, so it takes a large value to be worth that memory.
+/// Values of at least this length are not copied if they make up most of their log entry. The entry
+/// may be a slice of a message with many entries, which only a large value justifies keeping alive.
 const SHARED_VALUE_LEN: usize = 1 << 16;
 
-/// About how many bytes a record takes in the tree and in the history. It was measured.
+/// The measured, approximate overhead of a record in the tree and the history, in bytes.
 const INDEX_OVERHEAD: usize = 120;
 
-/// A key after one change. The tree, the history and the lease share it: a clone is cheap.
+/// The approximate overhead of a record in a segment, in bytes.
+pub(super) const SEGMENT_OVERHEAD: usize = 12;
+
+/// One version of a key, shared by the tree, the history and the lease. Cloning is cheap.
 #[derive(Clone)]
 pub(super) struct KeyRecord(ThinArc<RecordHeader, u8>);
 
-/// Identifies a record on every member. Records are made in this order.
+/// The revision and sub-revision of a record, which identify and order it on every member.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct RecordId {
     pub(crate) revision: i64,
-    /// The number of the change within its revision.
     pub(crate) sub: u32,
 }
 
-/// The numbers of a record. Those that clients see have the names of [`KeyValue`]; after a deletion,
-/// only `mod_revision` is there.
+/// The metadata of a record, named as in [`KeyValue`]. A tombstone has version and create revision
+/// 0.
 #[derive(Clone, Copy, Default)]
 pub(super) struct RecordMeta {
     pub(super) create_revision: i64,
     pub(super) mod_revision: i64,
     pub(super) version: i64,
-    /// The position of the change in the history; 0 if it was never there.
+    /// The position in the history, or 0 if the record was loaded as older than the history.
     pub(super) position: u64,
-    /// The number of the change within its revision.
+    /// The sub-revision: the index of the change within its revision.
     pub(super) sub: u32,
-    /// How many changes of the key came before it, as far as is known.
+    /// The number of known earlier changes of the key.
     pub(super) depth: u32,
 }
 
-/// What comes before the key and the value. The first byte after it is the length of the key.
+/// Precedes the inline bytes, which are the key's length (1 byte), the key and the value.
 struct RecordHeader {
     meta: RecordMeta,
     extra: OnceBox<RecordExtra>,
 }
 
-/// What few records have.
+/// The fields that most records do not need.
 #[derive(Default)]
 struct RecordExtra {
     lease: i64,
-    /// A long value; otherwise empty.
+    /// Empty if the value is inline.
     value: LongValue,
-    /// A long key, or the copy of a short one that [`KeyRecord::shared_key`] has made.
+    /// A long key, or the copy of a short key made by [`KeyRecord::shared_key`].
     key: OnceBox<Bytes>,
 }
 
-/// A key or a value, as a record gets it.
+/// A key or value that is passed to or from a record.
 #[derive(Clone)]
 pub(super) enum Payload<'a> {
-    /// The record makes a copy.
+    /// Copied into the record.
     Inline(&'a [u8]),
-    /// The record shares the memory.
+    /// Shared with the record.
     Shared(Bytes),
 }
 
@@ -97,8 +97,8 @@ impl<'a> Payload<'a> {
         Self::new(value, LONG_VALUE_LEN)
     }
 
-    /// A value that is a slice of a request with the length `request_len`. If the value is most of it, it is
-    /// shared. Otherwise it is copied, so that small values do not keep large requests in memory.
+    /// Wraps a value that is a slice of a request. It is shared only if it is large and makes up
+    /// most of the request, so that small values do not keep large requests in memory.
     pub(super) fn from_request(value: &'a Bytes, request_len: usize) -> Self {
         if value.len() >= SHARED_VALUE_LEN && value.len() >= request_len / 2 {
             return Self::Shared(value.clone());
@@ -106,7 +106,7 @@ impl<'a> Payload<'a> {
         Self::value(value)
     }
 
-    /// A value that is a slice of `file`. A long one is not copied.
+    /// Wraps a value that is a slice of `file`. A long value is shared.
     pub(super) fn from_file(file: &Bytes, value: &'a [u8]) -> Self {
         if value.len() < LONG_VALUE_LEN {
             Self::Inline(value)
@@ -120,6 +120,13 @@ impl<'a> Payload<'a> {
             Self::Inline(bytes)
         } else {
             Self::Shared(Bytes::copy_from_slice(bytes))
+        }
+    }
+
+    fn into_bytes(self) -> Bytes {
+        match self {
+            Self::Inline(bytes) => Bytes::copy_from_slice(bytes),
+            Self::Shared(bytes) => bytes,
         }
     }
 }
@@ -136,11 +143,14 @@ impl Deref for Payload<'_> {
 }
 
 impl KeyRecord {
-    /// A record with a key and value. Use an empty value and no lease for a deletion.
+    /// Creates a record. A tombstone takes an empty value and the lease 0.
     pub(super) fn new(meta: RecordMeta, key: Payload<'_>, value: Payload<'_>, lease: i64) -> Self {
         let mut extra = RecordExtra { lease, ..RecordExtra::default() };
         let (key_len, key) = match key {
-            Payload::Inline(key) => (key.len() as u8, key),
+            Payload::Inline(key) => {
+                assert!(key.len() < LONG_KEY_LEN, "a long key must be shared");
+                (key.len() as u8, key)
+            }
             Payload::Shared(key) => {
                 extra.key = OnceBox::with_value(Box::new(key));
                 (EXTERNAL_KEY, &b""[..])
@@ -171,7 +181,7 @@ impl KeyRecord {
         RecordId { revision: self.mod_revision, sub: self.sub }
     }
 
-    /// The value. A long one may have to be read from the disk.
+    /// Returns the value. A long value may be read from disk.
     pub(super) fn value(&self) -> Payload<'_> {
         match self.long_value() {
             Some(value) => Payload::Shared(value.get()),
@@ -179,20 +189,25 @@ impl KeyRecord {
         }
     }
 
-    /// The length of the value, without reading it.
+    /// Returns the length of the value without reading it.
     pub(super) fn value_len(&self) -> usize {
         self.long_value().map_or_else(|| self.inline_parts().1.len(), LongValue::len)
     }
 
-    /// How many of its [`bytes`](Self::bytes) can stay on disk.
+    /// Returns the part of [`bytes`](Self::bytes) that can stay on disk.
     pub(super) fn disk_bytes(&self) -> u64 {
         self.long_value().map_or(0, LongValue::len) as u64
     }
 
-    /// How many of its [`bytes`](Self::bytes) are on the heap now.
+    /// Returns the part of [`bytes`](Self::bytes) that is currently on the heap.
     pub(super) fn heap_bytes(&self) -> u64 {
         let stored = self.long_value().is_some_and(LongValue::is_in_segment);
         self.bytes() - if stored { self.disk_bytes() } else { 0 }
+    }
+
+    /// Returns the approximate size of the record in a segment.
+    pub(super) fn segment_bytes(&self) -> usize {
+        self.key().len() + self.value_len() + SEGMENT_OVERHEAD
     }
 
     /// Moves a long value into a segment: see [`LongValue::relocate`].
@@ -202,19 +217,17 @@ impl KeyRecord {
         }
     }
 
-    /// The lease; 0 for none.
+    /// Returns the lease ID, or 0 for none.
     pub(super) fn lease(&self) -> i64 {
         self.extra().map_or(0, |extra| extra.lease)
     }
 
-    /// The key as it is shared. The first call for a short key takes memory that stays as long as the
-    /// record does.
+    /// For a short key, the first call allocates a copy that lives as long as the record.
     pub(super) fn shared_key(&self) -> &Bytes {
         let extra = self.0.header.header.extra.get_or_init(Box::default);
         extra.key.get_or_init(|| Box::new(Bytes::copy_from_slice(self.key())))
     }
 
-    /// The key for another record.
     pub(super) fn key_payload(&self) -> Payload<'_> {
         match self.0.slice.first() {
             Some(&EXTERNAL_KEY) => Payload::Shared(self.shared_key().clone()),
@@ -222,41 +235,28 @@ impl KeyRecord {
         }
     }
 
-    /// Whether the key exists after the change.
+    /// Whether this is a put rather than a tombstone.
     pub(super) fn is_live(&self) -> bool {
         self.version > 0
     }
 
-    /// About how many bytes it takes, in memory and on disk together.
+    /// Returns the approximate total size, in memory and on disk.
     pub(super) fn bytes(&self) -> u64 {
         let extra = if self.extra().is_some() { mem::size_of::<RecordExtra>() } else { 0 };
-        (self.key().len()
-            + self.value_len()
-            + mem::size_of::<RecordHeader>()
-            + extra
-            + INDEX_OVERHEAD) as u64
+        let overhead = mem::size_of::<RecordHeader>() + extra + INDEX_OVERHEAD;
+        (self.key().len() + self.value_len() + overhead) as u64
     }
 
-    /// The key as clients see it.
     pub(super) fn to_kv(&self) -> KeyValue {
-        let value = match self.value() {
-            Payload::Inline(value) => Bytes::copy_from_slice(value),
-            Payload::Shared(value) => value,
-        };
-        KeyValue { value, ..self.to_kv_without_value() }
+        KeyValue { value: self.value().into_bytes(), ..self.to_kv_without_value() }
     }
 
-    /// The key as clients see it, but for the value.
     pub(super) fn to_kv_without_value(&self) -> KeyValue {
         let RecordMeta { create_revision, mod_revision, version, .. } = **self;
-        // The first clone of a text takes memory that stays as long as the text does. So short keys
-        // are copied.
-        let key = match self.key_payload() {
-            Payload::Inline(key) => Bytes::copy_from_slice(key),
-            Payload::Shared(key) => key,
-        };
-        let (value, lease) = (Bytes::new(), self.lease());
-        KeyValue { key, create_revision, mod_revision, version, value, lease }
+        // Short keys are copied, because `shared_key` would allocate for the life of the record.
+        let key = self.key_payload().into_bytes();
+        let lease = self.lease();
+        KeyValue { key, create_revision, mod_revision, version, value: Bytes::new(), lease }
     }
 
     fn extra(&self) -> Option<&RecordExtra> {
@@ -268,7 +268,7 @@ impl KeyRecord {
         (value.len() > 0).then_some(value)
     }
 
-    /// The key, and the value if it is short.
+    /// Returns the key, and the value if it is inline.
     fn inline_parts(&self) -> (&[u8], &[u8]) {
         let (len, rest) = self.0.slice.split_first().unwrap_or((&0, &[]));
         match *len {
@@ -311,8 +311,8 @@ mod tests {
 
     #[test]
     fn record_header_stays_small() {
-        // With what counts the references, the length of the texts and two texts of 14 bytes, it has
-        // 93 bytes. The allocator has pieces of 96.
+        // With the reference count, the slice length, and a key and value of 14 bytes each, a
+        // record takes 93 bytes. The allocator's size class is 96.
         assert_eq!(mem::size_of::<RecordHeader>(), 48);
         assert_eq!(mem::size_of::<RecordExtra>(), 64);
         assert_eq!(mem::size_of::<Option<KeyRecord>>(), mem::size_of::<usize>());
@@ -332,7 +332,8 @@ mod tests {
         for (key_len, value_len) in
             lengths.iter().flat_map(|key| lengths.map(|value| (*key, value)))
         {
-            let (key, value) = (vec![b'k'; key_len], vec![b'v'; value_len]);
+            let key = vec![b'k'; key_len];
+            let value = vec![b'v'; value_len];
             for lease in [0, 7] {
                 let meta = RecordMeta { version: 1, ..RecordMeta::default() };
                 let first = KeyRecord::new(meta, Payload::key(&key), Payload::value(&value), lease);

@@ -1,4 +1,4 @@
-//! The records of the keyspace as etcd has them in its database.
+//! Iterates over the keyspace as the rows of etcd's `key` bucket, for snapshots and checkpoints.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -8,24 +8,22 @@ use core::ops::{ControlFlow, Deref};
 use bytes::Bytes;
 use prost::Message as _;
 
-use super::KeyChange;
-use super::image::KeyspaceImage;
 use super::record::KeyRecord;
+use super::{KeyChange, KeyspaceImage};
 use crate::proto::kv::KeyValue;
 use crate::state::span::KeySpan;
 use crate::state::tree::SubtreeStats;
 
-/// How many records [`KeyRows`] keeps together.
 const BATCH_RECORDS: usize = 4096;
 
-/// A record, as a key and a value.
+/// A row of etcd's `key` bucket.
 #[derive(Clone)]
 pub struct KeyRow {
     key: RowKey,
     pub(super) record: KeyRecord,
 }
 
-/// The revision of a change, `_`, and its place within the revision. `t` follows after a deletion.
+/// The revision, `_` and the sub-revision, followed by `t` for a tombstone.
 #[derive(Clone, Copy)]
 pub(super) struct RowKey([u8; 18]);
 
@@ -58,22 +56,22 @@ impl KeyRecord {
 }
 
 impl KeyRow {
-    /// The key, which is in the order of the changes.
+    /// Returns the row's key, which sorts in revision order.
     pub fn key(&self) -> &[u8] {
         &self.key
     }
 
-    /// The value. That of a deletion has only the name of the key.
+    /// Returns the row's value. For a tombstone, only `key` is set.
     pub fn value(&self) -> KeyValue {
         self.record.row_value()
     }
 
-    /// The name of the key, and the length of its value, which is not read.
+    /// Returns the client's key and the length of its value, without reading the value.
     pub(crate) fn key_and_value_len(&self) -> (&[u8], usize) {
         (self.record.key(), self.record.value_len())
     }
 
-    /// The length of the encoded [`value`](Self::value). A value on disk is not read for it.
+    /// Returns the encoded length of [`value`](Self::value), without reading from disk.
     pub(crate) fn encoded_len(&self) -> usize {
         match self.record.value_len() {
             0 => self.value().encoded_len(),
@@ -90,16 +88,16 @@ impl KeyRow {
 #[derive(Clone)]
 pub struct KeyRows {
     image: KeyspaceImage,
-    /// The records from before the last compaction that still count, in reverse order. They are let go
-    /// batch by batch: to drop a million at once would take long. A clone shares the batches.
+    /// The remaining records that precede the history, in reverse order. They are freed in batches,
+    /// because dropping a million at once would be slow. Clones share the batches.
     base: Vec<Arc<Vec<KeyRecord>>>,
-    /// The position in the history from which on changes are left.
+    /// The position of the next change in the history.
     next: u64,
 }
 
 impl KeyspaceImage {
-    /// The rows that etcd has after the same history. This sorts the keys that were not changed since
-    /// the last compaction.
+    /// Returns the rows that etcd would have after the same history. This sorts all keys that have
+    /// not changed since the last compaction.
     pub fn rows(&self) -> KeyRows {
         let state = self.state();
         let base: Vec<_> = if state.compacted > 0 {
@@ -111,11 +109,11 @@ impl KeyspaceImage {
         KeyRows::new(self, base, next)
     }
 
-    /// All records after a revision that the image consists of, whether they are compacted or not.
+    /// Returns all records after `revision` that the image holds, whether compacted or not.
     pub(crate) fn rows_after(&self, revision: i64) -> KeyRows {
         let state = self.state();
         let mut base: Vec<KeyRecord> = Vec::new();
-        // Otherwise the history has them all.
+        // Records outside the history exist only if it begins after `revision`.
         if state.history.first().is_none_or(|first| first.revision() > revision) {
             let mut keep = |record: &KeyRecord| {
                 let is_swept = state.history.get(record.position).is_none();
@@ -123,7 +121,9 @@ impl KeyspaceImage {
                     base.push(record.clone());
                 }
             };
-            self.changes(i64::MIN).filter_map(KeyChange::before).for_each(&mut keep);
+            for before in self.changes(i64::MIN).filter_map(KeyChange::before) {
+                keep(before);
+            }
             let is_new = |summary: SubtreeStats| summary.max_rev > revision;
             let _ = state.keys.walk(KeySpan::ALL, false, is_new, &mut |record| {
                 keep(record);
@@ -156,19 +156,17 @@ impl Iterator for KeyRows {
     type Item = KeyRow;
 
     fn next(&mut self) -> Option<KeyRow> {
-        let record = if let Some(record) = self.next_base() {
-            record
-        } else {
+        let record = self.next_base().or_else(|| {
             let change = self.image.state().history.get(self.next)?;
             self.next += 1;
-            change.after().clone()
-        };
+            Some(change.after().clone())
+        })?;
         Some(KeyRow { key: record.row_key(), record })
     }
 }
 
 impl fmt::Debug for KeyRows {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Rows").field("image", &self.image).finish_non_exhaustive()
+        f.debug_struct("KeyRows").field("image", &self.image).finish_non_exhaustive()
     }
 }

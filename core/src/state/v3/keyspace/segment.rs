@@ -1,26 +1,23 @@
-//! Segments: immutable files with records, in the order in which the records were made.
+//! The format of segments: the immutable files in which checkpoints store v3 records, oldest first.
 //!
 //! ```text
 //! segment = "QUORSEG\n" values index index_offset:8
-//! values  = { value crc:4 }                               for each record that is no deletion
+//! values  = { value crc:4 }                               for each record except tombstones
 //! index   = { revision sub key_length key version put? }  for each record
 //! put     = age lease value_length                        unless the version is 0
 //! ```
 //!
-//! - Numbers with a size are little-endian. The others are varints as in protobuf.
-//! - `revision` is the difference to the record before, and `age` that to the key's creation.
-//! - The [ID](SegmentId) of a segment is its name and its checksum: the SipHash-1-3, with a key of zeros,
-//!   of the CRCs and then of the index. Equal segments have the same name on every member.
-//! - Each value has its own CRC-32, so it can be checked whenever it is read.
-//!
-//! The snapshot file that lists a segment has the format version.
+//! - Fixed-size numbers are little-endian, and all others are protobuf varints.
+//! - `revision` is a delta to the previous record, and `age` is the delta to the create revision.
+//! - The [ID](SegmentId) is both name and checksum: the SipHash-1-3, with a zero key, of the CRCs
+//!   followed by the index. So equal segments have the same name on every member.
+//! - Each value has its own CRC-32, which is checked on every read.
+//! - The format version is stored in the snapshot file that lists the segment.
 
 mod restore;
 #[cfg(test)]
 mod tests;
 
-use alloc::format;
-use alloc::string::String;
 use alloc::vec::Vec;
 use core::hash::Hasher as _;
 use core::num::NonZeroU64;
@@ -30,71 +27,35 @@ use prost::encoding::{decode_varint, encode_varint};
 use serde::{Deserialize, Serialize};
 use siphasher::sip::SipHasher13;
 
+pub(crate) use super::value::{DIR, SegmentId};
 pub(crate) use restore::{Outline, SegmentLoader};
 
-use super::record::RecordId;
+use super::record::{RecordId, SEGMENT_OVERHEAD};
 use super::rows::KeyRows;
-
-/// Where the segments are, relative to the data directory.
-pub(crate) const DIR: &str = "quorate/segments";
+use super::value::{CRC_LEN, is_intact};
 
 /// The first bytes of a segment.
 pub(crate) const MAGIC: &[u8; 8] = b"QUORSEG\n";
 
-/// Bytes of the checksum after a value.
-pub(super) const CRC_LEN: usize = 4;
-
-/// About how many bytes a record takes besides its key and value.
-pub(super) const RECORD_OVERHEAD: usize = 12;
-
-/// The name and checksum of a segment.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(crate) struct SegmentId(pub(crate) NonZeroU64);
-
-impl SegmentId {
-    fn of(hasher: &SipHasher13) -> Self {
-        Self(NonZeroU64::new(hasher.finish()).unwrap_or(NonZeroU64::MIN))
-    }
-
-    /// The name of the file.
-    pub(crate) fn name(self) -> String {
-        format!("{:016x}.seg", self.0)
-    }
-
-    /// The file, relative to the data directory.
-    pub(crate) fn path(self) -> String {
-        format!("{DIR}/{}", self.name())
-    }
-
-    /// Reads a [`name`](Self::name). `None` for every other text.
-    pub(crate) fn parse(name: &str) -> Option<Self> {
-        let number = u64::from_str_radix(name.strip_suffix(".seg")?, 16).ok()?;
-        Some(Self(NonZeroU64::new(number)?)).filter(|id| id.name() == name)
-    }
-}
-
-/// A segment that was just encoded.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct EncodedSegment {
     pub(crate) id: SegmentId,
     #[serde(with = "crate::base::sparse")]
     pub(crate) bytes: Bytes,
-    /// Its last record.
+    /// The ID of the last record.
     pub(crate) last: RecordId,
-    /// How many records it has.
     pub(crate) records: u64,
 }
 
-/// A record as a segment has it.
 #[derive(Clone, Copy)]
 struct SegmentRecord<'a> {
     id: RecordId,
     key: &'a [u8],
-    /// 0 for a deletion.
+    /// 0 for a tombstone.
     version: i64,
     create_revision: i64,
     lease: i64,
-    /// The value and its CRC. Empty for a deletion.
+    /// The value and its CRC. Empty for a tombstone.
     stored: &'a [u8],
 }
 
@@ -104,24 +65,22 @@ impl<'a> SegmentRecord<'a> {
     }
 }
 
-/// Whether a value matches the CRC that follows it.
-pub(super) fn is_intact(stored: &[u8]) -> bool {
-    stored
-        .split_last_chunk()
-        .is_some_and(|(value, crc)| crc32fast::hash(value).to_le_bytes() == *crc)
+fn segment_id(hasher: &SipHasher13) -> SegmentId {
+    SegmentId(NonZeroU64::new(hasher.finish()).unwrap_or(NonZeroU64::MIN))
 }
 
-/// Encodes the next rows, until the segment has about `limit` bytes. `None` if no row is left.
+/// Encodes the next rows into a segment of about `limit` bytes. Returns `None` if no row is left.
 pub(crate) fn encode(rows: &mut KeyRows, limit: usize) -> Option<EncodedSegment> {
-    // The rows come first, so that the buffer has its final size from the start.
-    let (mut records, mut bytes) = (Vec::new(), 0);
+    // Collect the rows first, so that the buffer is allocated only once.
+    let mut records = Vec::new();
+    let mut bytes = 0;
     while bytes < limit.max(1)
         && let Some(row) = rows.next()
     {
-        bytes += row.record.key().len() + row.record.value_len() + RECORD_OVERHEAD;
+        bytes += row.record.segment_bytes();
         records.push(row.record);
     }
-    let mut writer = SegmentEncoder::new(bytes + records.len() * RECORD_OVERHEAD);
+    let mut writer = SegmentEncoder::new(bytes + records.len() * SEGMENT_OVERHEAD);
     for record in &records {
         let item = SegmentRecord {
             id: record.id(),
@@ -136,8 +95,8 @@ pub(crate) fn encode(rows: &mut KeyRows, limit: usize) -> Option<EncodedSegment>
     writer.finish()
 }
 
-/// One segment with the records of consecutive `segments`, except those that are listed with each, in
-/// order. The segments were [verified](verify). `None` if no record is left.
+/// Merges consecutive, [verified](verify) segments into one. Each comes with the sorted IDs of the
+/// records to drop. Returns `None` if no record is left.
 pub(crate) fn merge<'a>(
     segments: impl IntoIterator<Item = (&'a [u8], Vec<RecordId>)>,
     capacity: usize,
@@ -154,7 +113,8 @@ pub(crate) fn merge<'a>(
 /// Whether `segment` is the undamaged content of the segment `id`.
 pub(crate) fn verify(id: SegmentId, segment: &[u8]) -> bool {
     let Some(mut items) = SegmentReader::new(segment) else { return false };
-    let (index, mut hasher) = (items.index, SipHasher13::new());
+    let index = items.index;
+    let mut hasher = SipHasher13::new();
     for item in items.by_ref().filter(|item| item.version > 0) {
         if !is_intact(item.stored) {
             return false;
@@ -162,10 +122,10 @@ pub(crate) fn verify(id: SegmentId, segment: &[u8]) -> bool {
         hasher.write(&item.stored[item.value().len()..]);
     }
     hasher.write(index);
-    items.values.is_empty() && SegmentId::of(&hasher) == id
+    items.values.is_empty() && segment_id(&hasher) == id
 }
 
-/// The records of a verified segment, except the `dropped` ones, which are in order.
+/// Returns the records of a verified segment, except those in the sorted list `dropped`.
 fn live_records(segment: &[u8], dropped: Vec<RecordId>) -> impl Iterator<Item = SegmentRecord<'_>> {
     let mut dropped = dropped.into_iter().peekable();
     let items = SegmentReader::new(segment).into_iter().flatten();
@@ -215,16 +175,12 @@ impl SegmentEncoder {
         hasher.write(&index);
         out.put_slice(&index);
         out.put_u64_le(index_offset);
-        (records > 0).then(|| EncodedSegment {
-            id: SegmentId::of(&hasher),
-            bytes: out.into(),
-            last,
-            records,
-        })
+        let id = segment_id(&hasher);
+        (records > 0).then(|| EncodedSegment { id, bytes: out.into(), last, records })
     }
 }
 
-/// Reads the index. It touches no value, and ends early where the index is malformed.
+/// Iterates over the index without touching any value. Stops early if the index is malformed.
 struct SegmentReader<'a> {
     values: &'a [u8],
     index: &'a [u8],

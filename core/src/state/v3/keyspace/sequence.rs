@@ -1,63 +1,54 @@
-//! A persistent queue with positions that never change.
+//! A persistent queue with stable positions, which stores the v3 history.
 //!
-//! Items are added at the end, and forgotten from the start. A clone is O(1), and never changes. An
-//! item is found by the digits of its position, in a tree whose nodes have one slot for each digit.
+//! Items are pushed at the back and popped from the front. Cloning is O(1). The queue is a radix
+//! tree: each digit of a position selects a slot in a node.
 
 use alloc::sync::Arc;
 use alloc::vec;
 use alloc::vec::Vec;
 
-/// How many bits of a position are one digit.
 const DIGIT_BITS: u32 = 5;
 
-/// The slots of a node.
 const SLOTS: usize = 1 << DIGIT_BITS;
 
 /// The position of the first item. No item has position 0.
 pub(super) const FIRST_POSITION: u64 = SLOTS as u64;
 
-/// A persistent queue.
 #[derive(Clone)]
 pub(super) struct PersistentQueue<T> {
     root: Arc<QueueNode<T>>,
-    /// How many levels there are above the items.
+    /// The number of levels above the leaves.
     height: u32,
-    /// The position of the first item that is kept.
+    /// The items have the positions `start..end`.
     start: u64,
-    /// The position of the next item.
     end: u64,
 }
 
 #[derive(Clone)]
 enum QueueNode<T> {
     Items(Vec<T>),
-    /// Nodes whose items are all forgotten are `None`.
+    /// A child is `None` once all its items are popped.
     Inner(Vec<Option<Arc<Self>>>),
 }
 
 impl<T: Clone> PersistentQueue<T> {
-    /// An empty queue.
     pub(super) fn new() -> Self {
         let root = Arc::new(QueueNode::Items(Vec::new()));
         Self { root, height: 0, start: FIRST_POSITION, end: FIRST_POSITION }
     }
 
-    /// The position of the first item that is kept.
     pub(super) fn start(&self) -> u64 {
         self.start
     }
 
-    /// The position that the next item will get.
     pub(super) fn end(&self) -> u64 {
         self.end
     }
 
-    /// The item at a position, unless it is forgotten or not there yet.
     pub(super) fn get(&self, at: u64) -> Option<&T> {
         self.rest_of_node(at).first()
     }
 
-    /// The items from a position on.
     pub(super) fn iter_from(&self, at: u64) -> impl Iterator<Item = &T> {
         let mut next = at.max(self.start);
         let mut items = [].iter();
@@ -71,8 +62,8 @@ impl<T: Clone> PersistentQueue<T> {
         })
     }
 
-    /// The position of the first item for which `before` is false. It is true for all items before
-    /// that. The last items are found fastest.
+    /// Like [`slice::partition_point`], but gallops from the back, so recent items are found
+    /// fastest.
     pub(super) fn partition_point(&self, before: impl Fn(&T) -> bool) -> u64 {
         let before = |at| self.get(at).is_some_and(&before);
         let (mut low, mut high) = (self.start, self.end);
@@ -97,7 +88,6 @@ impl<T: Clone> PersistentQueue<T> {
         low
     }
 
-    /// Adds an item at the end.
     pub(super) fn push(&mut self, item: T) {
         if self.end >> (DIGIT_BITS * (self.height + 1)) > 0 {
             self.root = Arc::new(QueueNode::Inner(vec![Some(self.root.clone())]));
@@ -105,27 +95,27 @@ impl<T: Clone> PersistentQueue<T> {
         }
         let mut node = &mut self.root;
         for level in (1..=self.height).rev() {
-            let QueueNode::Inner(nodes) = Arc::make_mut(node) else { return };
+            let QueueNode::Inner(nodes) = Arc::make_mut(node) else {
+                unreachable!("leaves are on level 0")
+            };
             let at = digit(self.end, level);
             if nodes.len() <= at {
                 nodes.resize(at + 1, None);
             }
-            node = nodes[at].get_or_insert_with(|| {
-                let items = Vec::with_capacity(SLOTS);
-                Arc::new(if level == 1 {
-                    QueueNode::Items(items)
-                } else {
-                    QueueNode::Inner(Vec::new())
-                })
+            node = nodes[at].get_or_insert_with(|| match level {
+                1 => Arc::new(QueueNode::Items(Vec::with_capacity(SLOTS))),
+                _ => Arc::new(QueueNode::Inner(Vec::new())),
             });
         }
-        if let QueueNode::Items(items) = Arc::make_mut(node) {
-            items.push(item);
-            self.end += 1;
-        }
+        let QueueNode::Items(items) = Arc::make_mut(node) else {
+            unreachable!("level 0 has only leaves")
+        };
+        assert_eq!(items.len(), digit(self.end, 0), "a position determines its slot");
+        items.push(item);
+        self.end += 1;
     }
 
-    /// Forgets the first item. Memory is freed once a whole node is forgotten.
+    /// Removes the first item. Memory is freed once a whole leaf is popped.
     pub(super) fn pop_front(&mut self) {
         if self.start == self.end {
             return;
@@ -151,7 +141,7 @@ impl<T: Clone> PersistentQueue<T> {
         }
     }
 
-    /// The items of one node from a position on. Empty if there is no item at the position.
+    /// Returns the items from position `at` to the end of its leaf. Empty if `at` is out of range.
     fn rest_of_node(&self, at: u64) -> &[T] {
         if !(self.start..self.end).contains(&at) {
             return &[];
@@ -169,7 +159,6 @@ impl<T: Clone> PersistentQueue<T> {
     }
 }
 
-/// The slot for a position on a level.
 fn digit(at: u64, level: u32) -> usize {
     (at >> (DIGIT_BITS * level)) as usize % SLOTS
 }

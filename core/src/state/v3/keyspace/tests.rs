@@ -1,4 +1,4 @@
-//! Tests of the whole.
+//! Generators and helpers for the tests of the v3 keyspace.
 
 mod checkpoints;
 mod etcd_quirks;
@@ -20,7 +20,6 @@ use crate::proto::kv::{
 };
 use crate::proto::lease::{LeaseGrantRequest, LeaseRevokeRequest};
 
-/// What happens to a keyspace.
 #[derive(Clone, Debug)]
 enum KeyspaceOp {
     /// Writes with one revision.
@@ -32,7 +31,7 @@ enum KeyspaceOp {
     Sweep(usize),
 }
 
-/// A value that is not copied.
+/// A value that is large enough to be shared with its request.
 static LARGE_VALUE: [u8; 70_000] = [b'v'; 70_000];
 
 fn any_key() -> impl Strategy<Value = Bytes> {
@@ -75,7 +74,7 @@ fn any_op() -> impl Strategy<Value = KeyspaceOp> {
 }
 
 impl Keyspace {
-    /// Returns whether the step was not refused.
+    /// Applies an operation, and returns whether it succeeded.
     fn apply_op(&mut self, step: &KeyspaceOp) -> bool {
         match step {
             KeyspaceOp::Write(writes) => match &writes[..] {

@@ -1,8 +1,8 @@
-//! Transactions.
+//! Executes the transactions of the v3 API.
 //!
-//! All conditions are judged first, those of nested transactions too, by the keys as they were
-//! before. That gives a plan. The plan is checked as a whole, then carried out; so a transaction
-//! never stops half-way. Transactions are nested at most as deep as their decoder allows.
+//! All compares, including nested ones, are evaluated against the state before the transaction.
+//! The resulting plan is validated as a whole and then executed, so a transaction never fails
+//! halfway. The protobuf decoder limits the nesting depth.
 
 use alloc::vec::Vec;
 use core::cmp::Ordering;
@@ -10,10 +10,9 @@ use core::ops::ControlFlow;
 
 use prost::Message as _;
 
-use super::image::KeyspaceState;
 use super::record::{KeyRecord, Payload};
 use super::write::WriteTxn;
-use super::{Keyspace, KeyspaceError, WriteResult};
+use super::{Keyspace, KeyspaceError, KeyspaceState, WriteResult};
 use crate::proto::ResponseHeader;
 use crate::proto::kv::{
     Compare, CompareResult, CompareTarget, DeleteRangeRequest, OpResponse, Operand, Operation,
@@ -22,10 +21,10 @@ use crate::proto::kv::{
 use crate::state::span::KeySpan;
 
 impl Keyspace {
-    /// Carries out a transaction.
+    /// Executes a transaction.
     ///
     /// # Errors
-    /// If one of its operations would fail. Then nothing is changed.
+    /// One of the operations would fail. The keyspace is unchanged.
     pub fn txn(&mut self, request: &TxnRequest) -> Result<WriteResult<TxnResponse>, KeyspaceError> {
         let state = self.image.state();
         let plan = TxnPlan::new(state, request);
@@ -37,7 +36,7 @@ impl Keyspace {
     }
 }
 
-/// The branches that are taken.
+/// The operations of the branches that the compares have selected.
 struct TxnPlan<'a> {
     succeeded: bool,
     steps: Vec<TxnOp<'a>>,
@@ -48,7 +47,7 @@ enum TxnOp<'a> {
     Put(&'a PutRequest),
     DeleteRange(&'a DeleteRangeRequest),
     Txn(TxnPlan<'a>),
-    /// An operation without a kind.
+    /// An operation whose `request` field is unset.
     Empty,
 }
 
@@ -73,7 +72,6 @@ impl<'a> TxnPlan<'a> {
         Self { succeeded, steps: branch.iter().enumerate().map(step).collect() }
     }
 
-    /// Checks all writes.
     fn check_puts(&self, state: &KeyspaceState) -> Result<(), KeyspaceError> {
         self.steps.iter().try_for_each(|step| match step {
             TxnOp::Txn(plan) => plan.check_puts(state),
@@ -85,7 +83,6 @@ impl<'a> TxnPlan<'a> {
         })
     }
 
-    /// Checks all reads.
     fn check_ranges(&self, state: &KeyspaceState) -> Result<(), KeyspaceError> {
         self.steps.iter().try_for_each(|step| match step {
             TxnOp::Txn(plan) => plan.check_ranges(state),
@@ -94,7 +91,7 @@ impl<'a> TxnPlan<'a> {
         })
     }
 
-    /// Carries out a plan that was checked.
+    /// Executes a validated plan.
     fn execute(&self, writer: &mut WriteTxn<'_>) -> TxnResponse {
         let responses = self.steps.iter().map(|step| ResponseOp { response: step.execute(writer) });
         TxnResponse { header: None, succeeded: self.succeeded, responses: responses.collect() }
@@ -116,14 +113,14 @@ impl TxnOp<'_> {
             OpResponse::Range(response) => response.header = header,
             OpResponse::Put(response) => response.header = header,
             OpResponse::DeleteRange(response) => response.header = header,
-            // etcd leaves this one empty.
+            // etcd leaves the header of a nested transaction empty.
             OpResponse::Txn(response) => response.header = Some(ResponseHeader::default()),
         }
         Some(outcome)
     }
 }
 
-/// Only here, a negative revision counts as compacted.
+/// Unlike in a plain range request, a negative revision can count as compacted here.
 fn check_range(state: &KeyspaceState, request: &RangeRequest) -> Result<(), KeyspaceError> {
     match request.revision {
         0 => Ok(()),
@@ -133,20 +130,18 @@ fn check_range(state: &KeyspaceState, request: &RangeRequest) -> Result<(), Keys
     }
 }
 
-/// Whether a condition holds for all keys that it names. If there are none, it is judged by a key
-/// whose numbers are all zero; but then no condition on a value holds.
+/// Whether a compare holds for all keys in its range. An empty range is treated as one key whose
+/// fields are zero, except that a compare of the value always fails.
 fn eval_compare(state: &KeyspaceState, compare: &Compare) -> bool {
     let span = KeySpan::new(&compare.key, &compare.range_end);
-    let (mut found, mut holds) = (false, true);
-    state.visit(span, i64::MAX, false, i64::MIN, |record| {
-        found = true;
-        holds = compare_record(compare, Some(record));
-        if holds { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+    let mut holds = None;
+    state.visit(span, i64::MAX, |record| {
+        holds = Some(compare_record(compare, Some(record)));
+        if holds == Some(true) { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
     });
-    if found {
-        return holds;
-    }
-    compare.target() != CompareTarget::Value && compare_record(compare, None)
+    holds.unwrap_or_else(|| {
+        compare.target() != CompareTarget::Value && compare_record(compare, None)
+    })
 }
 
 fn compare_record(compare: &Compare, record: Option<&KeyRecord>) -> bool {
@@ -157,19 +152,15 @@ fn compare_record(compare: &Compare, record: Option<&KeyRecord>) -> bool {
     let ordering = match (CompareTarget::try_from(compare.target), operand) {
         (Ok(CompareTarget::Version), Some(Operand::Version(version))) => kv.version.cmp(version),
         (Ok(CompareTarget::Version), _) => kv.version.cmp(&0),
-        (Ok(CompareTarget::Create), Some(Operand::CreateRevision(revision))) => {
-            kv.create_revision.cmp(revision)
-        }
+        (Ok(CompareTarget::Create), Some(Operand::CreateRevision(n))) => kv.create_revision.cmp(n),
         (Ok(CompareTarget::Create), _) => kv.create_revision.cmp(&0),
-        (Ok(CompareTarget::Mod), Some(Operand::ModRevision(revision))) => {
-            kv.mod_revision.cmp(revision)
-        }
+        (Ok(CompareTarget::Mod), Some(Operand::ModRevision(n))) => kv.mod_revision.cmp(n),
         (Ok(CompareTarget::Mod), _) => kv.mod_revision.cmp(&0),
         (Ok(CompareTarget::Value), Some(Operand::Value(expected))) => value().cmp(expected),
         (Ok(CompareTarget::Value), _) => value().cmp(b""),
         (Ok(CompareTarget::Lease), Some(Operand::Lease(expected))) => lease().cmp(expected),
         (Ok(CompareTarget::Lease), _) => lease().cmp(&0),
-        // As in etcd, targets and results that it does not know make no difference.
+        // As in etcd, an unknown target compares as equal, and an unknown result always holds.
         (Err(_), _) => Ordering::Equal,
     };
     match CompareResult::try_from(compare.result) {

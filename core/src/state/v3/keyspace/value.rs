@@ -1,24 +1,51 @@
-//! A long value, which moves from the heap into a segment.
+//! Long v3 values, which a checkpoint moves from the heap into segment files.
 //!
-//! Trees, the history, leases and old images share one record. A lock within the record lets its value
-//! move for all of them at once, without a copy of any structure. Only the location changes, so an image
-//! stays immutable for its readers.
+//! The tree, the history, leases and old images share each record. A lock in the record lets its
+//! value move for all of them at once. Only the location changes, so images stay immutable.
 
+use alloc::format;
+use alloc::string::String;
 use core::num::NonZeroU64;
 use core::panic::RefUnwindSafe;
 
 use bytes::Bytes;
+use serde::{Deserialize, Serialize};
 use spin::RwLock;
 
-use super::segment::{self, SegmentId};
+/// The directory of the segments, relative to the data directory.
+pub(crate) const DIR: &str = "quorate/segments";
 
-/// How the message begins with which the core panics rather than return a damaged value.
+/// The length of the checksum that follows each value in a segment.
+pub(super) const CRC_LEN: usize = 4;
+
+/// The prefix of the panic message when a value read from disk is corrupt.
 ///
-/// A segment is verified before its values are used, but a mapped file is read from the disk again
-/// later. No read or apply can continue without the value, so a driver should end the process.
+/// Segments are verified before use, but the OS may read a mapped page from disk again later.
+/// Neither a read nor an apply can continue without the value, so a driver should exit.
 pub const DAMAGED_VALUE: &str = "a stored value has a wrong checksum";
 
-/// A value outside its record. The default is empty.
+/// The ID of a [segment](super::segment), which is both its name and its checksum.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct SegmentId(pub(crate) NonZeroU64);
+
+impl SegmentId {
+    pub(crate) fn name(self) -> String {
+        format!("{:016x}.seg", self.0)
+    }
+
+    /// Returns the path of the file, relative to the data directory.
+    pub(crate) fn path(self) -> String {
+        format!("{DIR}/{}", self.name())
+    }
+
+    /// Parses a file [`name`](Self::name), and accepts only its canonical form.
+    pub(crate) fn parse(name: &str) -> Option<Self> {
+        let number = u64::from_str_radix(name.strip_suffix(".seg")?, 16).ok()?;
+        Some(Self(NonZeroU64::new(number)?)).filter(|id| id.name() == name)
+    }
+}
+
+/// A value that is stored outside its record. The default is empty.
 #[derive(Default)]
 pub(super) struct LongValue(RwLock<ValueLocation>);
 
@@ -29,7 +56,7 @@ impl RefUnwindSafe for LongValue {}
 struct ValueLocation {
     /// In a segment, the value is followed by its checksum.
     bytes: Bytes,
-    segment: Option<NonZeroU64>,
+    segment: Option<SegmentId>,
 }
 
 impl LongValue {
@@ -37,34 +64,38 @@ impl LongValue {
         Self(RwLock::new(ValueLocation { bytes, segment: None }))
     }
 
-    /// The length in bytes. It does not touch the segment.
+    /// Returns the length without touching the segment.
     pub(super) fn len(&self) -> usize {
         let location = self.0.read();
-        location.bytes.len() - if location.segment.is_some() { segment::CRC_LEN } else { 0 }
+        location.bytes.len() - if location.segment.is_some() { CRC_LEN } else { 0 }
     }
 
     pub(super) fn is_in_segment(&self) -> bool {
         self.0.read().segment.is_some()
     }
 
-    /// The content.
-    ///
     /// # Panics
-    /// If it was damaged on the disk: see [`DAMAGED_VALUE`].
+    /// If the value is corrupt on disk: see [`DAMAGED_VALUE`].
     pub(super) fn get(&self) -> Bytes {
         // A page fault can take long, so the lock is released first.
         let ValueLocation { mut bytes, segment } = self.0.read().clone();
         if let Some(id) = segment {
-            assert!(segment::is_intact(&bytes), "{DAMAGED_VALUE} in {}", SegmentId(id).path());
-            bytes.truncate(bytes.len() - segment::CRC_LEN);
+            assert!(is_intact(&bytes), "{DAMAGED_VALUE} in {}", id.path());
+            bytes.truncate(bytes.len() - CRC_LEN);
         }
         bytes
     }
 
-    /// Reads from `stored` from now on: the same content and its checksum, in a segment.
+    /// Points the value to `stored`, a slice of a segment with the same content and its checksum.
     pub(super) fn relocate(&self, segment: SegmentId, stored: Bytes) {
-        let location = ValueLocation { bytes: stored, segment: Some(segment.0) };
+        let location = ValueLocation { bytes: stored, segment: Some(segment) };
         // The old memory is freed after the lock is released.
         let _old = core::mem::replace(&mut *self.0.write(), location);
     }
+}
+
+/// Whether a value matches the CRC that follows it.
+pub(super) fn is_intact(stored: &[u8]) -> bool {
+    let parts = stored.split_last_chunk();
+    parts.is_some_and(|(value, crc)| crc32fast::hash(value).to_le_bytes() == *crc)
 }

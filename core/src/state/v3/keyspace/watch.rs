@@ -1,14 +1,12 @@
-//! The watches of one client stream.
+//! The watches of one client stream in the v3 API.
 //!
-//! A [`WatchStream`] keeps no events. It knows for each watch up to which revision the client has all
-//! events, and reads the next ones from an image when the client is ready for more. So a slow client
-//! costs nothing but its position.
+//! A [`WatchStream`] buffers no events. It tracks the revision that each watch has reached, and
+//! reads more events from an image when the client is ready. So a slow client costs no memory.
 //!
-//! Most watches *wait*: they have all events up to the revision that the stream has looked at. When
-//! it looks at a new image, the watches that the changes concern begin to *read*, and take turns.
+//! As in etcd, a watch is *synced* if it has all events up to the stream's revision. A new image
+//! makes the affected watches *unsynced*, and these read the history in round-robin order.
 
 mod read;
-mod refuse;
 
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::string::{String, ToString as _};
@@ -17,18 +15,17 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use prost::Message as _;
 
-use super::image::KeyspaceState;
-use super::watch_index::RangeIndex;
-use super::{KeyspaceError, KeyspaceImage};
+use super::watch_index::{RangeIndex, watched_range};
+use super::{KeyspaceError, KeyspaceImage, KeyspaceState};
 use crate::proto::ResponseHeader;
 use crate::proto::kv::Event;
 use crate::proto::watch::{WatchCreateRequest, WatchResponse};
 use crate::state::span::KeySpan;
 
-/// Longer messages are split, for clients that allow it. In bytes.
+/// Longer responses are fragmented if the client allows it.
 const MAX_FRAGMENT_BYTES: usize = 2 * 1024 * 1024;
 
-/// The ID in answers that belong to no watch, or to all.
+/// The watch ID in responses that belong to no watch, or to all watches.
 const NO_WATCH: i64 = -1;
 
 /// The watches of one client stream.
@@ -36,21 +33,21 @@ const NO_WATCH: i64 = -1;
 pub struct WatchStream {
     watches: BTreeMap<i64, Watcher>,
     index: RangeIndex<i64>,
-    /// The next ID that may be free.
+    /// The next candidate for an automatically assigned ID.
     next_id: i64,
-    /// Answers to requests, in the order of the requests.
+    /// Pending responses to create and cancel requests, in request order.
     responses: VecDeque<WatchResponse>,
-    /// What is left of a message that was split.
+    /// The unsent part of a fragmented response.
     fragment_rest: Option<EventBatch>,
-    /// The watches that read, in turn.
+    /// The round-robin queue of unsynced watches.
     unsynced: VecDeque<i64>,
-    /// Waiting watches have all events up to this revision.
+    /// Synced watches have all events up to this revision.
     synced_to: i64,
-    /// The client has asked how far the stream is. It wants to hear at least of this revision.
+    /// The minimum revision for the response to a pending progress request.
     progress_request: Option<i64>,
-    /// The highest revision in any message so far. Progress is never reported below it.
+    /// The highest revision in any response so far. Progress is never reported below it.
     max_sent: i64,
-    /// The watches whose client is to be told how far they are.
+    /// The watches that are due for a progress notification.
     progress_ids: BTreeSet<i64>,
 }
 
@@ -58,34 +55,33 @@ pub struct WatchStream {
 struct Watcher {
     key: Bytes,
     range_end: Bytes,
-    /// As in the request.
     start_revision: i64,
     /// The client has all events before this revision.
     next: i64,
-    /// Whether there may be events for it, so that it is among those that take turns.
+    /// Whether the watch may have unsent events, and so is in the `unsynced` queue.
     unsynced: bool,
     no_put: bool,
     no_delete: bool,
-    /// Events after this revision have `prev_kv`. That of an older event was compacted when the watch
-    /// began. Later compactions do not matter: Kubernetes lists all keys again if one is missing.
+    /// Events after this revision carry `prev_kv`. Older previous values were already compacted
+    /// when the watch began. Later compactions are ignored: Kubernetes relists if a `prev_kv` is
+    /// missing.
     prev_kv_after: i64,
     fragment: bool,
     progress_notify: bool,
-    /// Whether nothing was sent since progress was last due.
+    /// Whether no event was sent since the last progress interval.
     idle: bool,
 }
 
-/// Events for one watch.
 #[derive(Clone, Debug)]
 struct EventBatch {
     watch: i64,
-    /// The watch has all events up to this revision, once the message is sent.
+    /// The watch has all events up to this revision once the batch is sent.
     revision: i64,
     events: VecDeque<Event>,
 }
 
 impl WatchStream {
-    /// A stream without watches.
+    /// Creates a stream without watches.
     pub fn new() -> Self {
         Self {
             watches: BTreeMap::new(),
@@ -101,7 +97,7 @@ impl WatchStream {
         }
     }
 
-    /// How many watches there are.
+    /// Returns the number of watches.
     pub fn len(&self) -> usize {
         self.watches.len()
     }
@@ -111,15 +107,14 @@ impl WatchStream {
         self.watches.is_empty()
     }
 
-    /// How many answers to requests wait for the client. While there are many, take no more
-    /// requests.
+    /// Returns the number of pending responses to requests. Apply backpressure while it is high.
     pub fn unsent_answers(&self) -> usize {
         self.responses.len()
     }
 
-    /// Begins a watch, and returns its ID. `None` if the request is refused, or its first events are
-    /// compacted. Either way, the answer comes with [`next`](Self::next). The client must have the
-    /// permission to read the keys.
+    /// Creates a watch and returns its ID, or `None` if the request is invalid or its start
+    /// revision is compacted. In both cases, [`next`](Self::next) returns the response. The caller
+    /// must have checked the client's read permission.
     pub fn create(&mut self, image: &KeyspaceImage, request: &WatchCreateRequest) -> Option<i64> {
         let (key, range_end) = watched_range(request);
         if request.start_revision < 0 {
@@ -178,7 +173,7 @@ impl WatchStream {
         Some(id)
     }
 
-    /// Refuses to begin a watch.
+    /// Rejects a create request with the given reason.
     pub fn refuse(&mut self, image: &KeyspaceImage, cancel_reason: String) {
         self.responses.push_back(WatchResponse {
             created: true,
@@ -188,24 +183,47 @@ impl WatchStream {
         });
     }
 
-    /// Ends a watch. Returns false if there is none with this ID; then there is no answer either.
+    /// Cancels a watch. Returns false, and sends no response, if there is no such watch.
     pub fn cancel(&mut self, image: &KeyspaceImage, id: i64) -> bool {
+        self.cancel_with_reason(image, id, String::new())
+    }
+
+    /// Cancels each watch for whose `key` and `range_end` the closure returns a reason, such as a
+    /// revoked permission. The client gets the reason, and no further events of that watch.
+    pub fn end_refused(
+        &mut self,
+        image: &KeyspaceImage,
+        reason: impl Fn(&[u8], &[u8]) -> Option<String>,
+    ) {
+        let watches = self.watches.iter();
+        let refused =
+            watches.filter_map(|(id, watch)| Some((*id, reason(&watch.key, &watch.range_end)?)));
+        for (id, reason) in refused.collect::<Vec<_>>() {
+            self.cancel_with_reason(image, id, reason);
+        }
+    }
+
+    fn cancel_with_reason(
+        &mut self,
+        image: &KeyspaceImage,
+        id: i64,
+        cancel_reason: String,
+    ) -> bool {
         let found = self.remove_watch(id);
         if found {
-            let canceled = WatchResponse { canceled: true, ..new_response(id, image.revision()) };
-            self.responses.push_back(canceled);
+            let response = new_response(id, image.revision());
+            self.responses.push_back(WatchResponse { canceled: true, cancel_reason, ..response });
         }
         found
     }
 
-    /// The client asks up to which revision all watches are complete. The answer comes once they
-    /// have all events up to the revision of `image`. There is none if a watch begins later.
+    /// Handles a progress request. The response is sent once all watches have reached the revision
+    /// of `image`. There is no response if a watch starts at a later revision.
     pub fn request_progress(&mut self, image: &KeyspaceImage) {
         self.progress_request = Some(image.revision());
     }
 
-    /// To be called from time to time. Watches that want it and are silent will tell their client
-    /// how far they are.
+    /// Schedules notifications for idle watches with `progress_notify`. Call this periodically.
     pub fn progress_due(&mut self) {
         for (id, watch) in self.watches.iter_mut().filter(|(_, watch)| watch.progress_notify) {
             if watch.idle {
@@ -215,11 +233,11 @@ impl WatchStream {
         }
     }
 
-    /// The next message for the client. `None` if there is none until the stream is woken, as
-    /// [`WatchIndex`](super::watch_index::WatchIndex) tells. A message that is `canceled` ends its watch.
-    /// The revision in `header` does not matter.
+    /// Returns the next response, or `None` until [`WatchIndex`](super::watch_index::WatchIndex)
+    /// wakes the stream. The revision in `header` is overwritten.
     ///
-    /// A watch ends if the client is so slow that events are swept before they are sent.
+    /// A response with `canceled` is the last of its watch. A watch is canceled if the client is so
+    /// slow that events are swept before they are sent.
     pub fn next(&mut self, image: &KeyspaceImage, header: ResponseHeader) -> Option<WatchResponse> {
         let rest = self.fragment_rest.take().map(|rest| self.build_response(rest));
         let response = rest.or_else(|| self.responses.pop_front());
@@ -237,11 +255,13 @@ impl WatchStream {
         loop {
             let is_requested =
                 self.progress_request.is_some_and(|revision| revision <= self.synced_to);
-            let reports =
-                is_requested && (self.max_sent <= self.synced_to || planted!(ProgressGoesBack));
-            // All watches stop at the revision to report, or steady writes would keep one ahead of it.
-            let stops = reports && !planted!(ProgressGoesBack);
-            let until = if stops { self.synced_to } else { state.revision };
+            let mut reports = is_requested && self.max_sent <= self.synced_to;
+            // Stop all watches at the revision to report, or steady writes would keep one ahead.
+            let mut until = if reports { self.synced_to } else { state.revision };
+            if planted!(ProgressGoesBack) {
+                reports = is_requested;
+                until = state.revision;
+            }
             while let Some(id) = self.unsynced.pop_front() {
                 let message = self.read(state, id, until);
                 if message.is_some() {
@@ -264,12 +284,13 @@ impl WatchStream {
     /// Reads the next events of a watch, up to the revision `until`.
     fn read(&mut self, state: &KeyspaceState, id: i64, until: i64) -> Option<WatchResponse> {
         let watch = self.watches.get_mut(&id)?;
+        assert!(watch.unsynced, "only unsynced watches are queued");
         if watch.next <= state.swept {
             self.remove_watch(id);
             return Some(compacted_response(id, state));
         }
         let (events, revision) = read::next_events(state, watch, until);
-        watch.next = revision.saturating_add(i64::from(!planted!(WatchLastAgain)));
+        watch.next = if planted!(WatchLastAgain) { revision } else { revision.saturating_add(1) };
         watch.unsynced = revision < until;
         if watch.unsynced {
             self.unsynced.push_back(id);
@@ -282,7 +303,7 @@ impl WatchStream {
         Some(self.build_response(EventBatch { watch: id, revision, events: events.into() }))
     }
 
-    /// Makes an answer of events. If the client allows it, a part of them is left for the next one.
+    /// Builds a response from a batch. With fragmentation, excess events go to `fragment_rest`.
     fn build_response(&mut self, mut rest: EventBatch) -> WatchResponse {
         let mut response = new_response(rest.watch, rest.revision);
         if self.watches.get(&rest.watch).is_some_and(|watch| watch.fragment) {
@@ -302,9 +323,13 @@ impl WatchStream {
         response
     }
 
-    /// Looks for the waiting watches that the changes since the last look concern.
+    /// Advances `synced_to` to the revision of `state`, and marks the affected watches as unsynced.
     fn sync_to(&mut self, state: &KeyspaceState) {
-        let from = self.synced_to.saturating_add(i64::from(!planted!(WatchLastAgain)));
+        let from = if planted!(WatchLastAgain) {
+            self.synced_to
+        } else {
+            self.synced_to.saturating_add(1)
+        };
         let mut mark_unsynced = |id: i64, watch: &mut Watcher| {
             if !watch.unsynced {
                 watch.unsynced = true;
@@ -312,7 +337,7 @@ impl WatchStream {
                 self.unsynced.push_back(id);
             }
         };
-        // To look for changes of one watch costs about as much as to look at 8 changes.
+        // Checking one watch against the tree costs about as much as scanning 8 changes.
         let few = state.history.len_since(from) <= 8 * (self.watches.len() as u64 + 8);
         if few && state.swept < from {
             for change in state.history.since(from) {
@@ -334,7 +359,7 @@ impl WatchStream {
         self.synced_to = state.revision;
     }
 
-    /// Tells the client of a silent watch how far it is.
+    /// Returns the next progress notification for an idle watch.
     fn next_progress(&mut self) -> Option<WatchResponse> {
         while let Some(id) = self.progress_ids.pop_first() {
             let watch = self.watches.get(&id);
@@ -360,19 +385,12 @@ impl Default for WatchStream {
     }
 }
 
-/// The range that a watch covers, as `key` and `range_end`. They are copies: the watch may last much
-/// longer than the memory of the request should.
-pub(super) fn watched_range(request: &WatchCreateRequest) -> (Bytes, Bytes) {
-    let key = if request.key.is_empty() { b"\0" } else { &request.key[..] };
-    (Bytes::copy_from_slice(key), Bytes::copy_from_slice(&request.range_end))
-}
-
 fn new_response(watch_id: i64, revision: i64) -> WatchResponse {
     let header = Some(ResponseHeader { revision, ..ResponseHeader::default() });
     WatchResponse { header, watch_id, ..WatchResponse::default() }
 }
 
-/// Tells that a watch has ended because its next events are compacted.
+/// Builds the response that cancels a watch because its next events are compacted.
 fn compacted_response(id: i64, state: &KeyspaceState) -> WatchResponse {
     WatchResponse { canceled: true, compact_revision: state.compacted, ..new_response(id, 0) }
 }

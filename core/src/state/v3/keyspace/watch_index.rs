@@ -1,14 +1,13 @@
-//! Which streams of watches a change concerns, so that only those are woken.
+//! Finds the v3 watch streams that a change affects, so that only those are woken.
 //!
-//! Watches of single keys and of prefixes are found by the changed key. So thousands of them cost
-//! nothing for a write elsewhere. Only watches of other ranges are tried one by one.
+//! Watches of single keys and prefixes are looked up by the changed key, so they add no cost to
+//! unrelated writes. Only watches of other ranges are checked one by one.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 
 use super::KeyspaceImage;
-use super::watch::watched_range;
 use crate::proto::watch::WatchCreateRequest;
 use crate::state::span::KeySpan;
 
@@ -16,13 +15,13 @@ use crate::state::span::KeySpan;
 #[derive(Clone, Debug)]
 pub struct WatchIndex<S> {
     index: RangeIndex<(S, i64)>,
-    /// Changes up to this revision are done.
+    /// Changes up to this revision have been processed.
     last_revision: i64,
     compacted: i64,
 }
 
 impl<S: Copy + Ord> WatchIndex<S> {
-    /// Begins after the last change of an image.
+    /// Creates an index that reports the changes after `image`.
     pub fn new(image: &KeyspaceImage) -> Self {
         Self {
             index: RangeIndex::new(),
@@ -31,13 +30,13 @@ impl<S: Copy + Ord> WatchIndex<S> {
         }
     }
 
-    /// Adds a watch that a stream has begun. Then wake the stream: it may have missed a change.
+    /// Adds a new watch. Wake its stream afterwards, because it may have missed a change.
     pub fn add(&mut self, stream: S, watch: i64, request: &WatchCreateRequest) {
         let (key, range_end) = watched_range(request);
         self.index.add((stream, watch), key, range_end);
     }
 
-    /// Removes a watch that has ended.
+    /// Removes a canceled watch.
     pub fn remove(&mut self, stream: S, watch: i64) {
         self.index.remove((stream, watch));
     }
@@ -45,15 +44,16 @@ impl<S: Copy + Ord> WatchIndex<S> {
     /// Removes all watches of a stream.
     pub fn remove_stream(&mut self, stream: S) {
         let watches = self.index.ranges.range((stream, i64::MIN)..=(stream, i64::MAX));
-        let ended: BTreeSet<(S, i64)> = watches.map(|(watch, _)| *watch).collect();
-        ended.into_iter().for_each(|watch| self.index.remove(watch));
+        for watch in watches.map(|(watch, _)| *watch).collect::<BTreeSet<_>>() {
+            self.index.remove(watch);
+        }
     }
 
-    /// The streams that must be woken for a new image. Each image that is published must be passed
-    /// before the next sweep.
+    /// Returns the streams to wake for a new image. Call this for each published image before the
+    /// next sweep.
     ///
-    /// After a compaction, these are all streams: each has to move on before the changes are swept,
-    /// to prove that it has missed nothing.
+    /// A compaction wakes all streams. Each must advance before the changes are swept, because it
+    /// could not otherwise tell that it has missed nothing.
     pub fn changed(&mut self, image: &KeyspaceImage) -> BTreeSet<S> {
         let all = image.compacted() != self.compacted || image.state().swept > self.last_revision;
         let mut woken = BTreeSet::new();
@@ -66,25 +66,32 @@ impl<S: Copy + Ord> WatchIndex<S> {
                 });
             }
         }
-        (self.last_revision, self.compacted) = (image.revision(), image.compacted());
+        self.last_revision = image.revision();
+        self.compacted = image.compacted();
         woken
     }
 }
 
-/// Finds watches by key.
+/// Returns the `key` and `range_end` of a watch. They are copied, so that a long-lived watch does
+/// not keep the request's buffer alive.
+pub(super) fn watched_range(request: &WatchCreateRequest) -> (Bytes, Bytes) {
+    let key = if request.key.is_empty() { b"\0" } else { &request.key[..] };
+    (Bytes::copy_from_slice(key), Bytes::copy_from_slice(&request.range_end))
+}
+
+/// Maps a key to the watches that cover it.
 #[derive(Clone, Debug)]
 pub(super) struct RangeIndex<W> {
     /// `key` and `range_end` of each watch.
     ranges: BTreeMap<W, (Bytes, Bytes)>,
     keys: BTreeMap<Bytes, BTreeSet<W>>,
     prefixes: BTreeMap<Bytes, BTreeSet<W>>,
-    /// How many different prefixes there are of each length.
+    /// The number of distinct prefixes of each length.
     prefix_lengths: BTreeMap<usize, usize>,
     /// Watches of other ranges.
     others: BTreeSet<W>,
 }
 
-/// How a watch is found.
 enum WatchKind {
     Key,
     Prefix(Bytes),
@@ -97,25 +104,20 @@ impl<W: Copy + Ord> RangeIndex<W> {
         Self { ranges, keys, prefixes, prefix_lengths: BTreeMap::new(), others: BTreeSet::new() }
     }
 
-    /// Adds a watch, in place of one with the same ID.
+    /// Adds a watch, replacing any watch with the same ID.
     pub(super) fn add(&mut self, watch: W, key: Bytes, range_end: Bytes) {
         self.remove(watch);
-        match watch_kind(&key, &range_end) {
-            WatchKind::Key => {
-                self.keys.entry(key.clone()).or_default().insert(watch);
-            }
+        let watches = match watch_kind(&key, &range_end) {
+            WatchKind::Key => self.keys.entry(key.clone()).or_default(),
             WatchKind::Prefix(prefix) => {
-                let length = prefix.len();
-                let watches = self.prefixes.entry(prefix).or_default();
-                if watches.is_empty() {
-                    *self.prefix_lengths.entry(length).or_default() += 1;
+                if !self.prefixes.contains_key(&prefix) {
+                    *self.prefix_lengths.entry(prefix.len()).or_default() += 1;
                 }
-                watches.insert(watch);
+                self.prefixes.entry(prefix).or_default()
             }
-            WatchKind::Other => {
-                self.others.insert(watch);
-            }
-        }
+            WatchKind::Other => &mut self.others,
+        };
+        watches.insert(watch);
         self.ranges.insert(watch, (key, range_end));
     }
 
@@ -141,12 +143,12 @@ impl<W: Copy + Ord> RangeIndex<W> {
         }
     }
 
-    /// Passes on all watches that a key concerns.
+    /// Visits all watches that cover `key`.
     pub(super) fn find(&self, key: &[u8], mut visit: impl FnMut(W)) {
-        self.keys.get(key).into_iter().flatten().copied().for_each(&mut visit);
-        for length in self.prefix_lengths.keys().take_while(|length| **length <= key.len()) {
-            let watches = self.prefixes.get(&key[..*length]);
-            watches.into_iter().flatten().copied().for_each(&mut visit);
+        let lengths = self.prefix_lengths.keys().take_while(|length| **length <= key.len());
+        let by_prefix = lengths.filter_map(|length| self.prefixes.get(&key[..*length]));
+        for watch in self.keys.get(key).into_iter().chain(by_prefix).flatten() {
+            visit(*watch);
         }
         for watch in &self.others {
             let range = self.ranges.get(watch);
@@ -175,8 +177,8 @@ fn watch_kind(key: &Bytes, range_end: &Bytes) -> WatchKind {
     if key[..] == [0] && range_end[..] == [0] {
         return WatchKind::Prefix(Bytes::new());
     }
-    // The end of a prefix has its last byte increased. Trailing bytes that are 0xff are dropped
-    // before.
+    // The range end of a prefix is the prefix without trailing 0xff, with its last byte
+    // incremented.
     let len = key.iter().rposition(|byte| *byte != 0xff).map_or(0, |last| last + 1);
     let is_prefix = match (&key[..len], &range_end[..]) {
         ([], end) => !key.is_empty() && end == [0],

@@ -1,13 +1,12 @@
-//! Writing and deleting keys.
+//! Executes puts and deletions in the v3 keyspace.
 
 use alloc::vec::Vec;
 use core::ops::ControlFlow;
 
 use prost::Message as _;
 
-use super::image::KeyspaceState;
 use super::record::{KeyRecord, Payload, RecordMeta};
-use super::{KeyChange, Keyspace, KeyspaceError, WriteResult};
+use super::{KeyChange, Keyspace, KeyspaceError, KeyspaceState, WriteResult};
 use crate::proto::kv::{DeleteRangeRequest, DeleteRangeResponse, PutRequest, PutResponse};
 use crate::state::span::KeySpan;
 
@@ -15,8 +14,8 @@ impl Keyspace {
     /// Writes a key.
     ///
     /// # Errors
-    /// If the lease does not exist, or if the key does not exist and the request keeps its value or
-    /// lease. Then nothing is changed.
+    /// The lease does not exist, or the request has `ignore_value` or `ignore_lease` and the key
+    /// does not exist. The keyspace is unchanged.
     pub fn put(&mut self, request: &PutRequest) -> Result<WriteResult<PutResponse>, KeyspaceError> {
         let state = self.image.state();
         state.check_lease(request)?;
@@ -26,26 +25,27 @@ impl Keyspace {
         Ok(WriteResult { response, changes: writer.into_changes() })
     }
 
-    /// Deletes a key or a range of keys. If there are none, nothing is changed.
+    /// Deletes a key or a range of keys. Takes no revision if no key matches.
     pub fn delete_range(
         &mut self,
         request: &DeleteRangeRequest,
     ) -> WriteResult<DeleteRangeResponse> {
         let mut writer = WriteTxn::new(self.image.state_mut(), 0);
-        writer.revision -= i64::from(planted!(DeleteWithoutRevision));
+        if planted!(DeleteWithoutRevision) {
+            writer.revision -= 1;
+        }
         let response = writer.delete_range(request);
         WriteResult { response, changes: writer.into_changes() }
     }
 }
 
 impl KeyspaceState {
-    /// Checks that the lease of a write exists.
     pub(super) fn check_lease(&self, request: &PutRequest) -> Result<(), KeyspaceError> {
         let found = request.lease == 0 || self.lease(request.lease).is_some();
         if found { Ok(()) } else { Err(KeyspaceError::LeaseNotFound) }
     }
 
-    /// Checks that a key exists if a write keeps something of it.
+    /// Checks that the key exists if the put keeps its value or lease.
     pub(super) fn check_existence(&self, request: &PutRequest) -> Result<(), KeyspaceError> {
         let needed = request.ignore_value || request.ignore_lease;
         let found = !needed || self.keys.get(&request.key).is_some_and(|key| key.is_live());
@@ -56,27 +56,28 @@ impl KeyspaceState {
 /// The writes of one request, which all get the same revision.
 pub(super) struct WriteTxn<'a> {
     pub(super) state: &'a mut KeyspaceState,
-    /// The revision of the writes.
     revision: i64,
-    /// The position of the first one in the history.
+    /// The position of the first write in the history.
     first: u64,
-    /// The length of the request.
+    /// The encoded length of the request, of which the values are slices.
     request_len: usize,
 }
 
 impl<'a> WriteTxn<'a> {
-    /// `request_len` is the length of the request, of which keys and values are slices.
     pub(super) fn new(state: &'a mut KeyspaceState, request_len: usize) -> Self {
-        let (revision, first) = (state.revision + 1, state.history.next_position());
-        Self { state, revision, first, request_len }
+        Self {
+            revision: state.revision + 1,
+            first: state.history.next_position(),
+            state,
+            request_len,
+        }
     }
 
-    /// The changes so far.
     pub(super) fn into_changes(self) -> Vec<KeyChange> {
         self.state.history.since(self.revision).cloned().collect()
     }
 
-    /// Writes a key. The request was checked.
+    /// Executes a validated put.
     pub(super) fn put(&mut self, request: &PutRequest) -> PutResponse {
         let before = self.state.keys.get(&request.key).cloned();
         let existing = before.as_ref().filter(|before| before.is_live());
@@ -97,11 +98,10 @@ impl<'a> WriteTxn<'a> {
         PutResponse { header: None, prev_kv }
     }
 
-    /// Deletes the keys of a range.
     pub(super) fn delete_range(&mut self, request: &DeleteRangeRequest) -> DeleteRangeResponse {
         let span = KeySpan::new(&request.key, &request.range_end);
         let mut found = Vec::new();
-        self.state.visit(span, i64::MAX, false, i64::MIN, |record| {
+        self.state.visit(span, i64::MAX, |record| {
             found.push(record.clone());
             ControlFlow::Continue(())
         });
@@ -112,7 +112,7 @@ impl<'a> WriteTxn<'a> {
         DeleteRangeResponse { header: None, deleted, prev_kvs }
     }
 
-    /// Deletes keys, whose last records are given.
+    /// Deletes the keys whose latest records are given.
     pub(super) fn delete(&mut self, records: Vec<KeyRecord>) {
         for before in records {
             let meta = self.next_meta(Some(&before));
@@ -121,7 +121,7 @@ impl<'a> WriteTxn<'a> {
         }
     }
 
-    /// The numbers of the next change, for a key that does not exist after it.
+    /// Returns the metadata of the next change, as for a tombstone.
     fn next_meta(&self, before: Option<&KeyRecord>) -> RecordMeta {
         let position = self.state.history.next_position();
         RecordMeta {

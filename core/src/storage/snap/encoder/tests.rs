@@ -19,9 +19,10 @@ use crate::storage::snap::{self, SaveEvent, SnapshotWriter};
 const OWNER: LogOwner = LogOwner { member: MemberId(0xa1), cluster: ClusterId(0xc1) };
 const LAST: LogId = LogId { term: 2, index: 9 };
 
-/// The state after writes to both APIs. Without a value, v2 makes a directory and v3 deletes the key.
+/// Applies writes to both APIs. Without a value, v2 creates a directory and v3 deletes the key.
 fn dump(writes: &[(String, Option<Vec<u8>>)], has_v3: bool) -> StateSnapshot {
-    let (mut store, mut keys) = (Store::new(), Keyspace::new());
+    let mut store = Store::new();
+    let mut keys = Keyspace::new();
     for (path, value) in writes {
         // Some paths lead through files.
         let _ = store.set(&format!("/1/{path}"), value.as_deref(), Ttl::default());
@@ -56,14 +57,15 @@ fn chunks(dump: &StateSnapshot, limit: usize) -> impl Iterator<Item = SnapshotCh
     core::iter::successors(Some(first), move |chunk| Some(chunk.rest.clone()?.encode(limit)))
 }
 
-/// Saves a state in pieces, with at most `steps` steps of the disk. Returns how the saver ended.
+/// Saves a state in chunks, for at most `steps` disk steps. Returns the writer's final event.
 fn save(
     dump: &StateSnapshot,
     limit: usize,
     disk: &mut MockDisk,
     steps: usize,
 ) -> Option<SaveEvent> {
-    let (mut ops, mut chunks) = (DiskOps::default(), chunks(dump, limit));
+    let mut ops = DiskOps::default();
+    let mut chunks = chunks(dump, limit);
     let mut saver = SnapshotWriter::create(LAST, &mut ops);
     for _ in 0..steps {
         if saver.wants_chunk() {
@@ -89,7 +91,8 @@ fn chunk_size_stays_near_the_limit() {
 
 #[test]
 fn crash_between_chunks_leaves_complete_file_or_none() {
-    let (dump, mut saved) = (many_keys(20), 0);
+    let dump = many_keys(20);
+    let mut saved = 0;
     for (steps, seed) in (0..60).flat_map(|steps| (1..10).map(move |seed| (steps, seed))) {
         let mut disk = MockDisk::default();
         let is_saved = save(&dump, 2000, &mut disk, steps) == Some(SaveEvent::Saved(LAST));
@@ -130,7 +133,8 @@ proptest! {
         has_v3: bool,
         limit in prop_oneof![0..300_usize, 0..30_000_usize, Just(usize::MAX)],
     ) {
-        let (dump, mut disk) = (dump(&writes, has_v3), MockDisk::default());
+        let dump = dump(&writes, has_v3);
+        let mut disk = MockDisk::default();
         prop_assert_eq!(save(&dump, limit, &mut disk, 10_000), Some(SaveEvent::Saved(LAST)));
         prop_assert!(disk.read(&snap::path(LAST, "snap")) == encode_whole(&dump));
     }

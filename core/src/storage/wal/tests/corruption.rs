@@ -1,4 +1,4 @@
-//! Damage that no crash can cause is refused, and no input makes the reader panic.
+//! Tests that the reader refuses damage that no crash can cause, and never panics.
 
 use alloc::format;
 use alloc::string::String;
@@ -17,7 +17,7 @@ use crate::storage::wal::batch::UnsealedBatch;
 use crate::storage::wal::header::{self, SegmentHeader};
 use crate::storage::wal::{MAX_MARKS, MIN_SEGMENT_BYTES, SnapshotMark, WalBatch, segment};
 
-/// A log of several segments at rest.
+/// Creates an idle log with several segments.
 fn sample_harness(seed: u64, batches: usize) -> WalHarness {
     let mut world = WalHarness::new(seed);
     for n in 0..batches {
@@ -68,7 +68,7 @@ fn bit_flip_before_last_durable_mark_is_refused() {
     let intact = replay(&files).unwrap().unwrap();
     for which in 0..files.len() {
         let durable_offset = durable_offset(&files, which) as usize;
-        assert!(durable_offset > header::LEN as usize, "the sample proves something");
+        assert!(durable_offset > header::LEN as usize, "the sample has durable batches");
         for at in 0..files[which].1.len() {
             let mut damaged = files.clone();
             damaged[which].1 = flip(&files[which].1, at, at % 8);
@@ -98,7 +98,7 @@ fn mismatched_segments_are_refused() {
     missing.remove(1);
     assert_refused(&missing, "missing");
 
-    // The same history under another entropy: as if two backups had been mixed.
+    // The same history with another salt, as if two backups had been mixed.
     let mut mixed = files.clone();
     mixed[1].1 = sample(7 ^ 8, 40)[1].1.clone();
     mixed[1].0 = sample(7 ^ 8, 40)[1].0.clone();
@@ -160,13 +160,15 @@ fn stale_batch_with_wrong_chain_crc_is_cut() {
     let log = |seed: u64, votes: usize| {
         let mut world = WalHarness::new(9);
         world.rng = TestRng(seed);
-        (0..votes).for_each(|_| world.append_vote());
+        for _ in 0..votes {
+            world.append_vote();
+        }
         heal(&mut world);
         (segments(&world).remove(0), world.model().clone())
     };
     let ((name, two), model) = log(5, 2);
     let (_, three) = log(6, 3).0;
-    // A vote takes 32 bytes for the batch, 12 for the record, 24 for itself, and 4 to be aligned.
+    // A vote takes 32 bytes of batch header, 12 of record header, 24 of content and 4 of padding.
     let batch = 72;
     let len = header::LEN as usize + 3 * batch;
     let spliced = [&two[..len - batch], &three[len - batch..]].concat().into();

@@ -1,5 +1,4 @@
-//! After a crash, every batch that was reported durable is found, and nothing that was not
-//! appended.
+//! Tests that recovery finds every batch that was reported durable, and only appended batches.
 
 use alloc::vec;
 
@@ -47,8 +46,16 @@ pub(super) fn run(world: &mut WalHarness, steps: &[WalOp]) {
             WalOp::Vote => world.append_vote(),
             WalOp::Mark { install } => world.append_mark(install),
             WalOp::Release => world.release(),
-            WalOp::RunDisk(count) => (0..count).for_each(|_| world.step_disk()),
-            WalOp::Deliver(count) => (0..count).for_each(|_| world.deliver()),
+            WalOp::RunDisk(count) => {
+                for _ in 0..count {
+                    world.step_disk();
+                }
+            }
+            WalOp::Deliver(count) => {
+                for _ in 0..count {
+                    world.deliver();
+                }
+            }
             WalOp::Full(full) => {
                 world.disk.full = full;
                 world.wal.retry(&mut world.ops);
@@ -67,7 +74,7 @@ pub(super) fn run(world: &mut WalHarness, steps: &[WalOp]) {
     }
 }
 
-/// Runs until nothing is left to do, on a disk that has space.
+/// Clears all disk faults, and runs until the log is idle.
 pub(super) fn heal(world: &mut WalHarness) {
     world.disk.full = false;
     world.disk.fail_next_sync = false;
@@ -90,7 +97,7 @@ proptest! {
         let mut world = WalHarness::new(seed);
         run(&mut world, &steps);
         heal(&mut world);
-        prop_assert_eq!(world.durable, world.history.len() - 1, "everything is answered at last");
+        prop_assert_eq!(world.durable, world.history.len() - 1, "all batches become durable");
         prop_assert!(world.wal.has_room(1000));
         prop_assert_eq!(world.recover().unwrap().unwrap().tail, None, "a tail is cut once");
         world.disk.crash(&mut world.rng);

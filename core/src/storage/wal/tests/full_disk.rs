@@ -1,4 +1,4 @@
-//! A full disk stops entries and nothing else; a broken one stops everything.
+//! Tests that a full disk blocks only entries, and that a failed disk blocks everything.
 
 use alloc::vec::Vec;
 
@@ -60,8 +60,12 @@ fn admitted_batches_never_exceed_preallocated_space() {
             match world.rng.below(8) {
                 0 => world.step_disk(),
                 1 | 2 => {
-                    (0..8).for_each(|_| world.step_disk());
-                    (0..8).for_each(|_| world.deliver());
+                    for _ in 0..8 {
+                        world.step_disk();
+                    }
+                    for _ in 0..8 {
+                        world.deliver();
+                    }
                 }
                 3 => {
                     world.disk.full = !world.disk.full;
@@ -69,7 +73,8 @@ fn admitted_batches_never_exceed_preallocated_space() {
                     world.disk.submit(&mut world.ops);
                 }
                 n => {
-                    let (count, size) = (1 + n % 3, world.rng.below(2000));
+                    let count = 1 + n % 3;
+                    let size = world.rng.below(2000);
                     let bytes = count as u64 * (size as u64 + ENTRY_OVERHEAD);
                     if world.wal.has_room(bytes) {
                         world.append_entries(count, size, 0);
@@ -93,7 +98,7 @@ fn segments_are_released_only_after_a_durable_mark() {
     let before = world.files().len();
     world.release();
     world.run_until_idle();
-    assert_eq!(world.files().len(), before, "no snapshot stands for the entries");
+    assert_eq!(world.files().len(), before, "no snapshot covers the entries");
     world.append_mark(false);
     world.release();
     world.run_until_idle();
@@ -108,7 +113,7 @@ fn segments_are_released_only_after_a_durable_mark() {
     assert!(world.recover().unwrap().unwrap().log_after(Default::default()).is_err());
 }
 
-/// The log is released entry by entry, and so up to both sides of each boundary between segments.
+/// Releases the log entry by entry, to cover both sides of each segment boundary.
 #[test]
 fn release_retains_first_needed_entry() {
     let mut world = idle_harness(10);
@@ -165,7 +170,7 @@ fn segment_is_cut_only_after_previous_one_is_durable() {
     let segments = |world: &WalHarness| {
         world.files().iter().filter(|(name, _)| name.ends_with(".wal")).count()
     };
-    // Everything is answered except the batches.
+    // Deliver all results except those of the batches.
     let mut withheld = Vec::new();
     while world.disk.is_busy() {
         for done in world.disk.run_all() {
@@ -216,14 +221,14 @@ fn batches_recovered_after_failed_sync_are_rewritten() {
     world.disk.kill();
     world.disk.fail_next_sync = false;
     world.restart();
-    assert_eq!(world.history.len(), 4, "the system still shows what never reached the disk");
+    assert_eq!(world.history.len(), 4, "the page cache still has the unsynced batches");
     world.run_until_idle();
     world.disk.crash(&mut world.rng);
     world.restart();
     assert_eq!(world.model().entries.len(), 6);
 }
 
-/// If every write takes new space, a full disk loses what was written. The log must write it again.
+/// On a full copy-on-write file system, even writes to preallocated space can be lost.
 #[test]
 fn batches_lost_to_full_disk_are_rewritten() {
     let mut world = idle_harness(8);

@@ -1,4 +1,4 @@
-//! Format version 1 stays readable for ever.
+//! Tests that WAL format version 1 stays readable and is written unchanged.
 
 use alloc::format;
 use alloc::string::String;
@@ -24,7 +24,8 @@ fn golden() -> Bytes {
 
 fn written() -> Bytes {
     let start = HardState { term: 2, vote: Some(MemberId(0xb2)), commit: 7 };
-    let (mut ops, mut disk) = (DiskOps::default(), MockDisk::default());
+    let mut ops = DiskOps::default();
+    let mut disk = MockDisk::default();
     let base = LogId { term: 2, index: 7 };
     let mut wal = Wal::create(OWNER, 42, MIN_SEGMENT_BYTES, start, base, &mut ops);
     let entries = [entry(2, 8, b""), entry(2, 9, b"nine"), entry(2, 10, b"ten to go")];

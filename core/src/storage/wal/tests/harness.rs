@@ -1,4 +1,4 @@
-//! A log, its disk, and a model of what must survive.
+//! A test harness with a WAL, a mock disk, and a model of the state that must survive.
 
 use alloc::collections::VecDeque;
 use alloc::format;
@@ -67,7 +67,7 @@ pub(super) struct WalHarness {
     pub(super) rng: TestRng,
     /// The log after each batch that was appended.
     pub(super) history: Vec<LogModel>,
-    /// How many of them are known to be durable.
+    /// The number of batches that are known to be durable.
     pub(super) durable: usize,
     pub(super) results: VecDeque<OpResult>,
     pub(super) room_changes: usize,
@@ -82,7 +82,8 @@ pub(super) struct WalHarness {
 impl WalHarness {
     pub(super) fn new(seed: u64) -> Self {
         let mut ops = DiskOps::default();
-        let (owner, start) = (OWNER, HardState::default());
+        let owner = OWNER;
+        let start = HardState::default();
         let wal = Wal::create(owner, seed, SEGMENT_BYTES, start, LogId::default(), &mut ops);
         let mut disk = MockDisk::default();
         disk.submit(&mut ops);
@@ -169,7 +170,7 @@ impl WalHarness {
         self.results.extend(self.disk.step(merge));
     }
 
-    /// Delivers one answer, not always the oldest.
+    /// Delivers one disk result, not always the oldest.
     pub(super) fn deliver(&mut self) {
         let at = self.rng.below(3).min(self.results.len().saturating_sub(1));
         if let Some(done) = self.results.remove(at) {
@@ -212,10 +213,12 @@ impl WalHarness {
         replay(&self.files())
     }
 
-    /// If the log has failed, ends the process some time later and starts another.
+    /// If the log has failed, runs a few more disk steps, then kills and restarts the process.
     pub(super) fn restart_if_failed(&mut self) {
         if self.failed {
-            (0..self.rng.below(8)).for_each(|_| self.step_disk());
+            for _ in 0..self.rng.below(8) {
+                self.step_disk();
+            }
             if self.rng.below(2) == 0 {
                 self.disk.kill();
             } else {
@@ -231,12 +234,12 @@ impl WalHarness {
         self.failed = false;
         (self.results, self.tickets) = (VecDeque::new(), Vec::new());
         let entropy = self.rng.below(usize::MAX >> 33) as u64;
-        let found = self.recover().expect("a crash is no reason to refuse");
+        let found = self.recover().expect("the log is readable after a crash");
         if let Some(found) = found {
             let fits = |n: &usize| self.history[*n].matches(&found, self.retained_from);
             let count = (self.durable..self.history.len()).rev().find(fits);
             let count = count.unwrap_or_else(|| {
-                panic!("{found:?} is nothing of {:?}", &self.history[self.durable..])
+                panic!("{found:?} matches none of {:?}", &self.history[self.durable..])
             });
             self.history.truncate(count + 1);
             assert_eq!(found.owner, OWNER);
@@ -244,7 +247,8 @@ impl WalHarness {
         } else {
             assert_eq!(self.durable, 0, "the log is gone");
             self.history.truncate(1);
-            let (start, base) = (HardState::default(), LogId::default());
+            let start = HardState::default();
+            let base = LogId::default();
             self.wal = Wal::create(OWNER, entropy, SEGMENT_BYTES, start, base, &mut self.ops);
         }
         self.recovered = self.history.len() - 1;

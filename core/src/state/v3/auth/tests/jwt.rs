@@ -1,10 +1,10 @@
-//! Signed tokens.
+//! Tests of JWT encoding and validation.
 
 use super::*;
 use crate::base::time::{Duration, WallTime};
 use crate::state::v3::auth::jwt::{Claims, JwtAlgorithm, UnverifiedJwt, join_token};
 
-/// A token in the form that etcd gives it, except for its signature.
+/// A token as etcd issues it, except for the signature.
 const ETCD_TOKEN: &str = "eyJhbGciOiJIUzI1NiIsInR5cCI6IkpXVCJ9.\
     eyJleHAiOjE3MDAwMDAzMDAsInJldmlzaW9uIjozLCJ1c2VybmFtZSI6InJvb3QifQ.AQID";
 
@@ -20,7 +20,6 @@ fn claims(user: &str, revision: u64) -> Claims {
     Claims::new(user.to_string(), revision, at(0), Duration::from_secs(300))
 }
 
-/// A token with this header and these claims.
 fn token(header: &str, payload: &str) -> String {
     use base64::Engine as _;
     let [header, payload] =

@@ -1,4 +1,4 @@
-//! Permissions.
+//! Tests of v3 permission checks.
 
 use alloc::collections::BTreeMap;
 use alloc::vec;
@@ -19,7 +19,7 @@ fn header(users: &Users, name: &str) -> RequestHeader {
     RequestHeader { id: 7, username: name.to_string(), auth_revision }
 }
 
-/// Whether a range contains a key, which may be one that no store could have.
+/// Whether a range contains `key`, which may be empty.
 fn contains((from, end): &Range, key: &[u8]) -> bool {
     match &end[..] {
         [] => from == key,
@@ -28,8 +28,8 @@ fn contains((from, end): &Range, key: &[u8]) -> bool {
     }
 }
 
-/// Whether each key of a range is in one of the others. That can change only where one of them
-/// begins or ends, so it is enough to look there.
+/// Whether `ranges` cover every key of `requested`. Coverage can change only at the boundaries of
+/// a range, so it is enough to check those.
 fn all_contained(requested: &Range, ranges: &[Range]) -> bool {
     let next = |key: &[u8]| [key, &[0]].concat();
     let edges = ranges.iter().flat_map(|(from, end)| [from.clone(), end.clone(), next(from)]);
@@ -105,7 +105,7 @@ fn operation(request: Operation) -> RequestOp {
     RequestOp { request: Some(request) }
 }
 
-/// A user that may read `r…`, write `w…`, and do both with `b…`.
+/// Creates the user ann, who may read `r…`, write `w…`, and read and write `b…`.
 fn users_with_ann() -> Users {
     enabled_after([
         add_user("ann", ""),
@@ -117,7 +117,7 @@ fn users_with_ann() -> Users {
     ])
 }
 
-/// Lease 1 has a key that ann may write, lease 2 has one more, which she may not.
+/// Ann may write all keys of lease 1, but not all keys of lease 2.
 fn keys_of(lease: i64) -> Vec<&'static str> {
     match lease {
         1 => vec!["w1"],
@@ -134,7 +134,8 @@ fn authorize(users: &Users, name: &str, proposal: &Proposal) -> Result<(), AuthE
 fn write_needs_permission_for_lease_keys_and_prev_kv() {
     let users = users_with_ann();
     let delete = |key: &'static str, range_end: &'static str, prev_kv| {
-        let (key, range_end) = (key.into(), range_end.into());
+        let key = key.into();
+        let range_end = range_end.into();
         Proposal::DeleteRange(DeleteRangeRequest { key, range_end, prev_kv })
     };
     for (proposal, allowed) in [
@@ -165,7 +166,8 @@ fn write_needs_permission_for_lease_keys_and_prev_kv() {
 fn txn_needs_permission_for_every_nested_operation() {
     let users = users_with_ann();
     let compare = |key: &'static str, range_end: &'static str| {
-        let (key, range_end) = (key.into(), range_end.into());
+        let key = key.into();
+        let range_end = range_end.into();
         let compare = vec![Compare { key, range_end, ..Compare::default() }];
         TxnRequest { compare, ..TxnRequest::default() }
     };
@@ -209,7 +211,8 @@ fn txn_needs_permission_for_every_nested_operation() {
 fn watch_needs_read_permission_for_whole_range() {
     let mut users = users_with_ann();
     let watches = |users: &Users, key: &'static str, range_end: &'static str| {
-        let (key, range_end) = (key.into(), range_end.into());
+        let key = key.into();
+        let range_end = range_end.into();
         let request = WatchCreateRequest { key, range_end, ..Default::default() };
         users.as_image().rights(&header(users, "ann")).unwrap().may_watch(&request).is_ok()
     };

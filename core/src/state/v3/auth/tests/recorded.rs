@@ -1,5 +1,5 @@
-//! Requests about users and permissions that were recorded on etcd 3.4.23, with its answers. Keys
-//! are left out, except for whether the user may do what it asks for.
+//! Replays auth requests recorded on etcd 3.4.23, and compares the responses. Key-value requests
+//! are only authorized, not executed.
 
 use alloc::collections::BTreeMap;
 
@@ -22,7 +22,7 @@ const TTL: Duration = Duration::from_secs(300);
 struct TranscriptStep {
     scenario: String,
     step: u64,
-    /// Which stream the step is about.
+    /// The stream that the step belongs to.
     #[serde(default)]
     id: String,
     path: Option<String>,
@@ -32,14 +32,14 @@ struct TranscriptStep {
     stream: Vec<Value>,
     #[serde(default)]
     headers: BTreeMap<String, String>,
-    /// Which fields of the answer later steps need, by the names that they have there.
+    /// The response fields that later steps refer to, keyed by variable name.
     #[serde(default)]
     capture: BTreeMap<String, String>,
     #[serde(default)]
     expect: Value,
 }
 
-/// What a test needs of a server: users, and which lease a key belongs to.
+/// A minimal server: the users, and the lease of each key.
 #[derive(Default)]
 struct Server {
     users: Users,
@@ -48,7 +48,7 @@ struct Server {
     watches: BTreeMap<String, Result<(), AuthError>>,
 }
 
-/// Writes texts as the API wants them.
+/// Replaces each string with the prefix `text:` by its base64 encoding.
 fn expand_text(value: &Value) -> Value {
     match value {
         Value::String(text) => match text.strip_prefix("text:") {
@@ -70,7 +70,7 @@ impl Server {
         self.users.as_image().identify(token, None, NOW, TTL)
     }
 
-    /// Answers a request about users. `None` for a request about keys that is allowed.
+    /// Handles a request. Returns `None` if it is allowed and has no response to compare.
     fn respond(
         &mut self,
         step: &TranscriptStep,
@@ -186,7 +186,7 @@ impl Server {
             RpcRequest::from_json(method, expand_text(&step.json).to_string().as_bytes()).unwrap();
         let mut response = match self.respond(step, request) {
             Ok(response) => response,
-            // Everybody may compact there.
+            // etcd 3.4 lets every user compact.
             Err(_) if expected.is_null() => return,
             Err(error) => {
                 let text = std::format!("etcdserver: {error}");

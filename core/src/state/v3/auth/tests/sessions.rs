@@ -1,4 +1,4 @@
-//! Logins, and who asks.
+//! Tests of sessions and client identification.
 
 use super::*;
 use crate::base::time::{Duration, WallTime};
@@ -57,7 +57,7 @@ fn session_is_invalidated_only_with_its_password() {
     assert_eq!(
         identify(&users, &ann, at(1)),
         Err(AuthError::InvalidAuthToken),
-        "it is another ann"
+        "the token belongs to the deleted user"
     );
 
     let bob = log_in(&mut users, "bob", 3, at(0)).unwrap();
@@ -78,7 +78,7 @@ fn token_must_match_exactly() {
     for other in others.into_iter().chain([&*token.replace(".1", ".2")]) {
         assert_eq!(identify(&users, other, at(0)), Err(AuthError::InvalidAuthToken), "{other}");
     }
-    // With a signed token there is no session, and no token that could be guessed.
+    // A JWT login creates no session, so there is no token to guess.
     let request = LoginRequest { name: "ann".to_string(), ..LoginRequest::default() };
     let response = users.log_in(&request, &RequestHeader::default(), 9, at(0)).unwrap();
     assert_eq!(response.token, "");

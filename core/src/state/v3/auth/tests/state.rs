@@ -1,4 +1,4 @@
-//! The state as a whole: any changes, old versions, and bytes.
+//! Property tests of the v3 auth state and its encoding.
 
 use alloc::vec;
 
@@ -43,13 +43,14 @@ fn any_ops() -> impl Strategy<Value = Vec<AuthOp>> {
     prop::collection::vec(any_op(), 0..60)
 }
 
-/// Carries a step out. Returns whether it has changed users, roles or permissions.
+/// Applies an operation. Returns true if it was a successful change.
 fn apply_op(users: &mut Users, step: &AuthOp, index: u64) -> bool {
     let now = WallTime::from_unix_nanos(index.cast_signed());
     match step {
         AuthOp::Change(proposal) => return change(users, proposal.clone()).is_ok(),
         AuthOp::LogIn(name) => {
-            let (name, simple_token) = (name.to_string(), generate_token([index as u8; 32]));
+            let name = name.to_string();
+            let simple_token = generate_token([index as u8; 32]);
             let request = LoginRequest { name, simple_token, ..LoginRequest::default() };
             let _ = users.log_in(&request, &RequestHeader::default(), index, now);
         }
@@ -80,7 +81,7 @@ proptest! {
             if matches!(step, AuthOp::Change(_)) && !changed {
                 prop_assert_eq!(&image.encode(), &bytes);
             }
-            // To switch authentication on takes no revision. Everything else does.
+            // Every change increments the revision, except enabling auth.
             let same = UsersImage::new(UsersState { enabled: before.enabled(), ..image.state().clone() });
             if changed && image.revision() == before.revision() {
                 prop_assert_eq!(&same.encode(), &bytes);

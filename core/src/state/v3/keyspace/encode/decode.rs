@@ -1,4 +1,4 @@
-//! Reading an encoded keyspace. All of it is checked, and memory is taken only for what is there.
+//! Decodes and validates the v3 keyspace in a snapshot. Allocations are bounded by the input size.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -6,16 +6,16 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use thiserror::Error;
 
-use super::{MAX_REVISION, VERSION};
+use super::{KEYSPACE_VERSION, MAX_REVISION};
 use crate::state::tree::Tree;
 use crate::state::v3::keyspace::change::KeyChange;
 use crate::state::v3::keyspace::history::ChangeHistory;
-use crate::state::v3::keyspace::image::{KeyspaceState, SizeStats};
 use crate::state::v3::keyspace::lease::Lease;
 use crate::state::v3::keyspace::record::{KeyRecord, Payload, RecordMeta};
 use crate::state::v3::keyspace::sequence::{self, PersistentQueue};
+use crate::state::v3::keyspace::{KeyspaceState, SizeStats};
 
-/// Why bytes are no keyspace.
+/// An error from decoding a keyspace.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[error("not a keyspace: {reason} at byte {at}")]
 pub struct KeyspaceDecodeError {
@@ -23,7 +23,6 @@ pub struct KeyspaceDecodeError {
     at: usize,
 }
 
-/// A change in the history.
 struct DecodedChange {
     revision: i64,
     sub: u32,
@@ -37,7 +36,7 @@ pub(super) fn decode(
     file: Option<&Bytes>,
 ) -> Result<KeyspaceState, KeyspaceDecodeError> {
     let mut input = SectionReader { section, rest: section, file };
-    if input.bytes(1)? != [VERSION] {
+    if input.bytes(1)? != [KEYSPACE_VERSION] {
         return Err(input.damaged("an unknown version"));
     }
     let revision = input.revision()?;
@@ -46,25 +45,23 @@ pub(super) fn decode(
         return Err(input.damaged("a compaction in the future"));
     }
     let count = input.varint()?;
-    // Each takes four bytes or more.
+    // Each change takes at least four bytes.
     let count = usize::try_from(count).ok().filter(|count| *count <= input.rest.len() / 4);
     let count = input.expect(count, "more changes than bytes")?;
     let mut content = DecodedKeys {
         revision,
         compacted,
-        changes: Vec::new(),
+        changes: core::iter::repeat_with(|| None).take(count).collect(),
         keys: Vec::new(),
         attached: BTreeMap::new(),
         size: SizeStats::default(),
         lacks_compacted: false,
     };
-    content.changes.resize_with(count, || None);
     while content.read_key(&mut input)? {}
     let mut changes = PersistentQueue::new();
     let mut last = (0, 0);
     for change in content.changes {
         let change = input.expect(change, "a change without a key")?;
-        let this = (change.revision, change.sub);
         let follows = match change.sub {
             0 => change.revision > last.0,
             sub => last == (change.revision, sub - 1),
@@ -72,36 +69,36 @@ pub(super) fn decode(
         if !follows {
             return Err(input.damaged("changes out of order"));
         }
-        last = this;
+        last = (change.revision, change.sub);
         let DecodedChange { after, before, key_delta, .. } = change;
         changes.push(KeyChange::new(after, before, key_delta, &changes));
     }
-    let leases = read_leases(&mut input, &mut content.attached)?;
-    if !content.attached.is_empty() {
+    let DecodedKeys { keys, mut attached, size, .. } = content;
+    let leases = read_leases(&mut input, &mut attached)?;
+    if !attached.is_empty() {
         return Err(input.damaged("a key with an unknown lease"));
     }
     if !input.rest.is_empty() {
         return Err(input.damaged("more than a keyspace"));
     }
     let history = ChangeHistory::from_changes(changes);
-    let (keys, size) = (Tree::from_sorted(content.keys), content.size);
+    let keys = Tree::from_sorted(keys);
     let swept = if content.lacks_compacted { compacted } else { compacted.max(0) - 1 };
     Ok(KeyspaceState { keys, history, leases, lease_clock: 0, revision, compacted, swept, size })
 }
 
-/// What the keys tell.
+/// The state accumulated while the keys are decoded.
 struct DecodedKeys {
-    /// The revisions of the whole.
     revision: i64,
     compacted: i64,
-    /// In the order of the history.
+    /// Indexed by position in the history.
     changes: Vec<Option<DecodedChange>>,
-    /// The last record of each key.
+    /// The latest record of each key.
     keys: Vec<KeyRecord>,
     /// The keys of each lease.
     attached: BTreeMap<i64, Vec<KeyRecord>>,
     size: SizeStats,
-    /// Whether changes of the compacted revision are not in the history.
+    /// Whether the history lacks changes of the compacted revision.
     lacks_compacted: bool,
 }
 
@@ -117,20 +114,18 @@ impl DecodedKeys {
         if !self.keys.is_empty() && rest <= &before[common.len()..] {
             return Err(input.damaged("keys out of order"));
         }
-        let base = read_base_record(input, self.compacted)?;
-        let count = input.varint()?;
-        // A key can be long and have very many versions. They share it.
+        // All versions of a long key share one allocation.
         let whole_key = [common, rest].concat();
         let key = Payload::key(&whole_key);
-        let first = base.as_ref().map_or(0, |base| base.meta.mod_revision + 1);
-        let first = first.max(self.compacted);
+        let mut latest = read_base_record(input, &key, self.compacted)?;
+        if let Some(base) = &latest {
+            self.size.add(base);
+        }
+        let count = input.varint()?;
+        let first = latest.as_ref().map_or(0, |base| base.mod_revision + 1).max(self.compacted);
         self.lacks_compacted |= first > self.compacted;
-        let mut latest = base.map(|BaseRecord { meta, lease, value }| {
-            let record = KeyRecord::new(meta, key.clone(), input.payload(value), lease);
-            self.size.add(&record);
-            record
-        });
-        let (mut number, mut revision) = (0, 0);
+        let mut number = 0;
+        let mut revision = 0;
         for _ in 0..count {
             number += usize::try_from(input.revision()?).unwrap_or(usize::MAX >> 2);
             revision += input.revision()?;
@@ -173,29 +168,27 @@ impl DecodedKeys {
     }
 }
 
-/// A key as it was before the history.
-struct BaseRecord<'a> {
-    meta: RecordMeta,
-    lease: i64,
-    value: &'a [u8],
-}
-
-fn read_base_record<'a>(
-    input: &mut SectionReader<'a>,
+/// Reads the record of `key` that is older than the history, if there is one.
+fn read_base_record(
+    input: &mut SectionReader<'_>,
+    key: &Payload<'_>,
     compacted: i64,
-) -> Result<Option<BaseRecord<'a>>, KeyspaceDecodeError> {
+) -> Result<Option<KeyRecord>, KeyspaceDecodeError> {
     let version = input.revision()?;
     if version == 0 {
         return Ok(None);
     }
-    let (create_revision, mod_revision) = (input.revision()?, input.revision()?);
+    let create_revision = input.revision()?;
+    let mod_revision = input.revision()?;
     if create_revision > mod_revision || mod_revision > compacted {
         return Err(input.damaged("a record out of order"));
     }
-    let (sub, lease) = (input.sub()?, input.zigzag()?);
+    let sub = input.sub()?;
+    let lease = input.zigzag()?;
     let len = input.varint()?;
+    let value = input.bytes(len)?;
     let meta = RecordMeta { create_revision, mod_revision, version, sub, ..RecordMeta::default() };
-    Ok(Some(BaseRecord { meta, lease, value: input.bytes(len)? }))
+    Ok(Some(KeyRecord::new(meta, key.clone(), input.payload(value), lease)))
 }
 
 fn read_leases(
@@ -204,14 +197,15 @@ fn read_leases(
 ) -> Result<Tree<Lease>, KeyspaceDecodeError> {
     let mut leases: Vec<Lease> = Vec::new();
     for _ in 0..input.varint()? {
-        let (id, granted, remaining) = (input.zigzag()?, input.zigzag()?, input.zigzag()?);
+        let [id, granted, remaining] = [input.zigzag()?, input.zigzag()?, input.zigzag()?];
         if id == 0 || leases.last().is_some_and(|before| before.id() >= id) {
             return Err(input.damaged("leases out of order"));
         }
         let keys = Tree::from_sorted(attached.remove(&id).unwrap_or_default());
-        if !planted!(LoseLeases) {
-            leases.push(Lease::new(id, granted, remaining, keys));
+        if planted!(LoseLeases) {
+            continue;
         }
+        leases.push(Lease::new(id, granted, remaining, keys));
     }
     Ok(Tree::from_sorted(leases))
 }
@@ -219,7 +213,7 @@ fn read_leases(
 struct SectionReader<'a> {
     section: &'a [u8],
     rest: &'a [u8],
-    /// The file in which long values stay, if they are not to be copied.
+    /// The file that contains `section`, if long values are to be shared instead of copied.
     file: Option<&'a Bytes>,
 }
 
@@ -248,7 +242,7 @@ impl<'a> SectionReader<'a> {
         for shift in (0..64).step_by(7) {
             let [byte] = *self.bytes(1)? else { break };
             let bits = u64::from(byte & 0x7f);
-            // There is one form of each number: the shortest.
+            // Only the shortest encoding of a number is valid.
             if bits << shift >> shift != bits || byte == 0 && shift > 0 {
                 break;
             }
@@ -265,13 +259,13 @@ impl<'a> SectionReader<'a> {
         Ok((number >> 1).cast_signed() ^ -(number & 1).cast_signed())
     }
 
-    /// The place of a change within its revision.
+    /// Reads a sub-revision.
     fn sub(&mut self) -> Result<u32, KeyspaceDecodeError> {
         let number = self.varint()?;
         u32::try_from(number).map_err(|_| self.damaged("too many changes"))
     }
 
-    /// A revision, or something else that grows as slowly.
+    /// Reads a revision, or another counter with the same limit.
     fn revision(&mut self) -> Result<i64, KeyspaceDecodeError> {
         let number = self.varint()?;
         if number > MAX_REVISION {

@@ -1,9 +1,8 @@
-//! Builds a keyspace from the records in etcd's database.
+//! Imports a keyspace from the records in etcd's database.
 //!
-//! etcd keeps one record for each change: the key as it was afterwards. A compaction leaves the last
-//! record of each key up to the compacted revision, and drops all others up to there. So the changes
-//! of that revision itself are incomplete. They count as older than the history here, and a watch that
-//! wants to begin with them is told that they are compacted.
+//! etcd stores one record per change. Up to the compacted revision, it keeps only the last record
+//! of each key, so the changes of that revision are incomplete. They are treated as older than the
+//! history, and a watch that starts there is canceled as compacted.
 
 use alloc::collections::BTreeMap;
 use core::fmt;
@@ -18,56 +17,64 @@ use crate::state::v3::keyspace::lease::MAX_TTL;
 use crate::state::v3::keyspace::record::{LONG_VALUE_LEN, Payload, RecordMeta};
 use crate::state::v3::keyspace::{KeyspaceImage, Lease};
 
-/// The greatest revision or version that a snapshot can hold, also as that of a compaction.
+/// The highest revision, compacted revision or version that a snapshot can encode.
 const MAX_IMPORT_REVISION: i64 = MAX_REVISION.cast_signed() - 1;
 
-/// Why records do not make a keyspace.
+const IMPOSSIBLE_REVISION: &str = "has an impossible number";
+
+/// An error from importing etcd's records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum RecordError {
-    /// The records contradict each other.
+    /// A record is invalid, or contradicts an earlier one.
     #[error("the record of revision {revision} {what}")]
     Record {
         /// The revision of the record.
         revision: i64,
-        /// What is wrong with it.
+        /// A description of the problem.
         what: &'static str,
     },
-    /// They cannot all be there.
+    /// The records are inconsistent as a whole.
     #[error("the records do not fit together: {0}")]
     Whole(KeyspaceDecodeError),
 }
 
-/// The records of a keyspace of etcd. Long values are not copied, so they can stay in a mapped file.
+/// Builds a keyspace from etcd's records. Long values are not copied, and can stay memory-mapped.
 pub struct RecordImporter {
     compacted: i64,
     builder: KeyspaceBuilder,
     last: (i64, u32),
-    /// Whether a change of the compacted revision is not in the history.
+    /// Whether the history lacks changes of the compacted revision.
     lacks_compacted: bool,
-    /// Each lease with the time that was granted, and what was left of it.
+    /// The granted and remaining TTL of each lease.
     leases: BTreeMap<i64, (i64, i64)>,
 }
 
 impl RecordImporter {
-    /// No records yet. `compacted` is the revision of the last compaction; −1 if there was none.
+    /// Creates an importer. `compacted` is the revision of the last compaction, or −1.
     pub fn new(compacted: i64) -> Self {
-        let (builder, leases) = (KeyspaceBuilder::new(), BTreeMap::new());
-        Self { compacted: compacted.max(-1), builder, last: (0, 0), lacks_compacted: false, leases }
+        Self {
+            compacted: compacted.max(-1),
+            builder: KeyspaceBuilder::new(),
+            last: (0, 0),
+            lacks_compacted: false,
+            leases: BTreeMap::new(),
+        }
     }
 
-    /// Adds the next record: change `sub` of a revision. After a deletion, only the key counts.
+    /// Adds the next record. `id` is its revision and sub-revision. A tombstone uses only `kv.key`.
     ///
     /// # Errors
-    /// The record does not fit those before it.
+    /// The record is invalid, or contradicts an earlier one.
     pub fn add(
         &mut self,
-        (revision, sub): (i64, i64),
+        id: (i64, i64),
         is_tombstone: bool,
         kv: KeyValue,
     ) -> Result<(), RecordError> {
+        let (revision, sub) = id;
         let invalid = |what| Err(RecordError::Record { revision, what });
         let (Ok(sub), ..=MAX_IMPORT_REVISION) = (u32::try_from(sub), revision) else {
-            return invalid("has an impossible number");
+            return invalid(IMPOSSIBLE_REVISION);
         };
         if revision < 1 || (revision, sub) <= self.last {
             return invalid("is out of order");
@@ -110,28 +117,26 @@ impl RecordImporter {
         Ok(())
     }
 
-    /// Adds a lease. `remaining` is what was left of it at its last checkpoint; 0 if there was none.
+    /// Adds a lease. `remaining` is its TTL at the last lease checkpoint, or 0 without one.
     pub fn lease(&mut self, id: i64, granted: i64, remaining: i64) {
-        // No key or request can name the ID 0, which means no lease.
+        // The ID 0 means "no lease", so no key or request can refer to it.
         if id != 0 {
             self.leases.insert(id, (granted, remaining));
         }
     }
 
-    /// The keyspace. Also returns how many leases were missing that keys name. Such keys do not expire
-    /// in etcd, so these leases get the longest time to live.
+    /// Returns the keyspace, and the number of missing leases that keys refer to. Such keys never
+    /// expire in etcd, so their leases are recreated with the maximum TTL.
     ///
     /// # Errors
-    /// The records do not fit together.
+    /// The compacted revision is out of range.
     pub fn finish(self) -> Result<(KeyspaceImage, usize), RecordError> {
         let Self { compacted, builder, last, lacks_compacted, mut leases } = self;
         if compacted > MAX_IMPORT_REVISION {
-            return Err(RecordError::Record {
-                revision: compacted,
-                what: "has an impossible number",
-            });
+            return Err(RecordError::Record { revision: compacted, what: IMPOSSIBLE_REVISION });
         }
-        let (known, mut attached) = (leases.len(), builder.keys_by_lease());
+        let known = leases.len();
+        let mut attached = builder.keys_by_lease();
         for id in attached.keys() {
             leases.entry(*id).or_insert((MAX_TTL, 0));
         }
@@ -140,7 +145,7 @@ impl RecordImporter {
             let keys = Tree::from_sorted(attached.remove(&id).unwrap_or_default());
             Lease::new(id, granted, remaining, keys)
         });
-        // All keys up to the compacted revision may be gone.
+        // The compaction may have removed the newest records.
         let last = last.0.max(compacted).max(1);
         let swept = if lacks_compacted { compacted } else { compacted.max(0) - 1 };
         Ok((builder.finish(Revisions { last, compacted, swept }, leases.collect()), missing))
@@ -149,7 +154,7 @@ impl RecordImporter {
 
 impl fmt::Debug for RecordImporter {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Records").field("last", &self.last).finish_non_exhaustive()
+        f.debug_struct("RecordImporter").field("last", &self.last).finish_non_exhaustive()
     }
 }
 

@@ -12,7 +12,8 @@ fn sample_keyspace() -> Keyspace {
     let mut keys = Keyspace::new();
     keys.grant(&LeaseGrantRequest { id: 7, ttl: 60 }).unwrap();
     for (key, lease) in [("a", 0), ("ab", 7), ("b", 7), ("a", 7), ("c", 0)] {
-        let (key, value) = (key.into(), "some value".into());
+        let key = key.into();
+        let value = "some value".into();
         keys.put(&PutRequest { key, value, lease, ..PutRequest::default() }).unwrap();
     }
     keys.delete_range(&DeleteRangeRequest { key: "b".into(), ..DeleteRangeRequest::default() });
@@ -20,7 +21,7 @@ fn sample_keyspace() -> Keyspace {
     keys
 }
 
-/// Snapshots outlive releases. So a change of the form needs a new version.
+/// Snapshots outlive releases, so a format change needs a new version.
 #[test]
 fn encoding_matches_golden_bytes() {
     let expected = b"\x01\x07\x05\x04\
@@ -50,13 +51,16 @@ fn truncated_or_extended_input_is_refused() {
 fn encoder_pauses_within_the_versions_of_a_key() {
     let mut keys = sample_keyspace();
     for _ in 0..50 {
-        let (key, value) = ("ab".into(), vec![7; 1000].into());
+        let key = "ab".into();
+        let value = vec![7; 1000].into();
         keys.put(&PutRequest { key, value, ..PutRequest::default() }).unwrap();
     }
     let image = keys.as_image();
     assert_eq!(image.encoded_len(), image.encode().len() as u64);
     for limit in [0, 1, 999, 2500] {
-        let (mut encoder, mut all, mut done) = (KeyspaceEncoder::default(), Vec::new(), false);
+        let mut encoder = KeyspaceEncoder::default();
+        let mut all = Vec::new();
+        let mut done = false;
         while !done {
             let mut chunk = Vec::new();
             done = encoder.write(image, None, limit, &mut chunk);
@@ -72,7 +76,8 @@ fn comparison_finds_a_difference_after_the_first_chunk() {
     let ending_with = |last: u8| {
         let mut keys = Keyspace::new();
         for byte in [1, 2, last] {
-            let (key, value) = ("a".into(), vec![byte; 1 << 20].into());
+            let key = "a".into();
+            let value = vec![byte; 1 << 20].into();
             keys.put(&PutRequest { key, value, ..PutRequest::default() }).unwrap();
         }
         keys.image()
@@ -84,7 +89,7 @@ fn comparison_finds_a_difference_after_the_first_chunk() {
 proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..Default::default() })]
 
-    /// What is accepted in spite of the damage must be a keyspace that works.
+    /// Corrupt input that is accepted must yield a working keyspace.
     #[test]
     fn corrupt_input_is_refused_or_usable(changes in proptest::collection::vec((any::<usize>(), any::<u8>()), 1..4)) {
         let mut section = sample_keyspace().as_image().encode();
@@ -106,6 +111,6 @@ proptest! {
 
     #[test]
     fn arbitrary_input_never_panics(bytes in proptest::collection::vec(prop_oneof![0..4_u8, any::<u8>()], 0..60)) {
-        let _ = KeyspaceImage::decode(&[&vec![VERSION][..], &bytes].concat());
+        let _ = KeyspaceImage::decode(&[&vec![KEYSPACE_VERSION][..], &bytes].concat());
     }
 }

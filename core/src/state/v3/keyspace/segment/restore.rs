@@ -1,4 +1,4 @@
-//! Makes a keyspace of segments, and moves the values of a keyspace into them.
+//! Loads a keyspace from segments, and relocates the values of a running keyspace into segments.
 
 use alloc::vec::Vec;
 
@@ -8,13 +8,14 @@ use super::{SegmentId, SegmentReader, SegmentRecord, live_records};
 use crate::state::tree::Tree;
 use crate::state::v3::keyspace::builder::{KeyspaceBuilder, RecordDraft, Revisions};
 use crate::state::v3::keyspace::encode::MAX_REVISION;
-use crate::state::v3::keyspace::image::KeyspaceState;
 use crate::state::v3::keyspace::record::{
     KeyRecord, LONG_VALUE_LEN, Payload, RecordId, RecordMeta,
 };
-use crate::state::v3::keyspace::{DroppedRecord, KeyChange, Keyspace, KeyspaceImage, Lease};
+use crate::state::v3::keyspace::{
+    DroppedRecord, KeyChange, Keyspace, KeyspaceImage, KeyspaceState, Lease,
+};
 
-/// All that a keyspace has besides its records.
+/// The state of a keyspace apart from its records, as stored in a checkpoint's manifest.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(crate) struct Outline {
     #[prost(sint64, tag = "1")]
@@ -28,7 +29,7 @@ pub(crate) struct Outline {
     history_revision: i64,
     #[prost(uint32, tag = "5")]
     history_sub: u32,
-    /// In ascending order.
+    /// Sorted by ID.
     #[prost(message, repeated, tag = "6")]
     leases: Vec<Grant>,
 }
@@ -44,7 +45,7 @@ struct Grant {
 }
 
 impl KeyspaceImage {
-    /// All but the records. It takes time in proportion to the number of leases.
+    /// Takes time linear in the number of leases.
     pub(crate) fn outline(&self) -> Outline {
         let KeyspaceState { revision, compacted, swept, history, .. } = self.state();
         let no_history = RecordId { revision: i64::MAX, sub: 0 };
@@ -57,7 +58,7 @@ impl KeyspaceImage {
         Outline {
             revision: *revision,
             compacted: *compacted,
-            // Equal keyspaces get equal outlines, whichever way they were swept.
+            // Equal keyspaces must get equal outlines, regardless of how they were swept.
             swept: if self.needs_sweep() { *swept } else { (*swept).max(compacted - 1) },
             history_revision: first.revision,
             history_sub: first.sub,
@@ -65,8 +66,7 @@ impl KeyspaceImage {
         }
     }
 
-    /// Has the long values that are in a verified segment read from there. This holds for all images
-    /// that share the records.
+    /// Points long values to their copies in a verified segment, for all images that share them.
     pub(crate) fn relocate(&self, id: SegmentId, segment: &Bytes) {
         for item in SegmentReader::new(segment).into_iter().flatten() {
             if item.value().len() >= LONG_VALUE_LEN
@@ -79,7 +79,7 @@ impl KeyspaceImage {
 }
 
 impl KeyspaceState {
-    /// A record of a key, unless it was swept.
+    /// Finds a record of `key`, unless it was swept.
     fn find(&self, key: &[u8], id: RecordId) -> Option<&KeyRecord> {
         let latest = self.keys.get(key)?;
         let next = self.history.first_after(latest, id.revision);
@@ -92,7 +92,7 @@ impl KeyspaceState {
     }
 }
 
-/// Makes a keyspace of its segments. Long values stay in them. Errors say what does not fit.
+/// Loads a keyspace from its segments, in which long values stay. Errors describe an inconsistency.
 pub(crate) struct SegmentLoader {
     outline: Outline,
     builder: KeyspaceBuilder,
@@ -104,7 +104,7 @@ impl SegmentLoader {
         Self { outline, builder: KeyspaceBuilder::new(), last: RecordId::default() }
     }
 
-    /// Adds the records of the next verified segment, except the `dropped` ones, which are in order.
+    /// Adds the records of the next verified segment, except those in the sorted list `dropped`.
     pub(crate) fn add(
         &mut self,
         id: SegmentId,
@@ -131,7 +131,7 @@ impl SegmentLoader {
         Ok(())
     }
 
-    /// The keyspace, and the records that a compaction had not swept yet. They are swept now.
+    /// Sweeps any pending compaction, and returns the keyspace and the swept records.
     pub(crate) fn finish(self) -> Result<(KeyspaceImage, Vec<DroppedRecord>), &'static str> {
         let Outline { revision, compacted, swept, leases, .. } = self.outline;
         if !(1..=MAX_REVISION.cast_signed()).contains(&revision)
@@ -152,7 +152,8 @@ impl SegmentLoader {
             return Err("a key has an unknown lease");
         }
         let image = self.builder.finish(Revisions { last: revision, compacted, swept }, leases);
-        let (mut keys, mut dropped) = (Keyspace::from_image(image), Vec::new());
+        let mut keys = Keyspace::from_image(image);
+        let mut dropped = Vec::new();
         keys.sweep_before(compacted, usize::MAX, |record| dropped.push(record));
         Ok((keys.image(), dropped))
     }

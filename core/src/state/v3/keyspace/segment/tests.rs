@@ -29,7 +29,7 @@ fn value_of(keys: &crate::state::v3::keyspace::KeyspaceImage) -> Bytes {
     keys.range(&request).unwrap().kvs.remove(0).value
 }
 
-/// Segments outlive releases. So a change of the format needs a new version of the snapshot file.
+/// Segments outlive releases, so a format change needs a new version of the snapshot file.
 #[test]
 fn segment_matches_golden_bytes() {
     let expected = b"QUORSEG\none\xf1\x86\x6c\x7a\0\0\0\0\

@@ -10,7 +10,8 @@ proptest! {
 
     #[test]
     fn queue_matches_vec_deque(steps in many((0..1500_u64, 0..1500_usize), 0..8)) {
-        let (mut sequence, mut queue) = (PersistentQueue::new(), VecDeque::new());
+        let mut sequence = PersistentQueue::new();
+        let mut queue = VecDeque::new();
         let mut versions = Vec::new();
         for (pushed, popped) in steps {
             versions.push((sequence.clone(), queue.clone()));

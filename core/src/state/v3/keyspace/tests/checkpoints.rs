@@ -1,4 +1,4 @@
-//! A keyspace that is written as a series of checkpoints is read again as it was.
+//! Tests that a keyspace survives a series of checkpoints and restarts.
 
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::sync::Arc;
@@ -65,7 +65,7 @@ impl FakeIo {
 }
 
 impl Member {
-    /// Writes the segments of a checkpoint, and moves the values into them. Returns the bytes written.
+    /// Writes the segments of a checkpoint, relocates the values, and returns the bytes written.
     fn write_segments(&mut self, sizes: CheckpointLimits) -> u64 {
         let Self { keys, dropped, catalog, files, io } = self;
         let dropped = core::mem::take(dropped);
@@ -94,11 +94,11 @@ impl Member {
 
     /// Writes the snapshot file, and reads the whole checkpoint.
     fn save_and_load(&mut self) -> LoadedSnapshot {
-        let (users, alarms) = (Users::new().image(), Alarms::default());
-        let v3 = Some(V3State { keys: self.keys.image(), users, alarms });
+        let users = Users::new().image();
+        let v3 = Some(V3State { keys: self.keys.image(), users, alarms: Alarms::default() });
         let dump = StateSnapshot { store: Store::new().image(), v3 };
-        let (owner, last) =
-            (LogOwner { member: MemberId(1), cluster: ClusterId(2) }, LogId::default());
+        let owner = LogOwner { member: MemberId(1), cluster: ClusterId(2) };
+        let last = LogId::default();
         let catalog = Some(Arc::new(self.catalog.clone()));
         let mut rest = Some(SnapshotEncoder::new(owner, last, ConfState::default(), dump, catalog));
         let io = &mut self.io;
@@ -136,7 +136,7 @@ proptest! {
         segment in prop_oneof![Just(1_u64), 20..400_u64, Just(200_000)],
     ) {
         let mut member = Member::default();
-        // It has never seen a segment.
+        // The reference keyspace, which is never checkpointed.
         let mut plain = Keyspace::new();
         for (steps, restarts) in rounds {
             for step in &steps {
@@ -167,13 +167,15 @@ fn disk_use_and_writes_stay_bounded_under_overwrites() {
     const KEYS: u64 = 1000;
     const VALUE: u64 = 1000;
     let sizes = CheckpointLimits { segment: 20_000, rewrite: 200_000 };
-    let (mut member, mut rng) = (Member::default(), crate::base::disk::mock::TestRng(1));
+    let mut member = Member::default();
+    let mut rng = crate::base::disk::mock::TestRng(1);
     let mut written = 0;
     for round in 0..110 {
         for n in 0..KEYS / 10 {
             let key =
                 if round < 10 { round * KEYS / 10 + n } else { rng.below(KEYS as usize) as u64 };
-            let (key, value) = (key.to_string().into(), vec![7; VALUE as usize].into());
+            let key = key.to_string().into();
+            let value = vec![7; VALUE as usize].into();
             member.keys.put(&PutRequest { key, value, ..PutRequest::default() }).unwrap();
         }
         member.keys.apply_op(&KeyspaceOp::Compact(0));

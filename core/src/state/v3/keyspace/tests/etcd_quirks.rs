@@ -1,4 +1,4 @@
-//! What random requests beside etcd 3.4 have found: answers that are the same, and some that are not.
+//! Edge cases found by differential testing against etcd 3.4, including deliberate differences.
 
 use alloc::vec;
 
@@ -48,11 +48,12 @@ fn hash_kv_needs_a_revision_after_compaction() {
     assert_eq!(found, [Ok(-5), Ok(4), compacted, compacted, Err(KeyspaceError::FutureRevision)]);
 }
 
-/// etcd does not see that the deletion concerns the key. Its process ends when it writes it.
+/// etcd misses that the deletion covers the key, and crashes on the put.
 #[test]
 fn put_keeps_nothing_of_key_deleted_in_same_txn() {
     let mut keys = sample_keyspace();
-    let (key, range_end) = ("a".into(), "\0".into());
+    let key = "a".into();
+    let range_end = "\0".into();
     let delete = DeleteRangeRequest { key, range_end, prev_kv: true };
     let put = PutRequest { key: "b".into(), ignore_value: true, ..PutRequest::default() };
     let operations = [Operation::DeleteRange(delete), Operation::Put(put)];

@@ -1,4 +1,4 @@
-//! Requests that no check has seen.
+//! Tests that the keyspace tolerates requests that were not validated.
 
 use super::*;
 use crate::proto::ResponseHeader;

@@ -1,5 +1,4 @@
-//! The keyspace against a naive model: a list of all changes. Everything is found by going through
-//! it.
+//! Compares the keyspace with a naive model that scans a list of all changes.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 
@@ -9,7 +8,7 @@ use crate::state::span::KeySpan;
 
 #[derive(Clone, Default)]
 struct Model {
-    /// The keys after each change. Deleted ones have version 0.
+    /// The key-value pair after each change. A tombstone has version 0.
     changes: Vec<KeyValue>,
     revision: i64,
     compacted: i64,
@@ -45,7 +44,9 @@ impl Model {
                     return false;
                 }
                 let revision = self.revision + 1;
-                writes.iter().for_each(|write| self.write(write, revision));
+                for write in writes {
+                    self.write(write, revision);
+                }
             }
             KeyspaceOp::Grant(id) => return self.leases.insert(*id),
             KeyspaceOp::Revoke(id) => {
@@ -205,7 +206,8 @@ proptest! {
 
     #[test]
     fn keyspace_matches_model(steps in many(any_op(), 0..60), requests in many(any_request(), 8)) {
-        let (mut keys, mut model) = (Keyspace::new(), Model::new());
+        let mut keys = Keyspace::new();
+        let mut model = Model::new();
         let mut versions = Vec::new();
         for (number, step) in steps.iter().enumerate() {
             prop_assert_eq!(keys.apply_op(step), model.apply_op(step), "{:?}", step);
@@ -214,7 +216,7 @@ proptest! {
             }
         }
         versions.push((keys.image(), model.clone()));
-        // What was taken before later writes has not changed.
+        // Later writes must not have affected earlier images.
         for (image, model) in &versions {
             compare(image, model, &requests)?;
         }
@@ -223,13 +225,16 @@ proptest! {
     #[test]
     fn restored_snapshot_behaves_like_the_original(steps in many(any_op(), 0..80), more in many(any_op(), 0..20)) {
         let mut keys = Keyspace::new();
-        steps.iter().for_each(|step| { keys.apply_op(step); });
+        for step in &steps {
+            keys.apply_op(step);
+        }
         let section = keys.as_image().encode();
         let mut restored = Keyspace::from_image(KeyspaceImage::decode(&section).unwrap());
         for step in &more {
             prop_assert_eq!(keys.apply_op(step), restored.apply_op(step));
         }
-        let (image, other) = (keys.as_image(), restored.as_image());
+        let image = keys.as_image();
+        let other = restored.as_image();
         prop_assert_eq!(image.encode(), other.encode());
         for revision in [0, image.compacted(), image.revision()] {
             prop_assert_eq!(image.hash_kv(revision), other.hash_kv(revision));
@@ -239,12 +244,14 @@ proptest! {
     #[test]
     fn sweep_frees_memory_without_changing_encoding_or_hash(steps in many(any_op(), 0..80)) {
         let mut keys = Keyspace::new();
-        steps.iter().for_each(|step| { keys.apply_op(step); });
+        for step in &steps {
+            keys.apply_op(step);
+        }
         let before = keys.image();
         while keys.sweep(3) {}
         prop_assert_eq!(before.encode(), keys.as_image().encode());
         prop_assert_eq!(before.hash_kv(0), keys.as_image().hash_kv(0));
-        // Once all is deleted and compacted, nothing is left.
+        // Deleting and compacting everything must free all memory.
         let all = Operation::DeleteRange(DeleteRangeRequest {
             key: "\0".into(),
             range_end: "\0".into(),

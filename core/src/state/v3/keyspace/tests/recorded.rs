@@ -1,13 +1,13 @@
-//! Random requests, with the answers and checksums of etcd 3.4.23.
+//! Replays random requests recorded on etcd 3.4.23, and compares responses and checksums.
 
 use prost::Message;
 
 use super::*;
 use crate::proto::kv::TxnRequest;
 
-/// Each line has the kind of a request, the request, the revision after it, and the answer without
-/// its header. Messages are in hexadecimal; an answer begins with `=`, otherwise it is an error. A
-/// `hash` has a revision, the checksum up to it, and the compacted revision.
+/// Each line has the request type, the request, the resulting revision, and the response without
+/// its header. Messages are hex-encoded. A response begins with `=`; anything else is an error.
+/// A `hash` line has a revision, the checksum up to it, and the compacted revision.
 const STEPS: &str = include_str!("etcd-3.4.23.tsv");
 
 fn decode_hex<M: Message + Default>(hex: &str) -> M {
@@ -36,10 +36,10 @@ fn responses_match_etcd_transcript() {
         std::eprintln!("line {}: {kind}", number + 1);
         match kind {
             "put" => {
-                assert_response(keys.put(&decode_hex(request)).map(|done| done.response), response)
+                assert_response(keys.put(&decode_hex(request)).map(|done| done.response), response);
             }
             "delete" => {
-                assert_response(Ok(keys.delete_range(&decode_hex(request)).response), response)
+                assert_response(Ok(keys.delete_range(&decode_hex(request)).response), response);
             }
             "txn" => {
                 let request: TxnRequest = decode_hex(request);

@@ -1,4 +1,4 @@
-//! Streams of watches against what they must receive.
+//! Compares watch streams with a model of the events that they must deliver.
 
 use alloc::collections::{BTreeMap, VecDeque};
 
@@ -13,13 +13,13 @@ use crate::state::v3::keyspace::watch_index::WatchIndex;
 #[derive(Clone, Debug)]
 enum WatchOp {
     Change(KeyspaceOp),
-    /// Begins a watch. The start is relative to the current revision; `None` means the next one.
+    /// Creates a watch. The start is relative to the current revision; `None` means the next one.
     Watch(WatchCreateRequest, Option<i64>),
-    /// Ends the watch with this number.
+    /// Cancels the nth watch.
     Cancel(usize),
     RequestProgress,
     ProgressDue,
-    /// The client takes this many messages.
+    /// The client receives this many responses.
     Receive(usize),
 }
 
@@ -57,17 +57,16 @@ struct WatchModel {
     request: WatchCreateRequest,
     /// The revision of its first event.
     from: i64,
-    /// It has all events before this revision.
+    /// The client has received all events before this revision.
     next: i64,
-    /// The events that it still has to receive.
+    /// The events that the client has yet to receive.
     missing: VecDeque<Event>,
 }
 
 struct Client {
     stream: WatchStream,
     watches: BTreeMap<i64, WatchModel>,
-    /// The IDs in the next answers that begin watches. They are not known of watches that end at
-    /// once.
+    /// The watch IDs expected in the next `created` responses. `None` if canceled at once.
     created: VecDeque<Option<i64>>,
     /// The highest revision in any message.
     highest: i64,
@@ -91,7 +90,7 @@ impl Client {
         id
     }
 
-    /// Notes an event for all watches that it concerns.
+    /// Adds an expected event to all matching watches.
     fn expect(&mut self, change: &KeyChange) {
         for watch in self.watches.values_mut() {
             if change.revision() >= watch.from && matches_watch(&watch.request, change) {
@@ -105,7 +104,8 @@ impl Client {
         let Some(message) = self.stream.next(image, ResponseHeader::default()) else {
             return Ok(false);
         };
-        let (id, revision) = (message.watch_id, message.header.unwrap().revision);
+        let id = message.watch_id;
+        let revision = message.header.unwrap().revision;
         let later = |event: Option<&Event>| {
             event.and_then(|event| event.kv.as_ref()).is_none_or(|kv| kv.mod_revision > revision)
         };
@@ -163,7 +163,9 @@ proptest! {
                 WatchOp::Change(step) => {
                     keys.apply_op(&step);
                     let new = keys.as_image();
-                    new.changes(image.revision() + 1).for_each(|change| client.expect(change));
+                    for change in new.changes(image.revision() + 1) {
+                        client.expect(change);
+                    }
                     awake |= !interest.changed(new).is_empty();
                 }
                 WatchOp::Watch(mut request, start) => {

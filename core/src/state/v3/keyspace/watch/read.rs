@@ -1,4 +1,4 @@
-//! Reading the events of one watch from an image.
+//! Reads the events of one v3 watch from the history.
 
 use alloc::vec::Vec;
 use core::ops::ControlFlow;
@@ -8,28 +8,27 @@ use prost::Message as _;
 use super::Watcher;
 use crate::proto::kv::Event;
 use crate::state::span::KeySpan;
-use crate::state::v3::keyspace::KeyChange;
-use crate::state::v3::keyspace::image::KeyspaceState;
 use crate::state::v3::keyspace::record::KeyRecord;
+use crate::state::v3::keyspace::{KeyChange, KeyspaceState};
 
-/// The most revisions in one message.
+/// The maximum number of revisions in one response.
 const MAX_BATCH_REVISIONS: usize = 1000;
 
-/// A message with this many bytes gets no event of another revision.
+/// A response of this size gets no events of a further revision.
 const MAX_BATCH_BYTES: usize = 1024 * 1024;
 
-/// How many changes are looked at to fill a message that has events already, or to find the first
-/// one without the tree.
+/// The maximum number of changes to scan for a non-empty response, or before searching the tree.
 const MAX_SCANNED_CHANGES: usize = 1000;
 
-/// The next events of a watch, and the revision up to which it is complete with them. All events of
-/// a revision come together. There are none only if the watch is complete up to `until`.
+/// Returns the next events of a watch, and the revision up to which they are complete. A revision
+/// is never split. The list is empty only if the watch has no events up to `until`.
 pub(super) fn next_events(state: &KeyspaceState, watch: &Watcher, until: i64) -> (Vec<Event>, i64) {
     let mut events = Vec::new();
     let Some(first) = first_change(state, watch) else { return (events, until) };
     let span = KeySpan::new(&watch.key, &watch.range_end);
-    let (mut revision, mut last) = (first, 0);
-    let (mut changes, mut revisions, mut bytes) = (0, 0, 0);
+    let mut revision = first;
+    let mut last = 0;
+    let [mut changes, mut revisions, mut bytes] = [0; 3];
     for change in state.history.since(first).take_while(|change| change.revision() <= until) {
         if change.revision() != revision {
             let full = changes >= MAX_SCANNED_CHANGES
@@ -54,29 +53,24 @@ pub(super) fn next_events(state: &KeyspaceState, watch: &Watcher, until: i64) ->
     (events, until)
 }
 
-/// Whether there is another change that a watch covers.
+/// Whether the watched range has changed since the watch last read.
 pub(super) fn has_changes(state: &KeyspaceState, watch: &Watcher) -> bool {
-    let mut found = false;
-    visit_next_changes(state, watch, |_| {
-        found = true;
-        ControlFlow::Break(())
-    });
-    found
+    visit_next_changes(state, watch, |_| ControlFlow::Break(())).is_break()
 }
 
-/// The revision of the next change that a watch covers.
+/// Returns the revision of the next change in the watched range.
 fn first_change(state: &KeyspaceState, watch: &Watcher) -> Option<i64> {
     let span = KeySpan::new(&watch.key, &watch.range_end);
     if !has_changes(state, watch) {
         return None;
     }
-    // In a busy range the next change is near. In a quiet one, few keys have changed.
+    // In a busy range, a short scan finds the next change. In a quiet one, few keys have changed.
     let near = state.history.since(watch.next).take(MAX_SCANNED_CHANGES);
     let near =
         near.filter(|change| span.contains(change.raw_key())).map(KeyChange::revision).next();
     near.or_else(|| {
         let mut first = None;
-        visit_next_changes(state, watch, |revision| {
+        let _ = visit_next_changes(state, watch, |revision| {
             first = Some(first.map_or(revision, |first: i64| first.min(revision)));
             ControlFlow::Continue(())
         });
@@ -84,20 +78,20 @@ fn first_change(state: &KeyspaceState, watch: &Watcher) -> Option<i64> {
     })
 }
 
-/// Visits the revision of the next change of each key that a watch covers.
+/// Visits the revision of the next change of each key in the watched range.
 fn visit_next_changes(
     state: &KeyspaceState,
     watch: &Watcher,
     mut visit: impl FnMut(i64) -> ControlFlow<()>,
-) {
+) -> ControlFlow<()> {
     let span = KeySpan::new(&watch.key, &watch.range_end);
     let before = watch.next.saturating_sub(1);
     let visit = |latest: &KeyRecord| match state.history.first_after(latest, before) {
         Some(change) => visit(change.revision()),
         None => ControlFlow::Continue(()),
     };
-    let _ = match span.single() {
+    match span.single() {
         Some(key) => state.keys.get(key).map_or(ControlFlow::Continue(()), visit),
         None => state.keys.walk(span, false, |summary| summary.max_rev > before, visit),
-    };
+    }
 }

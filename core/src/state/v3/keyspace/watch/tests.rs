@@ -6,21 +6,23 @@ use crate::proto::kv::{CompactionRequest, Operation, PutRequest, RequestOp, TxnR
 use crate::state::v3::keyspace::Keyspace;
 
 fn put(key: &str, len: usize) -> PutRequest {
-    let (key, value) = (Bytes::copy_from_slice(key.as_bytes()), vec![b'v'; len].into());
+    let key = Bytes::copy_from_slice(key.as_bytes());
+    let value = vec![b'v'; len].into();
     PutRequest { key, value, ..PutRequest::default() }
 }
 
 fn watch(key: &'static str, range_end: &'static str) -> WatchCreateRequest {
-    let (key, range_end) = (key.into(), range_end.into());
+    let key = key.into();
+    let range_end = range_end.into();
     WatchCreateRequest { key, range_end, ..WatchCreateRequest::default() }
 }
 
-/// All messages that the client gets now.
+/// Drains the responses that are ready.
 fn messages(stream: &mut WatchStream, image: &KeyspaceImage) -> Vec<WatchResponse> {
     core::iter::from_fn(|| stream.next(image, ResponseHeader::default())).collect()
 }
 
-/// Revision, watch, number of events.
+/// Returns the revision, watch ID and event count of each response.
 fn summarize(messages: &[WatchResponse]) -> Vec<(i64, i64, usize)> {
     let summarize = |message: &WatchResponse| {
         (message.header.unwrap().revision, message.watch_id, message.events.len())
@@ -48,7 +50,8 @@ fn responses_follow_request_order() {
         let kind = (response.created, response.canceled);
         (response.watch_id, kind, response.cancel_reason.as_str())
     });
-    let (refused, created) = ((true, true), (true, false));
+    let refused = (true, true);
+    let created = (true, false);
     assert!(responses.eq([
         (5, created, ""),
         (-1, refused, "mvcc: duplicate watch ID provided on the WatchStream"),
@@ -88,7 +91,7 @@ fn large_responses_are_fragmented_if_requested() {
     };
     let success = (0..5).map(write).collect();
     keys.txn(&TxnRequest { success, ..TxnRequest::default() }).unwrap();
-    // Without a split, only whole revisions are put together.
+    // Without fragmentation, a response contains whole revisions.
     keys.put(&put("k", 700_000)).unwrap();
     let messages = &messages(&mut stream, keys.as_image())[2..];
     assert_eq!(
@@ -116,7 +119,7 @@ fn idle_watches_send_progress_notifications() {
     keys.put(&put("a", 0)).unwrap();
     keys.put(&put("x", 0)).unwrap();
     stream.progress_due();
-    // The event makes up for the first one.
+    // The first watch gets an event instead of a notification.
     assert_eq!(summarize(&messages(&mut stream, keys.as_image())), [(3, 0, 1), (3, 1, 0)]);
     stream.progress_due();
     assert_eq!(summarize(&messages(&mut stream, keys.as_image())), [(3, 1, 0)]);
@@ -163,7 +166,7 @@ fn slow_watch_is_canceled_only_after_sweep() {
     assert_eq!(summarize(ended), [(0, 0, 0)]);
     assert!(ended[0].canceled && ended[0].compact_revision == 4);
     assert!(streams[1].is_empty());
-    // A new watch does not get what is compacted, swept or not.
+    // A new watch cannot start at a compacted revision, even before the sweep.
     let late = WatchCreateRequest { start_revision: 3, ..watch("a", "") };
     assert_eq!(streams[0].create(keys.as_image(), &late), None);
     let responses = messages(&mut streams[0], keys.as_image());
@@ -202,7 +205,8 @@ fn progress_is_monotonic_under_steady_writes() {
 fn prev_kv_is_absent_if_it_was_compacted_before_the_watch_began() {
     let mut keys = Keyspace::new();
     let request = WatchCreateRequest { start_revision: 3, prev_kv: true, ..watch("k", "") };
-    let (mut early, mut late) = (WatchStream::new(), WatchStream::new());
+    let mut early = WatchStream::new();
+    let mut late = WatchStream::new();
     early.create(keys.as_image(), &request);
     for _ in 0..3 {
         keys.put(&put("k", 1)).unwrap();

@@ -12,7 +12,7 @@ fn any_key(min_len: usize) -> impl Strategy<Value = Bytes> {
     many(byte, min_len..4).prop_map(Bytes::from)
 }
 
-/// The end of a prefix, an end at random, or none.
+/// Generates a prefix, an arbitrary range or a single key.
 fn any_range() -> impl Strategy<Value = (Bytes, Bytes)> {
     let prefix = any_key(0).prop_map(|key| {
         let mut end = key.to_vec();
@@ -40,7 +40,9 @@ proptest! {
         }
         let (ended, left): (Vec<_>, Vec<_>) =
             ranges.iter().enumerate().partition(|(_, (_, ended))| *ended);
-        ended.iter().for_each(|(id, _)| index.remove(*id));
+        for (id, _) in &ended {
+            index.remove(*id);
+        }
         for key in &keys {
             let mut found = Vec::new();
             index.find(key, |id| found.push(id));
@@ -48,7 +50,9 @@ proptest! {
             let matching = left.iter().filter(|(_, ((from, end), _))| KeySpan::new(from, end).contains(key));
             prop_assert!(found.iter().copied().eq(matching.map(|(id, _)| *id)), "{:?}", key);
         }
-        left.iter().for_each(|(id, _)| index.remove(*id));
+        for (id, _) in &left {
+            index.remove(*id);
+        }
         prop_assert!(index.keys.is_empty() && index.prefixes.is_empty() && index.prefix_lengths.is_empty());
     }
 }
@@ -58,7 +62,8 @@ fn only_matching_streams_are_woken() {
     let mut keys = Keyspace::new();
     let mut interest = WatchIndex::new(keys.as_image());
     for (stream, key, range_end) in [(1, "a", ""), (2, "b", ""), (3, "a", "b"), (4, "", "")] {
-        let (key, range_end) = (key.into(), range_end.into());
+        let key = key.into();
+        let range_end = range_end.into();
         let request = WatchCreateRequest { key, range_end, ..Default::default() };
         interest.add(stream, 0, &request);
     }

@@ -17,7 +17,7 @@ use crate::state::v3::keyspace::record::KeyRecord;
 use crate::state::v3::keyspace::watch::WatchStream;
 
 /// Writes to two keys at once, or deletes a range.
-fn write(keys: &mut Keyspace, (key, deletes): (u8, bool)) {
+fn write(keys: &mut Keyspace, key: u8, deletes: bool) {
     let name = |key: u8| Bytes::from([b'a' + key % 8].to_vec());
     if deletes {
         let (key, range_end) = (name(key), name(key + 2));
@@ -45,8 +45,7 @@ fn with_leases() -> Keyspace {
     keys
 }
 
-/// The keyspace as read from the records that etcd would have for it after a compaction. `keys` was
-/// never compacted.
+/// Imports the records that etcd would have after compacting `keys`, which must be uncompacted.
 fn read_from_etcd(keys: &Keyspace, compacted: i64) -> Result<(KeyspaceImage, usize), RecordError> {
     let image = keys.as_image();
     let all: Vec<_> = image.changes(0).map(|change| change.after().clone()).collect();
@@ -60,14 +59,17 @@ fn read_from_etcd(keys: &Keyspace, compacted: i64) -> Result<(KeyspaceImage, usi
             records.add((revision, record.sub.into()), !live, record.to_kv())?;
         }
     }
-    image.leases().for_each(|lease| records.lease(lease.id(), lease.granted_ttl(), 0));
+    for lease in image.leases() {
+        records.lease(lease.id(), lease.granted_ttl(), 0);
+    }
     records.finish()
 }
 
 fn check_equal(one: &KeyspaceImage, other: &KeyspaceImage) -> Result<(), TestCaseError> {
     prop_assert_eq!(one.hash_kv(0), other.hash_kv(0));
     for revision in one.compacted().max(1)..=one.revision() {
-        let (key, range_end) = (Bytes::from("\0"), Bytes::from("\0"));
+        let key = Bytes::from("\0");
+        let range_end = Bytes::from("\0");
         let all = RangeRequest { key, range_end, revision, ..RangeRequest::default() };
         prop_assert_eq!(one.range(&all), other.range(&all));
         prop_assert_eq!(one.hash_kv(revision), other.hash_kv(revision));
@@ -85,7 +87,9 @@ proptest! {
         at: u16,
     ) {
         let mut keys = with_leases();
-        first.into_iter().for_each(|change| write(&mut keys, change));
+        for (key, deletes) in first {
+            write(&mut keys, key, deletes);
+        }
         // 0 stands for no compaction.
         let revision = i64::from(at) % (keys.as_image().revision() + 1);
         let (read, missing) = read_from_etcd(&keys, if revision == 0 { -1 } else { revision }).unwrap();
@@ -100,7 +104,9 @@ proptest! {
 
         let mut both = [keys, Keyspace::from_image(again)];
         for keys in &mut both {
-            then.iter().for_each(|change| write(keys, *change));
+            for &(key, deletes) in &then {
+                write(keys, key, deletes);
+            }
         }
         check_equal(both[0].as_image(), both[1].as_image())?;
         let last = both[0].as_image().revision();
@@ -114,16 +120,19 @@ proptest! {
     }
 }
 
-/// etcd has dropped a part of these changes.
+/// etcd has dropped some changes of that revision.
 #[test]
 fn watch_cannot_start_at_imported_compact_revision() {
     let mut keys = with_leases();
-    [(0, false), (1, false), (2, false)].into_iter().for_each(|change| write(&mut keys, change));
+    for key in 0..3 {
+        write(&mut keys, key, false);
+    }
     let (image, _) = read_from_etcd(&keys, 3).unwrap();
     let image = KeyspaceImage::decode(&image.encode()).unwrap();
     for (start_revision, compact_revision, events) in [(3, 3, 0), (4, 0, 2)] {
         let mut stream = WatchStream::new();
-        let (key, range_end) = (Bytes::from("a"), Bytes::from("z"));
+        let key = Bytes::from("a");
+        let range_end = Bytes::from("z");
         let request =
             WatchCreateRequest { key, range_end, start_revision, ..WatchCreateRequest::default() };
         stream.create(&image, &request);
@@ -158,7 +167,8 @@ fn missing_lease_is_recreated_with_max_ttl() {
 }
 
 fn first_version(revision: i64, value: Bytes) -> KeyValue {
-    let (create_revision, mod_revision) = (revision, revision);
+    let create_revision = revision;
+    let mod_revision = revision;
     let key = revision.to_string().into();
     KeyValue { key, create_revision, mod_revision, version: 1, value, lease: 0 }
 }

@@ -1,66 +1,102 @@
-//! The segments of a checkpoint, the garbage in them, and which of them are worth rewriting.
+//! The catalog of a checkpoint's segments, which tracks their garbage and plans rewrites. Snapshot
+//! files store it as a protobuf [`Manifest`].
 
 use alloc::vec::Vec;
 use core::ops::Range;
 
 use bytes::Bytes;
+use prost::Message as _;
 use prost::encoding::{decode_varint, encode_varint};
 use serde::{Deserialize, Serialize};
 
-use crate::state::v3::keyspace::segment::{EncodedSegment, SegmentId};
-use crate::state::v3::keyspace::{DroppedRecord, RecordId};
+use crate::state::v3::keyspace::segment::{EncodedSegment, Outline, SegmentId};
+use crate::state::v3::keyspace::{DroppedRecord, KeyspaceImage, RecordId};
 
-/// The share of garbage that all segments together may have. With less, overwrites cause more
-/// rewriting; with more, they take more space.
+/// The tolerated share of garbage over all segments. It trades write amplification for disk space.
 const GARBAGE_PERCENT: u64 = 30;
 
 /// The segments of a checkpoint.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Catalog {
-    /// In the order of their records.
+    /// In revision order.
     pub(super) segments: Vec<SegmentInfo>,
     /// The segments have the records up to this revision.
     pub(super) revision: i64,
 }
 
-/// A segment in a catalog.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct SegmentInfo {
     pub(super) id: SegmentId,
-    /// Bytes of the file.
+    /// The file size in bytes.
     pub(super) len: u64,
     pub(super) last: RecordId,
-    /// How many of its records are not dropped.
     pub(super) live_records: u64,
-    /// The dropped records in order: the difference to the revision before, and the number within the
-    /// revision, as varints.
+    /// The sorted IDs of the dropped records, as varints: revision delta and sub-revision.
     pub(super) dropped: Bytes,
-    /// About how many bytes they take.
+    /// The approximate size of the dropped records, in bytes.
+    pub(super) garbage: u64,
+}
+
+/// The section of a checkpoint's snapshot file that replaces the v3 keys.
+#[derive(Clone, PartialEq, prost::Message)]
+pub(super) struct Manifest {
+    #[prost(message, required, tag = "1")]
+    pub(super) outline: Outline,
+    #[prost(message, repeated, tag = "2")]
+    pub(super) segments: Vec<ManifestEntry>,
+}
+
+/// The stored form of a [`SegmentInfo`].
+#[derive(Clone, PartialEq, prost::Message)]
+pub(super) struct ManifestEntry {
+    #[prost(fixed64, tag = "1")]
+    pub(super) id: u64,
+    #[prost(int64, tag = "2")]
+    pub(super) last_revision: i64,
+    #[prost(uint32, tag = "3")]
+    pub(super) last_sub: u32,
+    #[prost(uint64, tag = "4")]
+    pub(super) live_records: u64,
+    #[prost(bytes = "bytes", tag = "5")]
+    pub(super) dropped: Bytes,
+    #[prost(uint64, tag = "6")]
     pub(super) garbage: u64,
 }
 
 impl Catalog {
-    /// Each segment with its length in bytes.
+    /// Encodes the manifest of `keys`, whose records are in these segments.
+    pub(super) fn encode_manifest(&self, keys: &KeyspaceImage) -> Vec<u8> {
+        let segments = self.segments.iter().map(|segment| ManifestEntry {
+            id: segment.id.0.get(),
+            last_revision: segment.last.revision,
+            last_sub: segment.last.sub,
+            live_records: segment.live_records,
+            dropped: segment.dropped.clone(),
+            garbage: segment.garbage,
+        });
+        Manifest { outline: keys.outline(), segments: segments.collect() }.encode_to_vec()
+    }
+
+    /// Returns the ID and size of each segment.
     pub(crate) fn files(&self) -> impl Iterator<Item = (SegmentId, u64)> {
         self.segments.iter().map(|segment| (segment.id, segment.len))
     }
 
-    /// Bytes of all segments.
+    /// Returns the total size of the segments, in bytes.
     pub(crate) fn len(&self) -> u64 {
         self.segments.iter().map(|segment| segment.len).sum()
     }
 
-    /// Bytes of garbage that the segments can still take before they need rewriting. Negative if they
-    /// have too much.
+    /// Returns how much more garbage is tolerated, in bytes. Negative if a rewrite is due.
     pub(crate) fn garbage_headroom(&self) -> i64 {
         let garbage: u64 = self.segments.iter().map(|segment| segment.garbage).sum();
         (self.len() * GARBAGE_PERCENT / 100).cast_signed() - garbage.cast_signed()
     }
 
-    /// Lists records as dropped, and forgets the segments that have no others.
+    /// Marks records as dropped, and removes the segments that have no live record left.
     pub(super) fn drop_records(&mut self, mut dropped: Vec<DroppedRecord>) {
         dropped.sort_unstable_by_key(|record| record.id);
-        // What remains after the last segment was never written.
+        // Records after the last segment were never written.
         let mut rest = dropped.as_slice();
         for segment in &mut self.segments {
             let (in_segment, later) = rest.split_at(rest.partition_point(|r| r.id <= segment.last));
@@ -70,8 +106,8 @@ impl Catalog {
         self.segments.retain(|segment| segment.live_records > 0);
     }
 
-    /// The runs of segments to rewrite, each into one segment of at most `segment_bytes`. Together they
-    /// have about `budget` bytes of live records at most.
+    /// Returns the runs of segments to merge, each into one segment of at most `segment_bytes`.
+    /// Their live records total at most about `budget` bytes.
     pub(super) fn plan_rewrites(&self, segment_bytes: u64, budget: u64) -> Vec<Range<usize>> {
         let chosen = self.choose(segment_bytes, budget);
         let mut runs: Vec<Range<usize>> = Vec::new();
@@ -90,8 +126,8 @@ impl Catalog {
         runs
     }
 
-    /// Chooses the segments with the largest share of garbage, and small ones beside another one that
-    /// they can be merged with.
+    /// Chooses the segments with the most garbage, and small segments that have a neighbor to
+    /// merge.
     fn choose(&self, segment_bytes: u64, budget: u64) -> Vec<bool> {
         let segments = &self.segments;
         let mut chosen = alloc::vec![false; segments.len()];
@@ -138,7 +174,7 @@ impl SegmentInfo {
         self.len.saturating_sub(self.garbage)
     }
 
-    /// The dropped records, in order.
+    /// Decodes the sorted IDs of the dropped records.
     pub(super) fn dropped(&self) -> Vec<RecordId> {
         let mut rest = &self.dropped[..];
         let mut revision = 0_i64;
@@ -156,7 +192,8 @@ impl SegmentInfo {
         let mut ids = self.dropped();
         ids.extend(records.iter().map(|record| record.id));
         ids.sort();
-        let (mut encoded, mut revision) = (Vec::new(), 0);
+        let mut encoded = Vec::new();
+        let mut revision = 0;
         for id in ids {
             encode_varint(id.revision.abs_diff(revision), &mut encoded);
             encode_varint(id.sub.into(), &mut encoded);
